@@ -84,6 +84,8 @@ export type BuildRequest = Readonly<{
   hostname: string;
   limits: BuildLimits;
   squash: boolean;
+  /** Only files are wanted (`-o DIR`): layers are not made ahead. */
+  isForFiles?: boolean;
   /** Documents that are stored beside the image; undefined for none. */
   attest?: AttestRequest | undefined;
   client: ClientSecrets;

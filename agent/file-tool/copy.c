@@ -19,7 +19,8 @@
 enum { NONE = -1 };
 
 static int source_root, target_root;
-static bool is_stream, owner_given;
+/* `is_layer`: the attributes of the overlay itself are copied, too. */
+static bool is_stream, is_layer, owner_given;
 static uid_t owner_uid;
 static gid_t owner_gid;
 static const char *mode_text;
@@ -87,7 +88,7 @@ static bool copy_attributes(int from, int to) {
   ssize_t all = flistxattr(from, names, sizeof names);
   bool has_any = false;
   for (char *each = names; all > 0 && each < names + all; each += strlen(each) + 1) {
-    if (!is_portable(each)) continue;
+    if (!is_layer && !is_portable(each)) continue;
     ssize_t bytes = fgetxattr(from, each, value, sizeof value);
     if (bytes < 0) continue;
     has_any = true;
@@ -241,6 +242,10 @@ static void copy_one(int from, const char *from_name, int to, const char *to_nam
     } else if (S_ISLNK(s.st_mode)) {
       if (symlinkat(link, to, to_name) != 0) fail_at(name);
     } else if (mknodat(to, to_name, s.st_mode, s.st_rdev) != 0) fail_at(name);
+  }
+  /* Before the folder gets its access lists, which new files would inherit. */
+  if (is_tree && S_ISDIR(s.st_mode)) copy_children(file, made);
+  if (!is_stream) {
     /* Mostly it is as it should be, and a look costs less than a change. */
     if (made >= 0 && fstat(made, &there) != 0) fail_at(name);
     own(to, to_name, &s, made >= 0 ? &there : NULL);
@@ -249,9 +254,6 @@ static void copy_one(int from, const char *from_name, int to, const char *to_nam
       mode_t mode = mode_of(&s);
       if ((has_more || (mode & 07000) != 0 || (there.st_mode & 07777) != mode) && fchmod(made, mode) != 0) fail_at(name);
     }
-  }
-  if (is_tree && S_ISDIR(s.st_mode)) copy_children(file, made);
-  if (!is_stream) {
     struct timespec times[2] = {s.st_atim, s.st_mtim};
     if ((made >= 0 ? futimens(made, times) : utimensat(to, to_name, times, AT_SYMLINK_NOFOLLOW)) != 0) fail_at(name);
   }
@@ -423,36 +425,9 @@ void make_folders(const char *root, const char *path, const char *owner) {
   close(make_folder(path));
 }
 
-static void link_tree(int from, int to) {
-  struct dirent **names;
-  struct stat s;
-  int count = list_folder(from, &names);
-  for (int i = 0; i < count; i++) {
-    const char *each = names[i]->d_name;
-    if (names[i]->d_type != DT_DIR) {
-      if (linkat(from, each, to, each, 0) != 0) fail_at(each);
-      continue;
-    }
-    if (mkdirat(to, each, 0700) != 0 && errno != EEXIST) fail_at(each);
-    int below = openat(from, each, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    int made = openat(to, each, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (below < 0 || made < 0) fail_at(each);
-    link_tree(below, made);
-    close(below);
-    close(made);
-  }
-  free_list(names, count);
-  static char keys[1 << 16], value[1 << 16];
-  ssize_t all = flistxattr(from, keys, sizeof keys);
-  for (char *key = keys; all > 0 && key < keys + all; key += strlen(key) + 1) {
-    ssize_t bytes = fgetxattr(from, key, value, sizeof value);
-    if (bytes >= 0 && fsetxattr(to, key, value, (size_t)bytes, 0) != 0 && errno != ENOTSUP) fail_at(key);
-  }
-  if (fstat(from, &s) != 0 || fchown(to, s.st_uid, s.st_gid) != 0 || fchmod(to, s.st_mode & 07777) != 0) fail_at(".");
-  struct timespec times[2] = {s.st_atim, s.st_mtim};
-  if (futimens(to, times) != 0) fail_at(".");
-}
-
-void link_layer(const char *from, const char *to) {
-  link_tree(open_root(from), open_root(to));
+/* Hard links would be quicker, but programs see their count: cron and gzip refuse a file that has a second name. */
+void clone_layer(const char *from, const char *to) {
+  is_layer = true;
+  target_root = open_root(to);
+  copy_one(open_root(from), ".", target_root, ".", false, true);
 }

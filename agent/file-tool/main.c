@@ -14,7 +14,7 @@
  *   folder ROOT PATH OWNER         makes a folder where it is missing
  *   layer UPPER                    a tar stream of a layer, with what it deletes as OCI images have it
  *   whiteouts UPPER                prints `deletes` when there are such
- *   link FROM TO                   fills an empty folder with the same files as another, by further names for them */
+ *   clone FROM TO                  fills an empty layer of an overlay with a copy of another */
 #include "tool.h"
 #include <limits.h>
 #include <sched.h>
@@ -204,8 +204,8 @@ int main(int argc, char **argv) {
     pack_layer(argv[2]);
   } else if (strcmp(what, "whiteouts") == 0 && argc == 3) {
     look_for_whiteouts(argv[2]);
-  } else if (strcmp(what, "link") == 0 && argc == 4) {
-    link_layer(argv[2], argv[3]);
+  } else if (strcmp(what, "clone") == 0 && argc == 4) {
+    clone_layer(argv[2], argv[3]);
   } else fail(FAILED, "usage: see main.c");
   flush();
   return 0;

@@ -65,7 +65,7 @@ void pack_layer(const char *upper);
 void look_for_whiteouts(const char *upper);
 void copy_files(const char *from, const char *to, const char *target, const char *owner, const char *mode);
 void make_folders(const char *root, const char *path, const char *owner);
-void link_layer(const char *from, const char *to);
+void clone_layer(const char *from, const char *to);
 /* Makes the mounts that its arguments list; returns how many of these it took. */
 int with_mounts(int count, char **args);
 /* A file's permissions after a chmod. */

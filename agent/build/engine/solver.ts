@@ -9,7 +9,7 @@ import { type ImageName, imageKey } from '../language/base-images.ts';
 import type { FilesFrom, Plan, Step } from '../plan-types.ts';
 import type { BuildEvent, BuildRequest, Vertex } from '../types.ts';
 import { CommandFailedError } from './command-failed.ts';
-import { type Instructions, instructions, needs, vertexIds } from './graph.ts';
+import { chainOf, type Instructions, instructions, needs, vertexIds } from './graph.ts';
 import type { StepKey } from './keys.ts';
 import { type Files, NO_FILES, type Source, type StepOutput, type StepWork } from './types.ts';
 
@@ -110,6 +110,8 @@ class Run {
   readonly #images = new Map<string, Promise<Files>>();
   readonly #ids: readonly string[];
   readonly #instructions: Instructions;
+  /** Steps that become layers of the image. */
+  readonly #layers: ReadonlySet<number>;
 
   constructor(job: Job, deps: SolverDeps, doStep: Do) {
     this.#job = job;
@@ -117,6 +119,8 @@ class Run {
     this.#do = doStep;
     this.#ids = vertexIds(job.plan.steps);
     this.#instructions = instructions(job.plan);
+    const { squash, isForFiles } = job.request;
+    this.#layers = new Set(squash || isForFiles ? [] : chainOf(job.plan));
     for (const [index, step] of job.plan.steps.entries()) this.#tell(index, step, {});
   }
 
@@ -150,7 +154,8 @@ class Run {
     try {
       const vertex = this.#ids[index] ?? '';
       const onOutput = (output: StepOutput) => onEvent({ kind: 'log', vertex, ...output });
-      const work = { request, imported, base, sources, onOutput, signal };
+      const isLayer = this.#layers.has(index);
+      const work = { request, imported, base, isLayer, sources, onOutput, signal };
       const key = await steps.key(step, work);
       const found = step.ignoresCache ? undefined : await steps.find(step, key, work);
       if (found === undefined) await this.#job.beforeRun();

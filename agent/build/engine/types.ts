@@ -34,6 +34,8 @@ export type ImportedStep = Readonly<{
 export type StepWork = Readonly<{
   request: BuildRequest;
   base: Files;
+  /** The step is expected to become a layer of an image. */
+  isLayer: boolean;
   sources: Sources;
   /** Steps of other images, by `importKey`. */
   imported: ReadonlyMap<string, ImportedStep>;

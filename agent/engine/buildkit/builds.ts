@@ -232,7 +232,11 @@ export class Builds {
       build.results.add(id);
       return { id, definition: definitionOf(id, digest) };
     };
-    const asked = { ...inputs.request, client: notedSecrets(inputs.request.client, build.secrets) };
+    const client = notedSecrets(inputs.request.client, build.secrets);
+    const outputs = build.request.exporters.map(({ type }) => type);
+    const isForFiles =
+      outputs.length > 0 && outputs.every((type) => type === 'local' || type === 'tar');
+    const asked = { ...inputs.request, client, isForFiles };
     try {
       if (options.platforms.length < 2) {
         return resultOf(keep(await builder.build(asked, onEvent, signal)));

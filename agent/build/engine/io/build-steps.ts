@@ -26,7 +26,7 @@ import { fitsName, hasWildcards } from '../name-pattern.ts';
 import { ownerIds } from '../owner.ts';
 import { networkOf } from '../run-config.ts';
 import type { Steps } from '../solver.ts';
-import type { StepCache } from '../step-cache.ts';
+import type { NewResult, StepCache } from '../step-cache.ts';
 import {
   type CopyInput,
   type Files,
@@ -35,9 +35,10 @@ import {
   NO_FILES,
   type StepWork,
 } from '../types.ts';
+import type { ImageLayers } from './image-layers.ts';
 import type { Choice, CopyOptions, LayerFiles, Root } from './layer-files.ts';
 import type { RemoteSources } from './remote-files.ts';
-import type { BuildSnapshots, Draft } from './snapshots.ts';
+import { type BuildSnapshots, type Draft, isChain } from './snapshots.ts';
 import type { StepMountMaker } from './step-mounts.ts';
 import type { StepRuntime } from './step-runtime.ts';
 
@@ -45,6 +46,7 @@ export type BuildStepsDeps = Readonly<{
   snapshots: BuildSnapshots;
   cache: StepCache;
   files: LayerFiles;
+  layers: ImageLayers;
   runtime: StepRuntime;
   mounts: StepMountMaker;
   remote: RemoteSources;
@@ -107,35 +109,45 @@ export class BuildSteps implements Steps {
   }
 
   async run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
-    const { snapshots } = this.#deps;
     if (step.work.kind === 'copy' && step.work.isLinked && work.base.snapshot !== '') {
       return this.#runLinked(step, key, work);
     }
-    const snapshot = await snapshots.make(work.base.snapshot, async (draft) => {
-      await this.#work(step, draft, work);
-      work.signal.throwIfAborted();
-    });
-    return this.#keep(step, key, work, snapshot);
+    return this.#make(step, key, work, (draft) => this.#work(step, draft, work));
   }
 
   /** `--link`: the same layer whatever lies below, so it is made by itself and then put on top. */
   async #runLinked(step: Step, key: StepKey, work: StepWork): Promise<Files> {
     const { snapshots, cache, files } = this.#deps;
-    const alone = { ...work, base: NO_FILES };
+    const alone = { ...work, base: NO_FILES, isLayer: false };
     const ownKey = await this.key(step, alone);
     const own =
       (!step.ignoresCache && cache.find(ownKey.text)) || (await this.run(step, ownKey, alone));
     const [from = ''] = await snapshots.folders(own.snapshot);
-    const snapshot = await snapshots.make(work.base.snapshot, ({ folders: [to = ''] }) =>
-      files.link(from, to, work.signal),
+    return this.#make(step, key, work, ({ folders: [to = ''] }) =>
+      files.clone(from, to, work.signal),
     );
-    return this.#keep(step, key, work, snapshot);
   }
 
-  #keep(step: Step, { text, inputs }: StepKey, { base }: StepWork, snapshot: string): Files {
-    const { cache, random } = this.#deps;
+  /** A snapshot cannot be renamed: one that becomes a layer gets its final name at once, which saves a copy. */
+  async #make(
+    step: Step,
+    { text, inputs }: StepKey,
+    { base, isLayer, signal }: StepWork,
+    fill: (draft: Draft) => Promise<void>,
+  ): Promise<Files> {
+    const { snapshots, layers, cache, random } = this.#deps;
+    let sealed: Pick<NewResult, 'layer'> = {};
+    const snapshot = await snapshots.make(base.snapshot, async (draft) => {
+      await fill(draft);
+      signal.throwIfAborted();
+      if (!isLayer || !isChain(base.snapshot)) return undefined;
+      const { layer, name } = await layers.seal(draft, base.snapshot, signal);
+      sealed = { layer };
+      return name;
+    });
     const id = `sha256:${newHexId(random)}`;
-    return cache.add({ key: text, inputs, id, base: base.id, snapshot, description: step.title });
+    const description = step.title;
+    return cache.add({ key: text, inputs, id, base: base.id, snapshot, description, ...sealed });
   }
 
   async #inputs({ work: step }: Step, work: Inputs): Promise<KeyInputs> {

@@ -11,6 +11,7 @@ import type { StepCache } from '../step-cache.ts';
 import type { LayerFiles } from './layer-files.ts';
 import { type BuildSnapshots, type Draft, viewOf } from './snapshots.ts';
 
+type Layer = NonNullable<KeptResult['layer']>;
 type Layered = KeptResult & Required<Pick<KeptResult, 'layer'>>;
 
 /** Both file systems are read as a whole. */
@@ -47,18 +48,35 @@ export class ImageLayers {
       return { ...result, layer };
     }
     const [folder = ''] = await this.#snapshots.folders(result.snapshot);
+    return { ...result, layer: await this.#layerOf(folder, signal) };
+  }
+
+  /** The layer of a finished draft on the chain `below`, and the name to commit it by so that containers find it. */
+  async seal(
+    draft: Draft,
+    below: string,
+    signal: AbortSignal,
+  ): Promise<Readonly<{ layer: Layer; name: string }>> {
+    const layer = await this.#layerOf(draft.folders[0] ?? '', signal);
+    const name = chainId(below, layer);
+    // An image may have it already.
+    await this.#snapshots.hold(name);
+    return { layer, name };
+  }
+
+  async #layerOf(folder: string, signal: AbortSignal): Promise<Layer> {
     if (!(await this.#files.deletes(folder, signal))) {
       // containerd makes it where it keeps it: half the CPU that sending it there takes. It knows nothing of deletions.
       const all = { type: 'bind', source: folder, target: '', options: ['ro', 'rbind'] };
       const { digest, size } = await this.#diff([], [all], signal);
-      return layered(result, digest, size);
+      return plainLayer(digest, size);
     }
     const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
     const { digest, sizeBytes } = await this.#content.write(upload, async () => ({
       from: 0,
       data: this.#files.layer(folder, signal),
     }));
-    return layered(result, digest, sizeBytes);
+    return plainLayer(digest, sizeBytes);
   }
 
   /** One layer with all that the snapshot `top` has changed of `below`. Both are read as a whole. */
@@ -80,27 +98,38 @@ export class ImageLayers {
   }
 
   /**
-   * Makes the step's files findable by the id of its chain of layers, as containers look for them: the same files under
-   * one more name, which then is the cache's, too. `below`: the chain that they lie on, '' for none. Gives the chain's id.
+   * Makes the step's files findable by the id of its chain of layers, as containers look for them: a step that was
+   * not sealed is copied, and the cache keeps the copy. `below`: the chain that they lie on, '' for none. Gives the chain's id.
    */
   async chain(result: Layered, below: string, signal: AbortSignal): Promise<string> {
-    const name = below === '' ? result.layer.diffId : sha256(`${below} ${result.layer.diffId}`);
+    const name = chainId(below, result.layer);
     if (result.snapshot !== name) {
       await this.#snapshots.hold(name);
-      if (!(await this.#snapshots.exists(name))) await this.#link(result, below, name, signal);
+      if (!(await this.#snapshots.exists(name))) await this.#clone(result, below, name, signal);
     }
     await this.#cache.moved(result, name);
     return name;
   }
 
-  async #link(result: KeptResult, below: string, name: string, signal: AbortSignal): Promise<void> {
+  async #clone(
+    result: KeptResult,
+    below: string,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<void> {
     const [from = ''] = await this.#snapshots.folders(result.snapshot);
-    const fill = ({ folders: [to = ''] }: Draft) => this.#files.link(from, to, signal);
-    await this.#snapshots.make(below, fill, name);
+    await this.#snapshots.make(below, async ({ folders: [to = ''] }) => {
+      await this.#files.clone(from, to, signal);
+      return name;
+    });
   }
 }
 
 /** Uncompressed: its digest is then the layer's identity, and nobody waits for a compression. */
-function layered(result: KeptResult, digest: string, sizeBytes: number): Layered {
-  return { ...result, layer: { diffId: digest, digest, sizeBytes, mediaType: OCI_LAYER } };
+function plainLayer(digest: string, sizeBytes: number): Layer {
+  return { diffId: digest, digest, sizeBytes, mediaType: OCI_LAYER };
+}
+
+function chainId(below: string, { diffId }: Layer): string {
+  return below === '' ? diffId : sha256(`${below} ${diffId}`);
 }

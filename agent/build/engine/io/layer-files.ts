@@ -94,9 +94,9 @@ export class LayerFiles {
     return inLargeParts(this.#tool.start(['layer', folder], signal).output);
   }
 
-  /** Fills an empty layer with the files of another; none is copied. */
-  async link(from: string, to: string, signal: AbortSignal): Promise<void> {
-    await this.#tool.read(['link', from, to], signal);
+  /** Fills an empty layer with a copy of another. */
+  async clone(from: string, to: string, signal: AbortSignal): Promise<void> {
+    await this.#tool.read(['clone', from, to], signal);
   }
 
   #from(root: Root): { mounts: readonly string[]; path: string } {

@@ -67,6 +67,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   const cache = new StepCache(new CacheFiles(join(stateDir, 'results')), snapshots, clock);
   const tool = new FileTool(options.toolPath);
   const files = new LayerFiles(tool, join(runDir, 'mounts'));
+  const layers = new ImageLayers({ client, content, snapshots, files, cache });
   const folders = new CacheFolders(join(stateDir, 'folders'), cache);
   const runtime = new StepRuntime({ ...options, runDir, stateDir });
   const mounts = new StepMountMaker(folders, files, join(stateDir, 'written'));
@@ -81,13 +82,14 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
       snapshots,
       cache,
       files,
+      layers,
       runtime,
       mounts,
       remote,
       folder: join(stateDir, 'texts'),
       random,
     }),
-    layers: new ImageLayers({ client, content, snapshots, files, cache }),
+    layers,
     roots: new RestingRoots(join(runDir, 'roots'), tool),
     remote,
     runtime,

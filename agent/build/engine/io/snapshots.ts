@@ -36,15 +36,15 @@ export class BuildSnapshots {
     this.snapshotter = snapshotter;
   }
 
-  /** A snapshot on `parent` with what `fill` puts there; nothing stays when that fails. Gives its name. */
-  async make(
-    parent: string,
-    fill: (draft: Draft) => Promise<void>,
-    name?: string,
-  ): Promise<string> {
+  /**
+   * A snapshot on `parent` with what `fill` puts there; nothing stays when that fails. Gives its name, which `fill` may choose by
+   * returning one.
+   */
+  async make(parent: string, fill: (draft: Draft) => Promise<string | undefined>): Promise<string> {
     const draft = await this.#prepare(parent);
+    let name: string | undefined;
     try {
-      await fill(draft);
+      name = await fill(draft);
     } catch (error) {
       await this.#discard(draft.key);
       throw error;
@@ -201,6 +201,11 @@ export class BuildSnapshots {
       if (!isShoalError(error, 'already-exists')) throw error;
     }
   }
+}
+
+/** Whether a snapshot is named by its chain of layers, as those of images are. The empty one is. */
+export function isChain(name: string): boolean {
+  return !name.startsWith(DONE);
 }
 
 /** One mount as the file tool takes it: by paths relative to the snapshots' common folder, for the kernel takes 4 KiB of options. */

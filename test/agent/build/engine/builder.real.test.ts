@@ -214,6 +214,25 @@ two
   },
 );
 
+test.serial('files of an image have no more names than its steps gave them', async (t) => {
+  const request = { context: folderContext(context({ job: 'of cron' })) };
+  for (const isForFiles of [false, true]) {
+    const steps = `FROM box:1
+    RUN mkdir /old; touch /old/hidden /gone; echo ${isForFiles} > /one
+    RUN rm -r /old /gone; mkdir /old; touch /two; chown 7:8 /two; chmod 4750 /two; ln /two /old/too
+    COPY --link job /`;
+    await build(steps, { ...request, isForFiles });
+    const { id: imageId, chainId } = await host.images.get('made:1');
+    const script = 'stat -c "%n %h" /one /job; stat -c "%n %h %a %u:%g" /old/*; echo /gon*';
+    t.deepEqual(await host.outputOf(script, { imageId, chainId }), [
+      '1/one 1',
+      '1/job 1',
+      '1/old/too 2 4750 7:8',
+      '1/gon*',
+    ]);
+  }
+});
+
 test.serial('a pushed image goes with compressed layers, and runs on another host', async (t) => {
   const { host: address, stop } = await startDockerRegistry();
   t.teardown(stop);
