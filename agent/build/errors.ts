@@ -1,4 +1,4 @@
-import { type ErrorCode, ShoalError } from '../../shared/errors.ts';
+import { type ErrorCode, isShoalError, ShoalError } from '../../shared/errors.ts';
 
 /** A build that failed at certain lines of its Dockerfile, for clients that draw them. */
 export class BuildError extends ShoalError {
@@ -25,5 +25,15 @@ export class BuildError extends ShoalError {
     this.source = options.source;
     this.exitCode = options.exitCode;
     this.command = options.command;
+  }
+}
+
+/** Undefined in place of the error `not-found`. */
+export async function orMissing<T>(answer: Promise<T | undefined>): Promise<T | undefined> {
+  try {
+    return await answer;
+  } catch (error) {
+    if (isShoalError(error, 'not-found')) return undefined;
+    throw error;
   }
 }

@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <sys/xattr.h>
 
-enum { NONE = -1 };
+enum { NONE = -1, MOST_LINKS = 40 };
 
 static int source_root, target_root;
 /* `is_layer`: the attributes of the overlay itself are copied, too. */
@@ -76,6 +76,40 @@ static int make_folder(const char *path) {
   if (found < 0) fail(REFUSED, "cannot copy to non-directory: %s", last);
   close(above);
   return found;
+}
+
+/* Where a path of the target leads, also by links to what is not there yet. A slash at its end stays. */
+static const char *resolve_target(const char *path) {
+  static char done[PATH_LIMIT], left[PATH_LIMIT], link[PATH_MAX];
+  size_t length = 0;
+  int links = 0;
+  if (strlen(path) >= PATH_MAX) fail(REFUSED, "%.100s...: file name too long", path);
+  strcpy(left, path);
+  for (char *rest = left; *(rest += strspn(rest, "/")) != 0;) {
+    const char *part = rest;
+    size_t bytes = strcspn(rest, "/");
+    rest += bytes;
+    if (bytes == 1 && *part == '.') continue;
+    if (bytes == 2 && strncmp(part, "..", 2) == 0) {
+      while (length > 0 && done[--length] != '/') {}
+      continue;
+    }
+    if (length + strlen(part) >= PATH_MAX) fail(REFUSED, "%.100s...: file name too long", path);
+    sprintf(done + length, "/%.*s", (int)bytes, part);
+    int file = open_in(target_root, done, O_PATH | O_NOFOLLOW);
+    ssize_t size = file < 0 ? NONE : readlinkat(file, "", link, sizeof link);
+    if (file >= 0) close(file);
+    if (size <= 0) {
+      length += bytes + 1;
+      continue;
+    }
+    if (++links > MOST_LINKS) fail(REFUSED, "%s: too many levels of symbolic links", path);
+    if (*link == '/') length = 0;
+    memmove(left + size, rest, strlen(rest) + 1);
+    rest = memcpy(left, link, (size_t)size);
+  }
+  strcpy(done + length, length == 0 || path[strlen(path) - 1] == '/' ? "/" : "");
+  return done;
 }
 
 static mode_t mode_of(const struct stat *s) {
@@ -198,6 +232,14 @@ static bool has_kept(int from, const char *folder) {
   return found;
 }
 
+static bool has_kept_at(const char *path) {
+  int folder = open_in(source_root, path, O_PATH | O_DIRECTORY);
+  if (folder < 0) return false;
+  bool found = has_kept(folder, ".");
+  close(folder);
+  return found;
+}
+
 static void copy_children(int from, int to);
 
 /* `from_name` in `from` becomes `to_name` in `to`; `name` is its whole name in the target's root. */
@@ -309,6 +351,7 @@ static void copy_named(const char *path, const char *target) {
   } else {
     /* Patterns for what is in a folder mean a file by its name. */
     copied_from = (size_t)(last - path);
+    if (is_left_out()) return;
     if (is_stream || target[strlen(target) - 1] == '/' || is_folder(target_root, target)) append(name, last);
     to = enter_target(&last);
     copy_one(source_root, path, to, last, true, false);
@@ -320,7 +363,12 @@ static void copy_named(const char *path, const char *target) {
 static void copy_with_parents(const char *path, size_t base, const char *target) {
   static char made[PATH_LIMIT];
   const char *last;
-  copied_from = 0;
+  copied_from = base;
+  if (is_left_out() && !has_kept_at(path)) return;
+  if (path[base] == 0) {
+    copy_named(path, target);
+    return;
+  }
   for (const char *end = path + base; *end != 0;) {
     end = strchrnul(end + (*end == '/'), '/');
     snprintf(where, sizeof where, "%.*s", (int)(end - path), path);
@@ -334,28 +382,49 @@ static void copy_with_parents(const char *path, size_t base, const char *target)
   }
 }
 
+static size_t found;
+
 static void copy_found(const char *path, size_t base, const char *target) {
   snprintf(where, sizeof where, "%s", path);
   copied_from = strlen(path);
-  if (*path != 0 && is_excluded(&left_out, path) && !has_kept(source_root, path)) return;
+  if (*path != 0 && is_excluded(&left_out, path) && !has_kept_at(path)) return;
+  found++;
   if (base == SIZE_MAX) copy_named(path, target);
   else copy_with_parents(path, base, target);
 }
 
-static size_t found;
+/* For `**` of --parents: one walk below `path`, which follows no link. `pattern` is for what follows its first `from` bytes. */
+static void find_below(char *path, size_t from, const char *pattern, size_t base, const char *target) {
+  struct dirent **names;
+  size_t length = strlen(path);
+  int folder = open_in(source_root, path, O_RDONLY | O_DIRECTORY | (length > from ? O_NOFOLLOW : 0));
+  if (folder < 0) return;
+  int count = list_folder(folder, &names);
+  close(folder);
+  for (int i = 0; i < count; i++) {
+    append(path, names[i]->d_name);
+    if (matches(pattern, path + from + (from > 0))) copy_found(path, base, target);
+    else if (names[i]->d_type != DT_REG) find_below(path, from, pattern, base, target);
+    path[length] = 0;
+  }
+  free_list(names, count);
+}
 
 /* Follows the parts of a pattern: `path` is what was found of it, `rest` what is left. */
 static void find(char *path, const char *rest, size_t base, const char *target) {
   char part[NAME_MAX + 1];
   while (*rest == '/' || (rest[0] == '.' && (rest[1] == '/' || rest[1] == 0))) rest++;
   if (*rest == 0) {
-    found++;
     copy_found(path, base, target);
     return;
   }
   size_t bytes = strcspn(rest, "/"), length = strlen(path);
   if (bytes > NAME_MAX) fail(REFUSED, "%.100s...: file name too long", rest);
   snprintf(part, sizeof part, "%.*s", (int)bytes, rest);
+  if (base != SIZE_MAX && strstr(part, "**") != NULL) {
+    find_below(path, length, rest, base, target);
+    return;
+  }
   if (strpbrk(part, "*?[\\") == NULL) {
     append(path, part);
     int file = open_in(source_root, path, O_PATH);
@@ -409,6 +478,7 @@ void copy_files(const char *from, const char *to, const char *target, const char
   target_root = is_stream ? NONE : open_root(to);
   mode_text = *mode == 0 ? NULL : mode;
   read_owner(owner);
+  if (!is_stream) target = resolve_target(target);
   if (!is_stream && target[strlen(target) - 1] == '/') close(make_folder(target));
   char *line = NULL;
   size_t room = 0;
@@ -422,7 +492,7 @@ void copy_files(const char *from, const char *to, const char *target, const char
 void make_folders(const char *root, const char *path, const char *owner) {
   target_root = open_root(root);
   read_owner(owner);
-  close(make_folder(path));
+  close(make_folder(resolve_target(path)));
 }
 
 /* Hard links would be quicker, but programs see their count: cron and gzip refuse a file that has a second name. */

@@ -1,4 +1,4 @@
-import type { ContextFiles } from '../types.ts';
+import type { ClientSecrets, ContextFiles } from '../types.ts';
 
 /** A context whose files are all here. */
 export interface FetchedContext extends ContextFiles {
@@ -22,6 +22,6 @@ export type RemoteContext =
 export interface Contexts {
   /** Unpacks a tar stream, plain or compressed. */
   archive(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<FetchedContext>;
-  /** A git repository, or what an http(s) URL has: an archive or a Dockerfile. */
-  remote(url: string, signal: AbortSignal): Promise<RemoteContext>;
+  /** A git repository, or what an http(s) URL has: an archive or a Dockerfile. `client` opens private repositories. */
+  remote(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<RemoteContext>;
 }

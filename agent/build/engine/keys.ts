@@ -2,7 +2,7 @@ import { sha256 } from '../../image/io/digest.ts';
 import type { KeyInputs } from './types.ts';
 
 /** Changes when a step would leave other files for the same key: all that is kept is then done anew. */
-const FORMAT = 1;
+const FORMAT = 2;
 
 /** Two steps with the same `text` leave the same files, as far as their author cares. */
 export type StepKey = Readonly<{

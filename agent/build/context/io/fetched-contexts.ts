@@ -5,6 +5,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { FileTool } from '../../../file-tool/io/file-tool.ts';
 import { beginningOf, compressionOf, decompressed } from '../../../image/io/decompress.ts';
 import type { ProxySettings } from '../../../image/proxy.ts';
+import type { ClientSecrets } from '../../types.ts';
 import { parseGitUrl } from '../git-url.ts';
 import type { Contexts, FetchedContext, RemoteContext } from '../types.ts';
 import { contextPath } from './context-path.ts';
@@ -61,9 +62,9 @@ export class FetchedContexts implements Contexts {
     });
   }
 
-  async remote(url: string, signal: AbortSignal): Promise<RemoteContext> {
+  async remote(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<RemoteContext> {
     if (parseGitUrl(url) !== undefined) {
-      return { kind: 'files', files: await this.#repository(url, signal) };
+      return { kind: 'files', files: await this.#repository(url, signal, client) };
     }
     if (!/^https?:\/\//i.test(url)) {
       throw new ShoalError(
@@ -76,14 +77,14 @@ export class FetchedContexts implements Contexts {
     return { kind: 'dockerfile', content: await textOf(bytes, url) };
   }
 
-  #repository(url: string, signal: AbortSignal): Promise<FetchedContext> {
+  #repository(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<FetchedContext> {
     const source = parseGitUrl(url);
     if (source === undefined) {
       throw new ShoalError('invalid-argument', `"${url}" is not a git repository`);
     }
     const { proxies } = this.#options;
     return this.#fill(signal, async (folder, limited) => {
-      const commit = await fetchRepository(source, folder, { proxies, signal: limited });
+      const commit = await fetchRepository(source, folder, { proxies, client, signal: limited });
       const chosen = await contextPath(folder, source.folder);
       if (chosen === undefined || !(await stat(chosen)).isDirectory()) {
         const message = `the repository has no folder "${source.folder}" at ${commit}`;
@@ -175,7 +176,7 @@ async function removeTree(folder: string): Promise<void> {
 }
 
 /** Whether it is an archive, by its first bytes: servers seldom know what they send. `bytes` is all of it. */
-export async function sniffed(
+async function sniffed(
   source: AsyncIterable<Uint8Array>,
 ): Promise<{ isArchive: boolean; bytes: AsyncIterable<Uint8Array> }> {
   const { head, rest } = await beginningOf(source, TAR_HEADER_BYTES);

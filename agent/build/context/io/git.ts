@@ -3,6 +3,8 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ProxySettings } from '../../../image/proxy.ts';
+import type { ClientSecrets } from '../../types.ts';
+import { type GitAccess, gitAccess } from '../git-access.ts';
 import type { GitSource } from '../git-url.ts';
 
 const MOST_TEXT_CHARS = 4_000;
@@ -19,6 +21,7 @@ export type GitOptions = Readonly<{
   proxies: ProxySettings;
   /** Leaves `.git` in the folder. */
   keepGitDir?: boolean;
+  client?: ClientSecrets | undefined;
   signal: AbortSignal;
 }>;
 
@@ -28,7 +31,8 @@ export async function fetchRepository(
   folder: string,
   options: GitOptions,
 ): Promise<string> {
-  const git = (...args: string[]) => run(args, { url, folder }, options);
+  const access = options.client ? await gitAccess(url, options.client, options.signal) : {};
+  const git = (...args: string[]) => run(args, { url, folder, ...access }, options);
   await git('init', '--quiet', '--template=');
   const wanted = ref === '' ? 'HEAD' : ref;
   await git('checkout', '--quiet', await fetchCommit(git, wanted));
@@ -63,7 +67,7 @@ async function fetchCommit(
 
 function run(
   args: readonly string[],
-  { url, folder }: Readonly<{ url: string; folder: string }>,
+  { url, folder, agent, header }: GitAccess & Readonly<{ url: string; folder: string }>,
   { proxies, signal }: GitOptions,
 ): Promise<string> {
   signal.throwIfAborted();
@@ -83,10 +87,18 @@ function run(
         GIT_ASKPASS: '/bin/false',
         GIT_ALLOW_PROTOCOL: 'https:http:ssh:git',
         GIT_SSH_COMMAND: 'ssh -o BatchMode=yes',
+        SSH_AUTH_SOCK: agent,
         // Not as an argument: it may have a password in it.
-        GIT_CONFIG_COUNT: '1',
+        GIT_CONFIG_COUNT: header === undefined ? '1' : '3',
         GIT_CONFIG_KEY_0: 'remote.origin.url',
         GIT_CONFIG_VALUE_0: url,
+        ...(header && {
+          GIT_CONFIG_KEY_1: `http.${header.origin}/.extraHeader`,
+          GIT_CONFIG_VALUE_1: `Authorization: ${header.value}`,
+          // Git would send the header on to wherever it is redirected.
+          GIT_CONFIG_KEY_2: `http.${header.origin}/.followRedirects`,
+          GIT_CONFIG_VALUE_2: 'false',
+        }),
         http_proxy: proxies.http,
         https_proxy: proxies.https,
         no_proxy: proxies.except,
@@ -124,7 +136,10 @@ function run(
 
 function failure(verb: string, complaint: string, code: number | null): ShoalError {
   const said = complaint.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git ended with ${code}`;
-  return new ShoalError('unavailable', `cannot fetch the repository: git ${verb}: ${said}`);
+  const hint = said.includes('Host key verification failed')
+    ? " Add the server's key to /etc/ssh/ssh_known_hosts on the host that builds."
+    : '';
+  return new ShoalError('unavailable', `cannot fetch the repository: git ${verb}: ${said}${hint}`);
 }
 
 function missing(): ShoalError {

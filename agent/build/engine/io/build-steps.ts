@@ -7,16 +7,15 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { basename, join } from 'node:path';
+import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import { placeIn, readUserFiles } from '../../../runtime/io/user-files.ts';
-import { sniffed } from '../../context/io/fetched-contexts.ts';
-import { ignorePatterns } from '../../language/ignore.ts';
+import { IgnoreRules, ignorePatterns } from '../../language/ignore.ts';
 import type { CopySource, CopyStep, FilesFrom, Step } from '../../plan-types.ts';
 import type { BuildRequest, ContextFiles } from '../../types.ts';
 import { CommandFailedError } from '../command-failed.ts';
@@ -41,6 +40,7 @@ import type { RemoteSources } from './remote-files.ts';
 import { type BuildSnapshots, type Draft, isChain } from './snapshots.ts';
 import type { StepMountMaker } from './step-mounts.ts';
 import type { StepRuntime } from './step-runtime.ts';
+import { isTarFile } from './tar-file.ts';
 
 export type BuildStepsDeps = Readonly<{
   snapshots: BuildSnapshots;
@@ -60,7 +60,6 @@ type FileSource = Extract<CopySource, { kind: 'files' }>;
 
 /** Of what a context brings: nobody's numbers there mean anything here. */
 const ROOT_OWNER = '0:0';
-const TAR_MARK_AT = 257;
 const MOST_DIGESTS = 1_000;
 
 /** Does steps in snapshots, one for each. */
@@ -109,7 +108,7 @@ export class BuildSteps implements Steps {
   }
 
   async run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
-    if (step.work.kind === 'copy' && step.work.isLinked && work.base.snapshot !== '') {
+    if (step.work.kind === 'copy' && standsAlone(step.work) && work.base.snapshot !== '') {
       return this.#runLinked(step, key, work);
     }
     return this.#make(step, key, work, (draft) => this.#work(step, draft, work));
@@ -270,7 +269,7 @@ export class BuildSteps implements Steps {
       const root = await this.#rootOf(source.from, [source.pattern], work);
       const choice = choiceOf(step, source, work.request);
       if (source.unpack && 'folder' in root) {
-        await this.#unpack(root.folder, choice, draft, options, work.signal);
+        await this.#unpack(root.folder, choice, draft, { ...options, owner: asked }, work.signal);
       } else await files.copy(root, choice, draft, options, work.signal);
       return;
     }
@@ -278,7 +277,7 @@ export class BuildSteps implements Steps {
       const remote = await this.#deps.remote.get(source, work.request, work.signal);
       const choice = { ...plain, patterns: [literal(remote.pattern)] };
       if (source.kind === 'url' && source.unpack) {
-        await this.#unpack(remote.folder, choice, draft, options, work.signal);
+        await this.#unpack(remote.folder, choice, draft, { ...options, owner: asked }, work.signal);
       } else await files.copy(remote, choice, draft, options, work.signal);
       return;
     }
@@ -292,20 +291,24 @@ export class BuildSteps implements Steps {
     }
   }
 
-  /** ADD: archives are extracted, all else is copied. */
+  /** ADD: archives are extracted, all else is copied. Without an owner, only files of archives keep theirs. */
   async #unpack(
     folder: string,
     choice: Choice,
     draft: Draft,
-    options: CopyOptions,
+    { target, owner, mode }: CopyOptions,
     signal: AbortSignal,
   ): Promise<void> {
     const { files } = this.#deps;
-    const { target, owner } = options;
+    const options = { target, mode, owner: owner || ROOT_OWNER };
+    const [ignored, excluded] = [new IgnoreRules(choice.ignore), new IgnoreRules(choice.exclude)];
     const [pattern = ''] = choice.patterns;
     const matches = hasWildcards(pattern) ? namesBy(folder, pattern) : [pattern];
     const archives: string[] = [];
-    for (const match of matches) if (await isArchive(folder, match)) archives.push(match);
+    for (const match of matches) {
+      const isWanted = !ignored.isIgnored(match) && !excluded.isIgnored(basename(match));
+      if (isWanted && (await isArchive(folder, match))) archives.push(match);
+    }
     if (archives.length === 0) {
       await files.copy({ folder }, choice, draft, options, signal);
       return;
@@ -313,35 +316,30 @@ export class BuildSteps implements Steps {
     for (const match of matches) {
       const place = placeIn([folder], match);
       if (place === undefined || !archives.includes(match)) {
-        await files.copy(
-          { folder },
-          { ...choice, patterns: [literal(match)] },
-          draft,
-          options,
-          signal,
-        );
+        await files
+          .copy({ folder }, { ...choice, patterns: [literal(match)] }, draft, options, signal)
+          .catch((error: unknown) => {
+            // A wildcard has found what the context leaves out.
+            if (!isShoalError(error, 'not-found') || !ignored.isIgnored(match)) throw error;
+          });
         continue;
       }
-      await files.makeFolder(draft, target, ROOT_OWNER, signal);
+      await files.makeFolder(draft, target, options.owner, signal);
       const tar = decompressed(createReadStream(join(folder, place)));
-      await files.unpack(tar, draft, { target, owner: owner === ROOT_OWNER ? '' : owner }, signal);
+      await files.unpack(tar, draft, { target, owner }, signal);
     }
   }
+}
+
+/** Names of owners need the files below. With `--chmod` BuildKit does not link either: the target may then lead through links. */
+function standsAlone({ isLinked, owner, mode }: CopyStep): boolean {
+  return isLinked && mode === '' && /^[\d:]*$/.test(owner);
 }
 
 async function isArchive(folder: string, path: string): Promise<boolean> {
   const place = placeIn([folder], path);
   if (place === undefined || !statSync(join(folder, place)).isFile()) return false;
-  const { isArchive: found, bytes } = await sniffed(createReadStream(join(folder, place)));
-  if (!found) return false;
-  // Compressed, or with zeros: an archive is what has a tar's mark then.
-  for await (const part of decompressed(bytes)) {
-    const head = Buffer.from(part);
-    return (
-      head.length > TAR_MARK_AT && head.toString('latin1', TAR_MARK_AT, TAR_MARK_AT + 5) === 'ustar'
-    );
-  }
-  return false;
+  return isTarFile(join(folder, place));
 }
 
 /** Links of the context are followed inside of it only. */

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { unescape as decoded } from 'node:querystring';
 import { pipeline } from 'node:stream/promises';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
@@ -11,12 +12,14 @@ import { parseGitUrl } from '../../context/git-url.ts';
 import { contextPath } from '../../context/io/context-path.ts';
 import { fetchRepository } from '../../context/io/git.ts';
 import type { CopySource } from '../../plan-types.ts';
+import type { BuildRequest } from '../../types.ts';
 
 export type RemoteSource = Extract<CopySource, { kind: 'url' | 'git' }>;
 
 /** What ADD has fetched: all of a folder, or one file in it. */
 export type RemoteFiles = Readonly<{ folder: string; pattern: string }>;
 
+type Build = Pick<BuildRequest, 'client'>;
 type Url = Extract<RemoteSource, { kind: 'url' }>;
 type Downloads = Pick<ContainerdImages, 'downloadChanged'>;
 /** `digest` stands for the files; these are missing when they are what an earlier build had. */
@@ -45,11 +48,11 @@ export class RemoteSources {
   }
 
   /** `build`: by which `endOf` finds what is to go. Throws `invalid-argument` for another checksum than was promised. */
-  async digest(source: RemoteSource, build: object, signal: AbortSignal): Promise<string> {
+  async digest(source: RemoteSource, build: Build, signal: AbortSignal): Promise<string> {
     return (await this.#look(source, build, signal)).digest;
   }
 
-  async get(source: RemoteSource, build: object, signal: AbortSignal): Promise<RemoteFiles> {
+  async get(source: RemoteSource, build: Build, signal: AbortSignal): Promise<RemoteFiles> {
     const { digest, files } = await this.#look(source, build, signal);
     if (files !== undefined) return files;
     if (source.kind === 'git') throw new ShoalError('internal', `${source.url} has no files`);
@@ -68,9 +71,9 @@ export class RemoteSources {
     this.#found.delete(build);
   }
 
-  #look(source: RemoteSource, build: object, signal: AbortSignal): Promise<Found> {
+  #look(source: RemoteSource, build: Build, signal: AbortSignal): Promise<Found> {
     return this.#once(build, JSON.stringify(source), (folder) => {
-      if (source.kind === 'git') return this.#repository(source, folder, signal);
+      if (source.kind === 'git') return this.#repository(source, build, folder, signal);
       return this.#file(source, this.#known.get(source.url)?.version ?? {}, folder, signal);
     });
   }
@@ -96,6 +99,7 @@ export class RemoteSources {
 
   async #repository(
     { url, keepGitDir, checksum }: Extract<RemoteSource, { kind: 'git' }>,
+    { client }: Build,
     folder: string,
     signal: AbortSignal,
   ): Promise<Found> {
@@ -105,6 +109,7 @@ export class RemoteSources {
     const commit = await fetchRepository(source, folder, {
       proxies: this.#proxies,
       keepGitDir,
+      client,
       signal,
     });
     if (checksum !== '' && !commit.startsWith(checksum)) throw mismatch(url, checksum, commit);
@@ -165,8 +170,8 @@ async function store(
 }
 
 function nameOf(url: string): string {
-  const name = basename(decodeURIComponent(new URL(url).pathname));
-  return name === '' || name === '.' || name === '..' || name.includes('/') ? NAMELESS : name;
+  const name = basename(decoded(new URL(url).pathname));
+  return name === '' || name === '.' || name === '..' || name.includes('\0') ? NAMELESS : name;
 }
 
 function mismatch(url: string, wanted: string, found: string): ShoalError {

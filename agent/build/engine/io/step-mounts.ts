@@ -1,9 +1,10 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
 import { placeIn } from '../../../runtime/io/user-files.ts';
 import type { OciMount } from '../../../runtime/oci.ts';
+import { orMissing } from '../../errors.ts';
 import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
 import type { StepWork } from '../types.ts';
 import type { CacheFolders } from './cache-folders.ts';
@@ -155,15 +156,6 @@ async function ssh(
   chmodSync(path, mode);
   made.inside.push(bind(path, target, false));
   made.env.push(`SSH_AUTH_SOCK=${target}`);
-}
-
-async function orMissing<T>(answer: Promise<T | undefined>): Promise<T | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (isShoalError(error, 'not-found')) return undefined;
-    throw error;
-  }
 }
 
 function bind(source: string, destination: string, isReadOnly: boolean): OciMount {

@@ -120,7 +120,7 @@ export async function openInputs(
         steps,
         '[internal] load remote build context',
         'context',
-        () => deps.contexts.remote(context, signal),
+        () => deps.contexts.remote(context, signal, client),
       );
       if (fetched.kind === 'files') opened(fetched.files);
       return fetched;
@@ -154,7 +154,7 @@ export async function openInputs(
       case 'oci-layout':
         throw notSupported(`the build context ${name}: OCI layouts`);
       default: {
-        const fetched = await deps.contexts.remote(value, signal);
+        const fetched = await deps.contexts.remote(value, signal, client);
         if (fetched.kind === 'files') return { kind: 'files', files: opened(fetched.files) };
         throw notSupported(`the build context ${name}: ${value} is no archive`);
       }

@@ -17,6 +17,7 @@ import { zstdCompressSync } from 'node:zlib';
 import anyTest, { type TestFn } from 'ava';
 import { FetchedContexts } from '../../../../agent/build/context/io/fetched-contexts.ts';
 import type { FetchedContext } from '../../../../agent/build/context/types.ts';
+import type { ClientSecrets } from '../../../../agent/build/types.ts';
 import { FileTool } from '../../../../agent/file-tool/io/file-tool.ts';
 import { NO_PROXIES } from '../../../../agent/image/proxy.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
@@ -187,4 +188,45 @@ test.serial('remote() fetches a branch, tag, commit or folder of a repository', 
   await t.throwsAsync(contexts.remote(`${url}#none`, signal), { message: /cannot fetch/ });
   await t.throwsAsync(contexts.remote(`${url}#main:none`, signal), { message: /no folder "none"/ });
   t.deepEqual(readdirSync(kept), []);
+});
+
+const clientWith = (secrets: Readonly<Record<string, string>>): ClientSecrets => ({
+  secret: async (id) => Buffer.from(secrets[id] ?? ''),
+  sshSocket: async (id) => `/agent/${id}`,
+  credentials: async () => undefined,
+});
+
+test.serial(
+  'remote() sends the client’s token to the repository, and follows no redirect with it',
+  async (t) => {
+    const seen: (string | undefined)[] = [];
+    const moved = createServer((request, response) => {
+      seen.push(request.headers.authorization);
+      response.writeHead(302, { location: '/other.git/info/refs' }).end();
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => moved.close());
+    await new Promise((done) => moved.once('listening', done));
+    const host = `127.0.0.1:${(moved.address() as AddressInfo).port}`;
+    const fetchWith = (secrets: Readonly<Record<string, string>>) =>
+      contexts.remote(`http://${host}/private.git`, signal, clientWith(secrets));
+    await t.throwsAsync(fetchWith({ GIT_AUTH_TOKEN: '\uFEFFall\r\n' }), { message: /302/ });
+    await t.throwsAsync(
+      fetchWith({ GIT_AUTH_TOKEN: 'all', [`GIT_AUTH_HEADER.${host}`]: 'Bearer own' }),
+    );
+    await t.throwsAsync(fetchWith({ GIT_AUTH_TOKEN: 'two\nlines' }), { message: /use one line/ });
+    t.deepEqual(seen, [`Basic ${btoa('x-access-token:all')}`, 'Bearer own']);
+  },
+);
+
+test.serial('remote() gives ssh the client’s agent, and explains an unknown server', async (t) => {
+  const { PATH } = process.env;
+  const ssh = '#!/bin/sh\necho "$SSH_AUTH_SOCK: Host key verification failed." >&2; exit 255';
+  writeFileSync(join(root, 'ssh'), ssh, { mode: 0o755 });
+  process.env.PATH = `${root}:${PATH}`;
+  t.teardown(() => {
+    process.env.PATH = PATH;
+  });
+  await t.throwsAsync(contexts.remote('git@127.0.0.1:private.git', signal, clientWith({})), {
+    message: /\/agent\/default.*ssh_known_hosts/s,
+  });
 });

@@ -214,6 +214,48 @@ two
   },
 );
 
+/** Instructions, and the files below /o with their owners after them. */
+const COPIES: readonly (readonly [string, string | RegExp])[] = [
+  ['COPY --parents **/p.json /o/', 'a/b/c/p.json:0 a/p.json:0 p.json:0'],
+  ['COPY --parents --exclude=p.json a/./**/*.json /o/', 'b/c/p.json:0'],
+  ['COPY --parents --exclude=a --exclude=*.t* --exclude=*z . /o/', 'home.md:0 p.json:0'],
+  ['COPY --exclude=*.txt hom* /o/', 'home.md:0'],
+  ['COPY ignored.tgz /o/', /"\/ignored.tgz": not found/],
+  ['COPY --link --chown=web p.json /o/', 'p.json:1000'],
+  ['ADD *.tgz /o/', 'home.md:7'],
+  ['ADD --chown=0:0 pack.tgz /o/', 'home.md:0'],
+  ['ADD old.tar seeming.gz /o/', 'home.txt:7 seeming.gz:0'],
+  ['COPY p.json /dangling/', 'new/p.json:0'],
+  ['COPY p.json /dangling', 'new:0'],
+  ['COPY --link --chmod=644 p.json /dangling/', 'new/p.json:0'],
+  ['WORKDIR /dangling/in\nADD pack.tgz .', 'new/in/home.md:7'],
+  ['COPY p.json /loop/', /too many levels of symbolic links/],
+];
+for (const [lines, expected] of COPIES) {
+  test.serial(`${JSON.stringify(lines)} gives ${expected}`, async (t) => {
+    const names = ['p.json', 'a/p.json', 'a/b/c/p.json', 'home.md', 'home.txt'];
+    const cwd = context(Object.fromEntries(names.map((name) => [name, name])));
+    symlinkSync('..', join(cwd, 'a/up'));
+    writeFileSync(join(cwd, 'seeming.gz'), '\x1f\x8b is all that it has of gzip', 'latin1');
+    for (const args of [
+      '-czf pack.tgz home.md',
+      '-czf ignored.tgz p.json',
+      '-Hv7 -cf old.tar home.txt',
+    ]) {
+      execFileSync('tar', ['--owner=:7', ...args.split(' ')], { cwd });
+    }
+    const building = build(
+      `FROM box:1
+      RUN ln -s ../../o/new /dangling; ln -s /loop /loop
+      ${lines}
+      RUN cd /o; busybox find * -type f -exec stat -c %n:%u {} +`,
+      { context: folderContext(cwd), ignore: 'ignored.tgz' },
+    );
+    if (expected instanceof RegExp) await t.throwsAsync(building, { message: expected });
+    else t.is((await building).output.trim().split('\n').sort().join(' '), expected);
+  });
+}
+
 test.serial('files of an image have no more names than its steps gave them', async (t) => {
   const request = { context: folderContext(context({ job: 'of cron' })) };
   for (const isForFiles of [false, true]) {
@@ -421,7 +463,7 @@ test.serial('ADD fetches URLs and repositories, and again only what has changed'
   const answers: string[] = [];
   const server = createServer((request, response) => {
     const path = request.url ?? '';
-    if (path !== '/file.txt') {
+    if (path !== '/file.txt' && path !== '/100%') {
       const file = join(folder, 'sources', path.replace('/own.git', '.git').replace(/\?.*/, ''));
       if (existsSync(file) && statSync(file).isFile()) response.end(readFileSync(file));
       else response.writeHead(404).end();
@@ -451,6 +493,7 @@ test.serial('ADD fetches URLs and repositories, and again only what has changed'
   text = 'two';
   t.is((await build(steps('b'))).output, 'twoof the repository 600 1577836800\n');
   t.deepEqual(answers, ['same', 'one', 'two']);
+  t.is((await build(`FROM box:1\nADD ${url}/100% /\nRUN cat /100%`)).output, 'two');
   const promised = `FROM box:1\nADD --checksum=sha256:${'0'.repeat(64)} ${url}/file.txt /`;
   await t.throwsAsync(build(promised), { message: /digest mismatch/ });
 });

@@ -1,0 +1,38 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import { orMissing } from '../errors.ts';
+import type { ClientSecrets } from '../types.ts';
+
+export type GitAccess = Readonly<{
+  /** Socket of the client's ssh agent. */
+  agent?: string | undefined;
+  /** `Authorization` for the repository's server, and not for those of its submodules. */
+  header?: Readonly<{ origin: string; value: string }>;
+}>;
+
+/** Credentials of the client for a repository: `--ssh default`, or secrets with the names that BuildKit reads. */
+export async function gitAccess(
+  url: string,
+  client: ClientSecrets,
+  signal: AbortSignal,
+): Promise<GitAccess> {
+  if (/^git:/i.test(url)) return {};
+  if (!/^https?:/i.test(url))
+    return { agent: await orMissing(client.sshSocket('default', signal)) };
+  const { host, origin } = new URL(url);
+  const ids = [`.${host}`, ''].flatMap((end) => [`GIT_AUTH_HEADER${end}`, `GIT_AUTH_TOKEN${end}`]);
+  for (const id of ids) {
+    const text = new TextDecoder().decode(await orMissing(client.secret(id, signal))).trim();
+    if (text === '') continue;
+    if (!/^[ -~]+$/.test(text)) {
+      throw new ShoalError(
+        'invalid-argument',
+        `the secret ${id} is not valid: use one line of ASCII, not saved as UTF-16`,
+      );
+    }
+    const isToken = id.startsWith('GIT_AUTH_TOKEN');
+    return {
+      header: { origin, value: isToken ? `Basic ${btoa(`x-access-token:${text}`)}` : text },
+    };
+  }
+  return {};
+}

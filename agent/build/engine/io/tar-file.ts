@@ -1,0 +1,27 @@
+import { createReadStream } from 'node:fs';
+import { isShoalError } from '../../../../shared/errors.ts';
+import { beginningOf, decompressed } from '../../../image/io/decompress.ts';
+
+const HEADER_BYTES = 512;
+const SUM_FROM = 148;
+const SUM_TO = 156;
+
+/** Whether a file begins with a tar header, compressed or not. The checksum decides: old archives have no other mark. */
+export async function isTarFile(path: string): Promise<boolean> {
+  const file = createReadStream(path);
+  const plain = decompressed(file);
+  try {
+    const { head } = await beginningOf(plain, HEADER_BYTES);
+    if (head.length < HEADER_BYTES) return false;
+    const header = Buffer.from(head.subarray(0, HEADER_BYTES));
+    const stated = Number.parseInt(header.toString('latin1', SUM_FROM, SUM_TO), 8);
+    return stated === header.fill(' ', SUM_FROM, SUM_TO).reduce((sum, byte) => sum + byte, 0);
+  } catch (error) {
+    // It only begins as a compressed file does.
+    if (isShoalError(error, 'invalid-argument')) return false;
+    throw error;
+  } finally {
+    await plain.return();
+    file.destroy();
+  }
+}
