@@ -3,6 +3,7 @@
 
 import 'reflect-metadata'; // tsyringe does not load without it
 import { readFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +13,7 @@ import { consoleLog } from '../shared/io/console-log.ts';
 import { LIB_FOLDER } from '../shared/io/lib-folder.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import type { Log } from '../shared/log.ts';
+import { isHttpLogDriver } from '../shared/model/http-log-options.ts';
 import { FetchedContexts } from './build/context/io/fetched-contexts.ts';
 import type { EngineBuilder } from './build/engine/builder.ts';
 import { openBuilder } from './build/engine/io/open-builder.ts';
@@ -30,6 +32,8 @@ import { ContainerdImages } from './image/images.ts';
 import { hostCredentials } from './image/io/credential-helper.ts';
 import type { RegistryOptions } from './image/io/registry-host.ts';
 import { LogForwarders } from './logs/drivers/forwarders.ts';
+import { cloudAddresses } from './logs/drivers/http/addresses.ts';
+import type { HttpDestinations } from './logs/drivers/http/io/http-destinations.ts';
 import { destinationOf } from './logs/drivers/io/destination.ts';
 import { LinuxHostNetworks } from './network/bridge/io/linux-host-networks.ts';
 import { ClusterLinks } from './network/guests/cluster-links.ts';
@@ -211,11 +215,29 @@ container.register(LOG_FORWARDERS, {
       datagramProgram: join(LIB_FOLDER, 'shoal-datagram'),
       random: systemRandom,
     };
+    const log = c.resolve(LOG).with({ part: 'logs that are sent elsewhere' });
+    let byHttp: Promise<HttpDestinations> | undefined;
     return new LogForwarders({
-      destination: (config) => destinationOf(config, host),
+      destination: async (config) => {
+        const { logDriver = '' } = config;
+        if (!isHttpLogDriver(logDriver)) return destinationOf(config, host);
+        byHttp ??= import('./logs/drivers/http/io/http-destinations.ts').then(
+          ({ httpDestinations }) =>
+            httpDestinations({
+              ...host,
+              addresses: cloudAddresses(process.env),
+              env: process.env,
+              home: homedir(),
+              proxies: c.resolve(FLAGS).proxies,
+              clock: systemClock,
+              log,
+            }),
+        );
+        return (await byHttp)(logDriver, config);
+      },
       clock: systemClock,
       random: systemRandom,
-      log: c.resolve(LOG).with({ part: 'logs that are sent elsewhere' }),
+      log,
     });
   }),
 });

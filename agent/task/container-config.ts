@@ -5,7 +5,12 @@ import type {
   Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isBridgedToo } from '../../shared/model/bridged.ts';
-import { isLogDriver, logKept, storedLogOptions } from '../../shared/model/log-driver.ts';
+import {
+  checkMergedLogOptions,
+  isLogDriver,
+  logKept,
+  storedLogOptions,
+} from '../../shared/model/log-driver.ts';
 import { taskName } from '../../shared/model/task-name.ts';
 import { nsToMs } from '../../shared/model/units.ts';
 import type { VolumeOptions } from '../../shared/model/volume-options.ts';
@@ -290,6 +295,7 @@ function swapOf({ limits, swapBytes, memorySwappiness }: Partial<ResourceRequire
 function logOf(task: Task) {
   const { name = '', options = {} } = task.spec?.logDriver ?? {};
   const logDriver = isLogDriver(name) ? name : 'json-file';
+  checkMergedLogOptions(logDriver, options);
   return {
     logDriver,
     ...logKept(logDriver, options),

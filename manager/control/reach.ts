@@ -6,6 +6,7 @@ import type {
   TaskSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { credentialOptions } from '../../shared/model/http-log-options.ts';
 import { PRE_STOP_LABEL } from '../../shared/model/rollout-labels.ts';
 import type { ReadView } from '../store/types.ts';
 import { sourceSecrets } from './references.ts';
@@ -80,6 +81,7 @@ function hostReach({ container, networks, logDriver }: TaskSpec): Reach[] {
     ...Object.keys(logDriver?.options ?? {})
       .filter((name) => /tls|cert|key|path/.test(name))
       .map((name) => `the log option ${name}`),
+    ...credentialOptions(logDriver?.options ?? {}).map((name) => `the log option ${name}`),
   ];
   return reasons.map((why) => ({ object: { kind: 'host', name: '', labels: {} }, why }));
 }

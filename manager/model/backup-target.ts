@@ -1,5 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { BackupSchedule } from '../../shared/gen/shoal/v1/objects.ts';
+import type { AwsKeys } from '../../shared/io/aws-signature.ts';
 import { decodeText } from '../../shared/text.ts';
 import { parseHttpUrl } from './address.ts';
 
@@ -8,8 +9,6 @@ export type BackupTarget =
   | Readonly<{ kind: 'folder'; path: string }>
   /** `prefix` is empty or ends with a slash. */
   | Readonly<{ kind: 's3'; endpoint: URL; region: string; bucket: string; prefix: string }>;
-
-export type S3Keys = Readonly<{ id: string; secret: string; sessionToken: string }>;
 
 /** A region that stores without regions take as well. */
 const DEFAULT_REGION = 'us-east-1';
@@ -46,7 +45,7 @@ export function backupTarget({ target, endpoint, region }: BackupSchedule): Back
  * The keys in a secret: as in AWS's own credentials file, or `ID:KEY`. Throws ShoalError `invalid-argument`, without a
  * word of what is in it.
  */
-export function s3Keys(data: Uint8Array): S3Keys {
+export function s3Keys(data: Uint8Array): AwsKeys {
   const { text } = decodeText(data);
   const lineOf = (name: string) =>
     new RegExp(`^\\s*${name}\\s*=\\s*(\\S+)\\s*$`, 'im').exec(text)?.[1] ?? '';

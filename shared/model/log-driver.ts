@@ -1,5 +1,11 @@
 import { ShoalError } from '../errors.ts';
 import type { LogDriver } from '../gen/shoal/v1/objects.ts';
+import {
+  isHttpLogDriver,
+  isOn,
+  missingHttpLogOption,
+  wrongHttpLogOption,
+} from './http-log-options.ts';
 import { logNumber } from './log-number.ts';
 import {
   FORWARDING_DRIVERS,
@@ -60,12 +66,12 @@ export function logKept(
   const { maxBytes, maxFiles } = isForwarding(driver) ? LOCAL : KEPT[driver];
   const size = options[`${prefix}${SIZE_OPTION}`] ?? '';
   const isCompressed =
-    driver === 'local' ? options.compress !== 'false' : options.compress === 'true';
+    driver === 'local' ? options.compress !== 'false' : isOn(options[`${prefix}compress`]);
   const neverWaits = driver !== 'none' && options.mode === 'non-blocking';
   return {
     logMaxBytes: size === UNLIMITED_LOG ? 0 : (logNumber(size) ?? maxBytes),
     logMaxFiles: logNumber(options[`${prefix}${COUNT_OPTION}`] ?? '') ?? maxFiles,
-    ...(isCompressed && !isForwarding(driver) && { logCompress: true }),
+    ...(isCompressed && { logCompress: true }),
     ...(neverWaits && { logBufferBytes: logBufferBytes(options) }),
   };
 }
@@ -88,6 +94,16 @@ export function storedLogOptions(
   const isNeeded =
     isForwarding(driver) || Object.keys(options).some((name) => !isKeptLogOption(name));
   return isNeeded ? { logOptions: options } : {};
+}
+
+/** Judges a container's options together with those of its host's settings. Throws ShoalError `invalid-argument`. */
+export function checkMergedLogOptions(
+  driver: LogDriverName,
+  options: Readonly<Record<string, string>>,
+): void {
+  if (!isHttpLogDriver(driver)) return;
+  const wrong = missingHttpLogOption(driver, options) ?? wrongHttpLogOption(options);
+  if (wrong !== undefined) throw new ShoalError('invalid-argument', wrong);
 }
 
 /** Whether it changes how much of a log is kept. */

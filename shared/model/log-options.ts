@@ -1,7 +1,16 @@
+import { HTTP_LOG_OPTIONS, wrongHttpLogOption } from './http-log-options.ts';
 import { logNumber } from './log-number.ts';
 
 /** Drivers that send output elsewhere, and keep a copy for `docker logs`. */
-export const FORWARDING_DRIVERS = ['journald', 'syslog', 'gelf', 'fluentd'] as const;
+export const FORWARDING_DRIVERS = [
+  'journald',
+  'syslog',
+  'gelf',
+  'fluentd',
+  'splunk',
+  'awslogs',
+  'gcplogs',
+] as const;
 export type ForwardingDriver = (typeof FORWARDING_DRIVERS)[number];
 
 type Options = Readonly<Record<string, string>>;
@@ -19,8 +28,10 @@ const SHARED = [
   'max-buffer-size',
   'cache-max-size',
   'cache-max-file',
+  'cache-compress',
 ];
 const OPTIONS: Readonly<Record<ForwardingDriver, readonly string[]>> = {
+  ...HTTP_LOG_OPTIONS,
   journald: [],
   syslog: [
     'syslog-address',
@@ -49,13 +60,23 @@ const TUNING = [
   'fluentd-max-retries',
   'fluentd-retry-wait',
   'fluentd-write-timeout',
-  'cache-compress',
+  'splunk-verify-connection',
+  'awslogs-max-buffered-events',
 ];
-const UNSUPPORTED = ['cache-disabled'];
+const CACHE_NEEDED =
+  "log opt 'cache-disabled' is not supported: lines are sent from the copy on the host; limit it by cache-max-size and cache-max-file";
 
 /** Whether a driver that sends logs elsewhere knows it. */
 export function isForwardingOption(name: string): boolean {
   return [...SHARED, ...Object.values(OPTIONS).flat(), ...TUNING].includes(name);
+}
+
+/** Whether this driver sends logs elsewhere and knows the option. */
+export function hasLogOption(name: string, option: string): boolean {
+  const driver = FORWARDING_DRIVERS.find((each) => each === name);
+  if (driver === undefined) return false;
+  const tuning = TUNING.filter((each) => each.startsWith(`${driver}-`));
+  return [...SHARED, ...OPTIONS[driver], ...tuning].includes(option);
 }
 
 /** Whether it is taken and changes nothing. */
@@ -136,12 +157,10 @@ function parseAddress(driver: ForwardingDriver, text: string): LogAddress | stri
 
 /** What is wrong with the options of a driver, in Docker's words where it has some. */
 export function wrongLogOption(driver: ForwardingDriver, options: Options): string | undefined {
-  const tuning = TUNING.filter((name) => /^cache-/.test(name) || name.startsWith(`${driver}-`));
-  const known = [...SHARED, ...OPTIONS[driver], ...tuning];
   for (const [name, value] of Object.entries(options)) {
-    if (known.includes(name)) continue;
-    if (!UNSUPPORTED.includes(name)) return `unknown log opt '${name}' for ${driver} log driver`;
-    if (value !== 'false') return `log opt '${name}' is not supported yet`;
+    if (hasLogOption(driver, name)) continue;
+    if (name !== 'cache-disabled') return `unknown log opt '${name}' for ${driver} log driver`;
+    if (value !== 'false') return CACHE_NEEDED;
   }
   const option = (name: string) => options[name] ?? '';
   const address = parseAddress(driver, option(`${driver}-address`));
@@ -162,7 +181,7 @@ export function wrongLogOption(driver: ForwardingDriver, options: Options): stri
   if (address?.scheme === 'tcp' && driver === 'gelf' && `${compression}${level}` !== '') {
     return 'compression is only supported on UDP';
   }
-  return wrongShared(options);
+  return wrongHttpLogOption(options) ?? wrongShared(options);
 }
 
 /** What is wrong with how a container waits for its log: any driver has these options. */

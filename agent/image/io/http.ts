@@ -28,6 +28,8 @@ export type HttpRequest = Readonly<{
   headers?: Readonly<Record<string, string>>;
   /** A function gives the same bytes again when the request has to be repeated. */
   body?: string | Uint8Array | (() => AsyncIterable<Uint8Array>);
+  /** A redirect is returned, not followed. */
+  redirect?: 'manual';
   signal: AbortSignal;
 }>;
 export type HttpLimits = ConnectLimits &
@@ -81,7 +83,7 @@ export class HttpClient {
     let headers = { ...options.headers };
     for (let turn = 0; turn <= MAX_REDIRECTS; turn += 1) {
       const response = await this.#once(target, { ...options, headers });
-      const { location } = response.headers;
+      const location = options.redirect === 'manual' ? undefined : response.headers.location;
       if (![301, 302, 303, 307, 308].includes(response.status) || location === undefined) {
         return response;
       }

@@ -4,13 +4,14 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isForwarding, logBufferBytes } from '../../../shared/model/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import { BLOCK_BYTES } from '../../runtime/io/log-file.ts';
+import type { ContainerConfig, LogLine } from '../../runtime/types.ts';
 import type { Destination } from './io/destination.ts';
-import { LogTail } from './io/log-tail.ts';
+import { type LogPlace, LogTail } from './io/log-tail.ts';
 import { readPlace, writePlace } from './io/place-file.ts';
 
 export type ForwarderOptions = Readonly<{
-  destination: (config: ContainerConfig) => Destination;
+  destination: (config: ContainerConfig) => Destination | Promise<Destination>;
   clock: Clock;
   random: Random;
   log: Log;
@@ -72,31 +73,37 @@ class Forwarder {
   readonly #config: ContainerConfig;
   readonly #folder: string;
   readonly #options: ForwarderOptions;
-  readonly #destination: Destination;
   readonly #tail: LogTail;
   /** Of one that may lose lines rather than fall behind. */
   readonly #bufferBytes: number | undefined;
-  #place: ReturnType<typeof readPlace>;
+  /** All before it was sent. */
+  #place: LogPlace | undefined;
+  #readTo: LogPlace | undefined;
   #isSaved = true;
   #cannotSave = false;
   #savedAtMs = 0;
   #removedAtMs: number | undefined;
   #isStopped = false;
+  #isOver = false;
   #wake = new AbortController();
 
   constructor(config: ContainerConfig, folder: string, options: ForwarderOptions) {
     this.#config = config;
     this.#folder = folder;
     this.#options = options;
-    this.#destination = options.destination(config);
     this.#place = readPlace(folder);
+    this.#readTo = this.#place;
     this.#tail = new LogTail(`${folder}/logs`, this.#place);
     const { logOptions = {} } = config;
     this.#bufferBytes = logOptions.mode === 'non-blocking' ? logBufferBytes(logOptions) : undefined;
   }
 
   async release(): Promise<void> {
-    await this.#tail.open();
+    if (this.#isOver) return;
+    await this.#tail.open().catch((error: unknown) => {
+      const why = { container: this.#config.id, error: messageOf(error) };
+      this.#options.log.warn('the last lines of a removed container cannot be read', why);
+    });
     this.#removedAtMs = this.#options.clock.monotonicMs();
     this.#wake.abort();
   }
@@ -107,31 +114,67 @@ class Forwarder {
   }
 
   async run(): Promise<void> {
-    const { transport, encode } = this.#destination;
-    let pollMs = POLL_MIN_MS;
+    let destination: Destination | undefined;
     try {
-      while (!this.#isStopped) {
-        const isLast = this.#removedAtMs !== undefined;
-        const next = await this.#read();
-        if (next === 'failed') return;
-        if (next === undefined) {
-          this.#save();
-          if (isLast) return;
-          await this.#pause(pollMs);
-          pollMs = Math.min(pollMs * 2, POLL_MAX_MS);
-          continue;
-        }
-        pollMs = POLL_MIN_MS;
-        if (!(await this.#send(next.lines.flatMap(encode)))) return;
-        this.#place = next.place;
-        this.#isSaved = false;
-        if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
-      }
+      destination = await this.#options.destination(this.#config);
+      await this.#forward(destination);
     } finally {
+      this.#isOver = true;
       this.#save();
-      transport.close();
+      destination?.transport.close?.();
       await this.#tail.close();
     }
+  }
+
+  async #forward(to: Destination): Promise<void> {
+    let pollMs = POLL_MIN_MS;
+    let quietMs = 0;
+    while (!this.#isStopped) {
+      const isLast = this.#removedAtMs !== undefined;
+      const next = await this.#read();
+      if (next === 'failed') return;
+      if (next !== undefined) {
+        [pollMs, quietMs] = [POLL_MIN_MS, 0];
+        if (await this.#pass(to, next.lines, next.place)) continue;
+        return;
+      }
+      if (isLast) break;
+      if (quietMs >= (to.holdMs ?? 0) && !(await this.#flush(to))) return;
+      this.#save();
+      await this.#pause(pollMs);
+      quietMs += pollMs;
+      pollMs = Math.min(pollMs * 2, POLL_MAX_MS);
+    }
+    await this.#flush(to);
+  }
+
+  /** Sends the lines of one read; false when there is no more time. */
+  async #pass(to: Destination, lines: readonly LogLine[], place: LogPlace): Promise<boolean> {
+    const events = to.joiner?.push(lines) ?? lines;
+    if (!(await this.#send(to, events))) return false;
+    // The saved place stays before a held event, so a crash does not lose it. If another one ended, it began in this read.
+    if (!to.joiner?.isHolding) this.#advance(place);
+    else if (events.length > 0) this.#advance(this.#readTo);
+    const from = this.#readTo?.inode === place.inode ? this.#readTo.offset : 0;
+    this.#readTo = place;
+    const isSmall = place.offset - from < BLOCK_BYTES / 2 && !this.#tail.hasNewerFile;
+    const isEnding = this.#isStopped || this.#removedAtMs !== undefined;
+    if (to.gatherMs && isSmall && !isEnding) await this.#pause(to.gatherMs);
+    return true;
+  }
+
+  /** Sends the event that is held; false when there is no more time. */
+  async #flush(to: Destination): Promise<boolean> {
+    if (!to.joiner?.isHolding) return true;
+    const isSent = await this.#send(to, to.joiner.flush());
+    if (isSent) this.#advance(this.#readTo);
+    return isSent;
+  }
+
+  #advance(place: LogPlace | undefined): void {
+    this.#place = place;
+    this.#isSaved = false;
+    if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
   }
 
   /** The next lines. A file that cannot be read now is tried again, from where the log was left; `failed`: no more time. */
@@ -161,12 +204,13 @@ class Forwarder {
   }
 
   /** Tries until it works; false when there is no more time. */
-  async #send(packets: readonly Uint8Array[]): Promise<boolean> {
+  async #send({ encode, transport }: Destination, lines: readonly LogLine[]): Promise<boolean> {
+    const packets = lines.flatMap(encode);
     const { random, log } = this.#options;
     const about = { container: this.#config.id, driver: this.#config.logDriver };
     for (let failures = 1; ; failures += 1) {
       try {
-        await this.#destination.transport.send(packets);
+        await transport.send(packets);
         if (failures > 1) log.info('log is sent again', about);
         return true;
       } catch (error) {

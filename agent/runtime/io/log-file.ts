@@ -59,7 +59,12 @@ export class LogFile {
     if (this.inode !== other.inode) return false;
     // As long as this one is open, no other file has its inode.
     if (other.#firstAt === undefined) return this.#firstAt === undefined;
-    return (this.#firstAt ?? (await firstTime(this.#opened))) === other.#firstAt;
+    return (await this.firstAt()) === other.#firstAt;
+  }
+
+  /** The time of its first line; empty if it has none. */
+  async firstAt(): Promise<string> {
+    return this.#firstAt ?? (await firstTime(this.#opened));
   }
 
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import {
   UNLIMITED_LOG,
 } from '../../../shared/model/log-driver.ts';
 import { logNumber } from '../../../shared/model/log-number.ts';
+import { isForwardingOption } from '../../../shared/model/log-options.ts';
 import { signalNumber } from '../../../shared/model/signal.ts';
 import { isSysctlName } from '../../../shared/model/sysctl.ts';
 import { ulimitProblem } from '../../../shared/model/ulimit.ts';
@@ -104,7 +105,10 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
   );
   checkLogDriver('LogConfig', { name, options });
   if (isForwarding(name)) return;
-  const unknown = Object.keys(options).find((option) => !isLogOption(option));
+  // Without a name the driver is the host's default: its options are judged once that is known.
+  const isKnown = (option: string) =>
+    isLogOption(option) || (name === '' && isForwardingOption(option));
+  const unknown = Object.keys(options).find((option) => !isKnown(option));
   refuseIf(
     unknown !== undefined,
     `unknown log opt '${unknown}' for ${name || 'json-file'} log driver`,
@@ -127,7 +131,7 @@ function checkStorage(options: HostConfigRequest['storageOpt']): void {
 const OCI_RUNTIMES = ['runc', 'crun'];
 
 /** Docker has them: they are refused as not supported, not as unknown. */
-const MISSING_LOG_DRIVERS = ['awslogs', 'gcplogs', 'splunk', 'etwlogs'];
+const MISSING_LOG_DRIVERS = ['etwlogs'];
 
 const EMPTY_ANNOTATION =
   'invalid Annotations: the empty string is not permitted as an annotation key';

@@ -1,6 +1,13 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isLogDriver, logKept, storedLogOptions } from '../../../shared/model/log-driver.ts';
+import {
+  checkMergedLogOptions,
+  isLogDriver,
+  isLogOption,
+  logKept,
+  storedLogOptions,
+} from '../../../shared/model/log-driver.ts';
 import { logNumber } from '../../../shared/model/log-number.ts';
+import { hasLogOption } from '../../../shared/model/log-options.ts';
 import type { HostNameFiles } from '../../container/name-files.ts';
 import type { Image } from '../../image/types.ts';
 import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
@@ -168,6 +175,15 @@ function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): Hos
     given.length > 0 ? given : [...fallback];
   const limited = new Set(asked.ulimits.map(({ name }) => name));
   const { type, config } = asked.logConfig;
+  const foreign = Object.keys(config).find(
+    (name) => !isLogOption(name) && !hasLogOption(defaults.logDriver, name),
+  );
+  if (type === '' && foreign !== undefined) {
+    throw new ShoalError(
+      'invalid-argument',
+      `unknown log opt '${foreign}' for ${defaults.logDriver} log driver`,
+    );
+  }
   const isDefault = type === '' || type === defaults.logDriver;
   const joins = asked.networkMode.startsWith('container:');
   return {
@@ -295,6 +311,7 @@ function parentOf({ cgroupParent }: HostConfigRequest, { hasSlices }: LimitFacts
 
 function logOf({ logConfig: { type, config } }: HostConfigRequest) {
   const logDriver = isLogDriver(type) ? type : 'json-file';
+  checkMergedLogOptions(logDriver, config);
   return {
     logDriver,
     ...logKept(logDriver, config),

@@ -6,13 +6,13 @@ import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
 import type { Credentials } from '../../autoscaler/sources/credentials.ts';
 import { type Access, sourceError } from '../../autoscaler/sources/io/access.ts';
 import { tlsOptions } from '../../autoscaler/sources/io/tls.ts';
 import { addressOf } from '../../model/address.ts';
 import { type BackupTarget, s3Keys } from '../../model/backup-target.ts';
 import type { BackupStore } from '../backup-store.ts';
-import { EMPTY_HASH, signed } from './s3-signature.ts';
 
 export type S3Deps = Readonly<{
   access: Access;
@@ -117,7 +117,7 @@ export class S3Store implements BackupStore {
       const bodyHash = body?.hash ?? EMPTY_HASH;
       const path = `/${bucket}${key === '' ? '' : `/${key}`}`;
       const request = { method, host: endpoint.host, path, query, bodyHash, atMs: clock.now() };
-      const { target, headers } = signed(request, region, keys);
+      const { target, headers } = signed({ service: 's3', ...request }, region, keys);
       const dial = await access.dial(address);
       const isTls = endpoint.protocol === 'https:';
       const answer = await send(

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { backupStoreOpener } from '../../../manager/backups/io/open-store.ts';
-import { EMPTY_HASH, signed } from '../../../manager/backups/io/s3-signature.ts';
 import { backupTarget } from '../../../manager/model/backup-target.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
+import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { secretFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
@@ -24,6 +24,7 @@ const KEYS = {
 /** Of AWS's documentation: "Examples: Signature Calculations", GET Bucket (List Objects). */
 test('signed() gives the signature of the example of AWS', (t) => {
   const request = {
+    service: 's3',
     method: 'GET',
     host: 'examplebucket.s3.amazonaws.com',
     path: '/',
@@ -48,6 +49,7 @@ async function s3Server(t: ExecutionContext) {
     const time = String(request.headers['x-amz-date']);
     const expected = signed(
       {
+        service: 's3',
         method: request.method ?? '',
         host: request.headers.host ?? '',
         path: decodeURIComponent(url.pathname),

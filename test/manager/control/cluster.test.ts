@@ -121,8 +121,8 @@ test('the cluster spec keeps what is left out and refuses what cannot change', a
     [{ electionTick: 3 }, 'Raft: electionTick cannot be changed: it is 0'],
     [{ snapshotInterval: -1 }, 'Raft: snapshotInterval cannot be negative'],
     [
-      { defaultLogDriver: { name: 'awslogs', options: {} } },
-      'TaskDefaults: log driver "awslogs" is not supported yet: use json-file, local, none, journald, syslog, gelf or fluentd',
+      { defaultLogDriver: { name: 'etwlogs', options: {} } },
+      'TaskDefaults: log driver "etwlogs" is not supported yet: use json-file, local, none, journald, syslog, gelf, fluentd, splunk, awslogs or gcplogs',
     ],
   ];
   for (const [spec, message] of refused) await t.throwsAsync(update(spec), { message });

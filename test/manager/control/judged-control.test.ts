@@ -101,6 +101,18 @@ const REACHING: readonly [string, object, object, RegExp][] = [
   ['a capability', { capabilityAdd: ['CAP_SYS_ADMIN'] }, {}, /the capability CAP_SYS_ADMIN/],
   ['no seccomp', { privileges: { seccompMode: 'unconfined' } }, {}, /confinement/],
   ['the network of the host', {}, { networks: [{ target: 'host' }] }, /the network of the host/],
+  [
+    'the Splunk token of the host',
+    {},
+    { logDriver: { options: { 'splunk-url': 'http://127.0.0.1:1' } } },
+    /the log option splunk-url/,
+  ],
+  [
+    'the AWS keys of the host',
+    {},
+    { logDriver: { name: 'awslogs', options: { 'awslogs-endpoint': 'http://127.0.0.1:1' } } },
+    /the log option awslogs-endpoint/,
+  ],
   ['the network of others', {}, { networks: [{ target: 'blog_net' }] }, /use network "blog_net"/],
   [
     'the secret of others',

@@ -1,7 +1,9 @@
 import test from 'ava';
 import type { LogDriverName } from '../../../shared/model/log-driver.ts';
 import { checkLogDriver, logKept } from '../../../shared/model/log-driver.ts';
+import { eventPattern } from '../../../shared/model/log-event-pattern.ts';
 import { logNumber } from '../../../shared/model/log-number.ts';
+import fc from '../../support/properties.ts';
 
 const refusal = (name: string, options: Record<string, string> = {}) => {
   try {
@@ -20,8 +22,8 @@ test('json-file, local and none are taken, with their options', (t) => {
 
 test('other drivers, and options that local does not have, are refused by name', (t) => {
   t.is(
-    refusal('splunk'),
-    'TaskSpec: log driver "splunk" is not supported yet: use json-file, local, none, journald, syslog, gelf or fluentd',
+    refusal('etwlogs'),
+    'TaskSpec: log driver "etwlogs" is not supported yet: use json-file, local, none, journald, syslog, gelf, fluentd, splunk, awslogs or gcplogs',
   );
   t.is(
     refusal('local', { 'syslog-address': 'x' }),
@@ -39,6 +41,7 @@ test('any driver may compress old files or lose lines, as Docker has it', (t) =>
     return [logCompress, logBufferBytes];
   };
   t.deepEqual(kept('json-file'), [undefined, undefined]);
+  t.deepEqual(kept('syslog', { 'cache-compress': 'true' }), [true, undefined]);
   t.deepEqual(kept('local'), [true, undefined]);
   t.deepEqual(kept('json-file', { compress: 'true' }), [true, undefined]);
   t.deepEqual(kept('local', { compress: 'false' }), [undefined, undefined]);
@@ -73,6 +76,8 @@ test('drivers that send logs elsewhere take their own options, and refuse what i
       { tag: '{{.Name}}', labels: 'a,b', mode: 'non-blocking', 'max-buffer-size': '4m' },
     ],
     ['syslog', {}],
+    ['splunk', { 'splunk-index': 'main', 'splunk-verify-connection': 'false' }],
+    ['awslogs', { 'awslogs-region': 'us-gov-west-1', 'awslogs-endpoint': 'localhost:1' }],
     ['syslog', { 'syslog-address': 'tcp+tls://logs:6514', 'syslog-facility': 'local3' }],
     ['syslog', { 'syslog-address': 'unixgram:///dev/log', 'syslog-format': 'rfc5424' }],
     ['gelf', { 'gelf-address': 'udp://10.0.0.1:12201', 'gelf-compression-type': 'zlib' }],
@@ -86,11 +91,42 @@ test('drivers that send logs elsewhere take their own options, and refuse what i
     ['syslog', { 'syslog-address': 'http://logs' }, /unsupported scheme: 'http'/],
     ['syslog', { 'syslog-facility': 'mine' }, /invalid syslog facility/],
     ['syslog', { 'syslog-format': 'json' }, /invalid syslog format/],
+    ['splunk', { 'splunk-url': 'https://me:word@localhost' }, /for splunk-url: use https/],
+    ['splunk', { 'splunk-token': 'word\r' }, /for splunk-token: remove line breaks/],
+    ['splunk', { 'splunk-format': 'xml' }, /use inline, json or raw/],
+    ['awslogs', { 'awslogs-region': 'localhost/' }, /for example eu-west-1/],
+    ['awslogs', { 'awslogs-credentials-endpoint': 'localhost' }, /use a path/],
+    [
+      'awslogs',
+      { 'awslogs-datetime-format': '%Y', 'awslogs-multiline-pattern': 'a' },
+      /exclude each other/,
+    ],
+    ['awslogs', { 'awslogs-datetime-format': '%q' }, /%q is not supported/],
+    ['awslogs', { 'awslogs-multiline-pattern': '(' }, /not a regular expression/],
+    ['gcplogs', { 'gcp-zone': 'a' }, /unknown log opt 'gcp-zone'/],
     ['gelf', {}, /gelf-address is a required parameter/],
     ['gelf', { 'gelf-address': 'udp://logs' }, /as proto:\/\/host:port/],
-    ['fluentd', { 'cache-disabled': 'true' }, /'cache-disabled' is not supported yet/],
+    [
+      'fluentd',
+      { 'cache-disabled': 'true' },
+      /'cache-disabled' is not supported: .*cache-max-size/,
+    ],
     ['journald', { mode: 'fast' }, /logging mode not supported: fast/],
     ['journald', { 'max-buffer-size': '1m' }, /only supported with 'mode=non-blocking'/],
   ];
   for (const [name, options, message] of refused) t.regex(refusal(name, options) ?? '', message);
+});
+
+test('eventPattern() reads the formats of strftime and the patterns of Go, and never throws', (t) => {
+  for (const [name, given, first] of [
+    ['datetime-format', '\\[%b %d, %Y %H:%M:%S%L\\]', '[May 01, 2017 19:00:01.123] a'],
+    ['multiline-pattern', '(?i)\\A(?P<level>info)', 'INFO a'],
+    ['multiline-pattern', '^[^[:space:]]', 'Error'],
+  ] as const) {
+    const pattern = eventPattern({ [`awslogs-${name}`]: given }) as RegExp;
+    t.regex(first, pattern);
+    t.notRegex('  at info', pattern);
+  }
+  const texts = fc.string({ unit: fc.constantFrom(...'%Yq\\()?i[]:*P<') });
+  fc.assert(fc.property(texts, (text) => void eventPattern({ 'awslogs-datetime-format': text })));
 });

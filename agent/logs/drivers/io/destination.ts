@@ -8,6 +8,7 @@ import type { Encoder } from '../encoder.ts';
 import { chunkOf, fluentdEncoder } from '../fluentd.ts';
 import { gelfEncoder } from '../gelf.ts';
 import { journaldEncoder } from '../journald.ts';
+import type { LineJoiner } from '../line-joiner.ts';
 import { type Origin, originOf } from '../origin.ts';
 import { syslogEncoder } from '../syslog.ts';
 import {
@@ -20,7 +21,15 @@ import {
 } from './transport.ts';
 
 /** Where a container's log goes, and in which form. */
-export type Destination = Readonly<{ encode: Encoder; transport: Transport }>;
+export type Destination = Readonly<{
+  encode: Encoder;
+  transport: Pick<Transport, 'send'> & Partial<Transport>;
+  /** Makes events of several lines before they are encoded. The last event ends after `holdMs` without a line. */
+  joiner?: LineJoiner;
+  holdMs?: number;
+  /** The pause after a small batch, so that the next one is larger. */
+  gatherMs?: number;
+}>;
 
 export type DestinationHost = Readonly<{
   hostname: string;
@@ -50,8 +59,10 @@ export function destinationOf(config: ContainerConfig, host: DestinationHost): D
       return syslog(origin, address, logOptions, host);
     case 'gelf':
       return gelf(origin, address, logOptions, host);
-    default:
+    case 'fluentd':
       return fluentd(origin, address, logOptions, host);
+    default:
+      throw new TypeError(`${logDriver} sends by HTTP`);
   }
 }
 

@@ -33,6 +33,10 @@ export class LogTail {
     return this.#place;
   }
 
+  get hasNewerFile(): boolean {
+    return this.#files.length > 1;
+  }
+
   /** The next lines, and the place after them; undefined when all there is was read. */
   next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
     return this.#turns.run(() => this.#next());
@@ -40,7 +44,11 @@ export class LogTail {
 
   /** Opens all that is there to read: it stays readable when the files are deleted. */
   open(): Promise<void> {
-    return this.#turns.run(() => this.#open());
+    return this.#turns.run(async () => {
+      await this.#open();
+      // Compressed files are unpacked into their folder, so that cannot wait.
+      for (const file of this.#files) await file.text();
+    });
   }
 
   /** Leaves out the oldest lines until at most so many bytes are still to be read; returns how many it left out. */
@@ -85,7 +93,11 @@ export class LogTail {
       return;
     }
     const { inode, offset, at } = this.#place;
-    const index = found.findIndex((file) => file.inode === inode);
+    // Compressing a file frees its inode for a later one.
+    const begins = await Promise.all(found.map((file) => file.firstAt()));
+    const index = found.findLastIndex(
+      (file, n) => file.inode === inode && begins[n] && begins[n] <= at,
+    );
     const { size } = (await (await found[index]?.text())?.stat()) ?? { size: 0 };
     if (index >= 0 && size >= offset) {
       await Promise.all(found.splice(0, index).map((file) => file.close()));

@@ -3,10 +3,10 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { redact } from '../../../../shared/redact.ts';
 import type { Address, Dial } from '../../../model/address.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { type Credentials, credentialsOf, hiddenOf, type SecretLookup } from '../credentials.ts';
-import { redact } from '../redact.ts';
 import { resolveAddress, type ServiceLookup } from '../resolve.ts';
 import { Names } from './names.ts';
 

@@ -1,14 +1,29 @@
 // Logs sent to receivers of this test, on addresses of its own.
+
 import { execFileSync, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
-import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { LogForwarders } from '../../../../agent/logs/drivers/forwarders.ts';
 import { destinationOf } from '../../../../agent/logs/drivers/io/destination.ts';
+import { LogTail } from '../../../../agent/logs/drivers/io/log-tail.ts';
+import { readPlace } from '../../../../agent/logs/drivers/io/place-file.ts';
 import { datagramTransport, tcpTransport } from '../../../../agent/logs/drivers/io/transport.ts';
+import { LineJoiner } from '../../../../agent/logs/drivers/line-joiner.ts';
 import type { ContainerConfig } from '../../../../agent/runtime/types.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -31,6 +46,19 @@ class Written {
       return `2026-12-02T01:02:03.${fraction}Z stdout F line ${this.#count}.\n`;
     });
     appendFileSync(join(this.folder, 'logs/log'), text.join(''));
+  }
+
+  /** As the log helper does. The next file has the same inode, as is usual on ext4. */
+  compress(): void {
+    const path = join(this.folder, 'logs/log');
+    const text = readFileSync(path);
+    const packed = gzipSync(text).fill(8, 3, 4); // the flag for a name
+    const name = Buffer.from(`${statSync(path).ino} ${text.subarray(0, 30)}\0`);
+    writeFileSync(
+      `${path}.1.gz`,
+      Buffer.concat([packed.subarray(0, 10), name, packed.subarray(10)]),
+    );
+    writeFileSync(path, '');
   }
 
   rotate(): void {
@@ -282,3 +310,49 @@ test('lines that Fluentd shall confirm are sent until it does', async (t) => {
   t.deepEqual(receiver.numbers(), [1, 2, 1, 2, 3]);
   await all.close();
 });
+
+test('a compressed file is told from a later one with its inode, and is read after its folder is gone', async (t) => {
+  const log = new Written(t);
+  const folder = join(log.folder, 'logs');
+  const next = async (tail: LogTail) => (await tail.next())?.lines.map(({ data }) => data).join('');
+  log.lines(2);
+  log.compress();
+  log.lines(1);
+  const first = new LogTail(folder);
+  t.deepEqual([await next(first), await next(first)], ['line 1.line 2.', 'line 3.']);
+  log.lines(1);
+  const [resumed, late] = [new LogTail(folder, first.place), new LogTail(folder)];
+  t.is(await next(resumed), 'line 4.');
+  await late.open();
+  rmSync(folder, { recursive: true });
+  t.is(await next(late), 'line 1.line 2.');
+  await Promise.all([first, resumed, late].map((tail) => tail.close()));
+});
+
+for (const end of ['silence', 'removal', 'stop'] as const) {
+  test(`an event of several lines counts as unsent until it is ended by ${end}`, async (t) => {
+    const log = new Written(t);
+    const sent: string[] = [];
+    const all = new LogForwarders({
+      destination: () => ({
+        encode: ({ data }) => [data],
+        transport: { send: async (packets) => void sent.push(...packets.map(String)) },
+        joiner: new LineJoiner(100, (lines) => lines.map(({ data }) => /[13]/.test(String(data)))),
+        holdMs: end === 'silence' ? 100 : Number.POSITIVE_INFINITY,
+      }),
+      clock: systemClock,
+      random: systemRandom,
+      log: silentLog,
+    });
+    const config = sentBy('');
+    log.lines(4);
+    all.follow(config, log.folder);
+    await until(() => sent.length > 0);
+    if (end !== 'silence') t.is(readPlace(log.folder), undefined);
+    if (end === 'removal') await all.release(config.id);
+    if (end === 'stop') await all.close();
+    await until(() => readPlace(log.folder) !== undefined);
+    t.deepEqual(sent, ['line 1.\nline 2.\n', 'line 3.\nline 4.\n']);
+    await all.close();
+  });
+}

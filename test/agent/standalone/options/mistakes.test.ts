@@ -160,7 +160,12 @@ test('storage has a size, and no other option', (t) => {
 });
 
 test('what is not there yet is refused by its name', (t) => {
-  t.regex(refusal({ LogConfig: { Type: 'splunk' } }), /^unimplemented: .*"splunk"/);
+  t.regex(refusal({ LogConfig: { Type: 'splunk' } }), /splunk needs splunk-url/);
+  t.regex(
+    refusal({ LogConfig: { Config: { 'splunk-index': 'a' } } }),
+    /'splunk-index' for json-file/,
+  );
+  t.regex(refusal({ LogConfig: { Type: 'etwlogs' } }), /^unimplemented: .*"etwlogs"/);
   const unknown = wrong("logger: no log driver named 'asdf' is registered");
   t.is(refusal({ LogConfig: { Type: 'asdf' } }), unknown);
   const optioned = (name: string, value: string) =>

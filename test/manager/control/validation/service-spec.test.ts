@@ -287,8 +287,8 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'TaskSpec: replicas-max-per-node cannot be negative',
   ],
   [
-    withTask({ logDriver: { name: 'splunk' } }),
-    'TaskSpec: log driver "splunk" is not supported yet: use json-file, local, none, journald, syslog, gelf or fluentd',
+    withTask({ logDriver: { name: 'etwlogs' } }),
+    'TaskSpec: log driver "etwlogs" is not supported yet: use json-file, local, none, journald, syslog, gelf, fluentd, splunk, awslogs or gcplogs',
     'unimplemented',
   ],
   // ---- update and rollback

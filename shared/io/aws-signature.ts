@@ -1,13 +1,18 @@
 import { createHash, createHmac } from 'node:crypto';
-import type { S3Keys } from '../../model/backup-target.ts';
 
-export type S3Request = Readonly<{
+export type AwsKeys = Readonly<{ id: string; secret: string; sessionToken: string }>;
+
+export type AwsRequest = Readonly<{
+  /** As AWS names it in signatures: `s3`, `logs`. */
+  service: string;
   method: string;
   /** With its port where the URL has one, as the header says it. */
   host: string;
   /** Not encoded yet. */
   path: string;
   query: Readonly<Record<string, string>>;
+  /** Further ones to sign, with names in lower case. */
+  headers?: Readonly<Record<string, string>>;
   /** SHA-256 of the body, in hex. */
   bodyHash: string;
   atMs: number;
@@ -18,9 +23,9 @@ export const EMPTY_HASH = sha256('');
 
 /** The target of a request and the headers that sign it, by AWS Signature Version 4. */
 export function signed(
-  { method, host, path, query, bodyHash, atMs }: S3Request,
+  { service, method, host, path, query, headers: own, bodyHash, atMs }: AwsRequest,
   region: string,
-  { id, secret, sessionToken }: S3Keys,
+  { id, secret, sessionToken }: AwsKeys,
 ): Readonly<{ target: string; headers: Readonly<Record<string, string>> }> {
   const time = new Date(atMs)
     .toISOString()
@@ -28,6 +33,7 @@ export function signed(
     .replaceAll(/[-:]/g, '');
   const day = time.slice(0, 8);
   const headers: Record<string, string> = {
+    ...own,
     host,
     'x-amz-content-sha256': bodyHash,
     'x-amz-date': time,
@@ -48,8 +54,8 @@ export function signed(
     names.join(';'),
     bodyHash,
   ].join('\n');
-  const scope = `${day}/${region}/s3/aws4_request`;
-  const key = [day, region, 's3', 'aws4_request'].reduce<Buffer | string>(
+  const scope = `${day}/${region}/${service}/aws4_request`;
+  const key = [day, region, service, 'aws4_request'].reduce<Buffer | string>(
     (from, part) => hmac(from, part),
     `AWS4${secret}`,
   );

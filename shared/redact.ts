@@ -2,8 +2,8 @@ const MAX_LENGTH = 300;
 const SHORTEST_SECRET = 3;
 
 /**
- * An error text of a source as it may be kept and shown: one line, at most 300 characters, without the secrets that the
- * source was given. Redis repeats the arguments of a command that it does not know, and AUTH may be such a one.
+ * An error text of a server as it may be kept and shown: one line, at most 300 characters, without the secrets that the
+ * server was given. Redis repeats the arguments of a command that it does not know, and AUTH may be such a one.
  */
 export function redact(text: string, secrets: readonly string[]): string {
   let clean = text;

@@ -1,0 +1,112 @@
+// Lines as the JSON that Docker's drivers send, and their batches.
+import { parseJson } from '../../../../shared/json-fields.ts';
+import { isOn } from '../../../../shared/model/http-log-options.ts';
+import { bytesOf, type Encoder, STDERR, textOf } from '../encoder.ts';
+import type { Origin } from '../origin.ts';
+
+export type Options = Readonly<Record<string, string>>;
+export type AwsEvent = Readonly<{ timestamp: number; message: string }>;
+
+/** Below the limits of a request: 1 MiB at CloudWatch, 1 MB by default at Splunk Cloud. */
+const BATCH_BYTES = 900_000;
+/** CloudWatch counts so many bytes for each event beside its text. */
+const AWS_OVERHEAD_BYTES = 26;
+export const AWS_EVENT_BYTES = 256 * 1024 - AWS_OVERHEAD_BYTES;
+const AWS_BATCH_EVENTS = 10_000;
+const AWS_BATCH_SPAN_MS = 24 * 3_600_000;
+
+/** Events of Splunk's HTTP Event Collector. */
+export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: Options): Encoder {
+  const format = options['splunk-format'];
+  const tag = options.tag === '' ? undefined : given;
+  const pairs = Object.entries(extra).map((pair) => pair.join('='));
+  const prefix = tag ? [tag, ...pairs] : pairs;
+  const attrs = pairs.length > 0 ? extra : undefined;
+  const common = {
+    host: hostname,
+    source: options['splunk-source'] || undefined,
+    sourcetype: options['splunk-sourcetype'] || undefined,
+    index: options['splunk-index'] || undefined,
+  };
+  return ({ data, at, stream }) => {
+    const text = textOf(data);
+    const time = `${Math.floor(Date.parse(at) / 1_000)}.${at.slice(20, 26)}`;
+    const packet = (event: string) => [bytesOf(withField('event', event, { time, ...common }))];
+    // The collector rejects blank events.
+    if (format === 'raw')
+      return text.trim() ? packet(JSON.stringify([...prefix, text].join(' '))) : [];
+    const line = format === 'json' && parseJson(text) !== undefined ? text : JSON.stringify(text);
+    return packet(
+      withField('line', line, { source: stream === STDERR ? 'stderr' : 'stdout', tag, attrs }),
+    );
+  };
+}
+
+/** Embeds JSON as text: parsing would round numbers beyond 2^53. `rest` has a field at least. */
+function withField(name: string, json: string, rest: object): string {
+  return `{"${name}":${json},${JSON.stringify(rest).slice(1)}`;
+}
+
+/** Events of CloudWatch Logs: none is empty or too long, though each invalid byte becomes three. */
+export const awsEncoder: Encoder = ({ data, at }) => {
+  const bytes = bytesOf(textOf(data));
+  const events: AwsEvent[] = [];
+  for (let from = 0; from < bytes.length; ) {
+    let to = from + AWS_EVENT_BYTES;
+    while (((bytes[to] ?? 0) & 0xc0) === 0x80) to -= 1; // not inside a character
+    events.push({ timestamp: Date.parse(at), message: textOf(bytes.subarray(from, to)) });
+    from = to;
+  }
+  return events
+    .filter(({ message }) => message !== '')
+    .map((event) => bytesOf(JSON.stringify(event)));
+};
+
+/** Batches for PutLogEvents, each in order of time and within one day. */
+export function awsBatches(packets: readonly Uint8Array[]): AwsEvent[][] {
+  const events = packets.map((packet): AwsEvent => JSON.parse(textOf(packet)));
+  return batches(
+    events.sort((a, b) => a.timestamp - b.timestamp),
+    ({ message }) => Buffer.byteLength(message) + AWS_OVERHEAD_BYTES,
+    (batch, { timestamp }) =>
+      batch.length < AWS_BATCH_EVENTS && timestamp - (batch[0]?.timestamp ?? 0) < AWS_BATCH_SPAN_MS,
+  );
+}
+
+/** Entries of Cloud Logging. It orders those of one time by their ids, and drops one that comes again after a failure. */
+export function gcpEncoder(origin: Origin, options: Options, idPrefix: string): Encoder {
+  const container = {
+    name: `/${origin.name}`,
+    id: origin.containerId,
+    imageName: origin.image,
+    imageId: origin.imageId,
+    created: new Date(origin.createdAtMs).toISOString(),
+    ...(isOn(options['gcp-log-cmd']) && { command: origin.command }),
+    ...(Object.keys(origin.extra).length > 0 && { metadata: origin.extra }),
+  };
+  let count = 0;
+  return ({ data, at }) => {
+    count += 1;
+    const insertId = `${idPrefix}-${count.toString(36).padStart(10, '0')}`;
+    const jsonPayload = { container, message: textOf(data) };
+    return [bytesOf(JSON.stringify({ timestamp: at, insertId, jsonPayload }))];
+  };
+}
+
+/** Splits items into the bodies of requests. */
+export function batches<T>(
+  items: readonly T[],
+  sizeOf: (item: T) => number,
+  mayJoin: (batch: readonly T[], item: T) => boolean = () => true,
+): T[][] {
+  const all: T[][] = [];
+  let bytes = 0;
+  for (const item of items) {
+    const [last, size] = [all.at(-1), sizeOf(item)];
+    const fits = last !== undefined && bytes + size <= BATCH_BYTES && mayJoin(last, item);
+    if (fits) last.push(item);
+    else all.push([item]);
+    bytes = fits ? bytes + size : size;
+  }
+  return all;
+}

@@ -1,0 +1,33 @@
+import type { Clock } from '../../../../shared/clock.ts';
+
+export type Lease<T> = Readonly<{ value: T; validMs: number }>;
+
+/** A value that is fetched again after half of its time. Callers share one fetch; a failure is not kept. */
+export class Expiring<T> {
+  readonly #clock: Clock;
+  readonly #fetch: () => Promise<Lease<T>>;
+  #kept: Readonly<{ value: T; untilMs: number }> | undefined;
+  #fetching: Promise<T> | undefined;
+
+  constructor(clock: Clock, fetch: () => Promise<Lease<T>>) {
+    this.#clock = clock;
+    this.#fetch = fetch;
+  }
+
+  async get(): Promise<T> {
+    if (this.#kept && this.#clock.monotonicMs() < this.#kept.untilMs) return this.#kept.value;
+    this.#fetching ??= this.#fetch()
+      .then(({ value, validMs }) => {
+        this.#kept = { value, untilMs: this.#clock.monotonicMs() + validMs / 2 };
+        return value;
+      })
+      .finally(() => {
+        this.#fetching = undefined;
+      });
+    return await this.#fetching;
+  }
+
+  forget(): void {
+    this.#kept = undefined;
+  }
+}

@@ -1,0 +1,119 @@
+import { existsSync } from 'node:fs';
+import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import type { AwsKeys } from '../../../../../shared/io/aws-signature.ts';
+import { readTextFile } from '../../../../../shared/io/text-file.ts';
+import { textOf } from '../../../../../shared/json-fields.ts';
+import { below } from '../addresses.ts';
+import { awsProfile } from '../aws-profile.ts';
+import { Expiring, type Lease } from '../expiring.ts';
+import type { CloudHost } from './cloud-host.ts';
+import type { Answer } from './exchange.ts';
+
+export type AwsAccount = Readonly<{ keys: Expiring<AwsKeys>; region: Expiring<string> }>;
+
+/** For values that name no end: a file may change. */
+const VALID_MS = 600_000;
+const ROLES = 'iam/security-credentials/';
+/** Going on past these would write logs under another identity than the one that was set up. */
+const UNSUPPORTED = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url'];
+
+/** Finds credentials and region in the order of AWS's own tools: environment, files, ECS, the instance. */
+export function awsAccount(host: CloudHost): AwsAccount {
+  const finding = <T>(find: (host: CloudHost) => Promise<Lease<T>>, advice: string) =>
+    new Expiring(host.clock, () =>
+      find(host).catch((cause: unknown) => {
+        throw new ShoalError('unavailable', `${advice}: ${messageOf(cause)}`, { cause });
+      }),
+    );
+  return {
+    keys: finding(
+      findKeys,
+      'no AWS credentials (use ~/.aws/credentials, AWS_ACCESS_KEY_ID or an instance role)',
+    ),
+    region: finding(findRegion, 'no AWS region (set awslogs-region)'),
+  };
+}
+
+/** Credentials at a path of the agent of ECS. */
+export async function containerKeys(host: CloudHost, path: string): Promise<Lease<AwsKeys>> {
+  return leaseOf(host, await host.metadata(below(host.addresses.awsContainers, path)));
+}
+
+async function findKeys(host: CloudHost): Promise<Lease<AwsKeys>> {
+  const { env } = host;
+  const fixed = fixedKeys((name) => env[name.toUpperCase()]) ?? (await profileKeys(host));
+  if (fixed !== undefined) return { value: fixed, validMs: VALID_MS };
+  const path = env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI;
+  if (path) return containerKeys(host, path);
+  const [role] = (await ofInstance(host, ROLES)).text.split('\n');
+  return leaseOf(host, await ofInstance(host, `${ROLES}${role}`));
+}
+
+async function profileKeys(host: CloudHost): Promise<AwsKeys | undefined> {
+  const profile = await readProfile(host);
+  const other =
+    UNSUPPORTED.find((name) => profile.has(name)) ??
+    ['AWS_WEB_IDENTITY_TOKEN_FILE', 'AWS_CONTAINER_CREDENTIALS_FULL_URI'].find(
+      (name) => host.env[name],
+    );
+  if (other !== undefined) throw new ShoalError('unimplemented', `${other} is not supported`);
+  return fixedKeys((name) => profile.get(name));
+}
+
+function fixedKeys(setting: (name: string) => string | undefined): AwsKeys | undefined {
+  const [id, secret] = [setting('aws_access_key_id'), setting('aws_secret_access_key')];
+  return id && secret
+    ? { id, secret, sessionToken: setting('aws_session_token') ?? '' }
+    : undefined;
+}
+
+async function findRegion(host: CloudHost): Promise<Lease<string>> {
+  const value =
+    host.env.AWS_REGION ||
+    host.env.AWS_DEFAULT_REGION ||
+    (await readProfile(host)).get('region') ||
+    (await ofInstance(host, 'placement/region')).text.trim();
+  return { value, validMs: Number.POSITIVE_INFINITY };
+}
+
+async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string, string>> {
+  const name = env.AWS_PROFILE || 'default';
+  const read = async (path: string, section: string) =>
+    existsSync(path) ? awsProfile((await readTextFile(path)).text, section) : [];
+  return new Map([
+    ...(await read(
+      env.AWS_CONFIG_FILE || `${home}/.aws/config`,
+      name === 'default' ? name : `profile ${name}`,
+    )),
+    ...(await read(env.AWS_SHARED_CREDENTIALS_FILE || `${home}/.aws/credentials`, name)),
+  ]);
+}
+
+/** Asks the metadata service of EC2: with a session (IMDSv2) where it gives one. */
+async function ofInstance({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
+  const base = addresses.awsMetadata;
+  if (base === undefined) throw new ShoalError('unavailable', 'AWS_EC2_METADATA_DISABLED is set');
+  const session = await metadata(below(base, 'latest/api/token'), {
+    method: 'PUT',
+    headers: { 'x-aws-ec2-metadata-token-ttl-seconds': '60' },
+  });
+  const headers = session.status === 200 ? { 'x-aws-ec2-metadata-token': session.text } : {};
+  const answer = await metadata(below(base, `latest/meta-data/${path}`), { headers });
+  if (answer.status === 200) return answer;
+  throw new ShoalError(
+    'unavailable',
+    `the metadata service answered with status ${answer.status} for ${path}`,
+  );
+}
+
+function leaseOf({ clock }: CloudHost, { status, fields }: Answer): Lease<AwsKeys> {
+  const [id, secret] = [textOf(fields.AccessKeyId), textOf(fields.SecretAccessKey)];
+  if (id === '' || secret === '') {
+    throw new ShoalError(
+      'unavailable',
+      `the credentials endpoint answered with status ${status} and no keys`,
+    );
+  }
+  const validMs = Date.parse(textOf(fields.Expiration)) - clock.now() || VALID_MS;
+  return { value: { id, secret, sessionToken: textOf(fields.Token) }, validMs };
+}

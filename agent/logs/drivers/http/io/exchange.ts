@@ -1,0 +1,46 @@
+import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import { type JsonFields, jsonFields } from '../../../../../shared/json-fields.ts';
+import { redact } from '../../../../../shared/redact.ts';
+import {
+  HttpClient,
+  type HttpOptions,
+  type HttpRequest,
+  readBody,
+} from '../../../../image/io/http.ts';
+
+export type Answer = Readonly<{ status: number; text: string; fields: JsonFields }>;
+/** One request and its whole answer. Throws ShoalError `unavailable` when there is none in time. */
+export type Exchange = (url: string, request?: Omit<HttpRequest, 'signal'>) => Promise<Answer>;
+
+const ANSWER_MAX_BYTES = 1 << 20;
+
+export function exchangeBy(options: HttpOptions, withinMs = 30_000): Exchange {
+  const client = new HttpClient(options);
+  return async (url, request) => {
+    const signal = AbortSignal.timeout(withinMs);
+    try {
+      const response = await client.fetch(url, { ...request, signal, redirect: 'manual' });
+      const text = (await readBody(response, ANSWER_MAX_BYTES)).toString();
+      return { status: response.status, text, fields: jsonFields(text) };
+    } catch (error) {
+      // The client's own message has advice for registries, and the path, which is a secret at ECS.
+      const cause = error instanceof Error ? error.cause : undefined;
+      const why = signal.aborted
+        ? `no answer within ${withinMs / 1_000} s`
+        : messageOf(cause ?? '') || messageOf(error);
+      const { origin, pathname } = new URL(url);
+      throw new ShoalError('unavailable', `${origin}: ${redact(why, [pathname])}`, { cause });
+    }
+  };
+}
+
+/** The error for an answer that is no success, without the secrets that the request had. */
+export function refusal(
+  who: string,
+  { status, text }: Answer,
+  secrets: readonly string[],
+): ShoalError {
+  // Some writers of JSON escape slashes.
+  const said = redact(text.replaceAll('\\/', '/'), secrets);
+  return new ShoalError('unavailable', `${who} answered with status ${status}: ${said}`);
+}

@@ -1,0 +1,72 @@
+import { ShoalError } from '../../../../../shared/errors.ts';
+import { textOf } from '../../encoder.ts';
+import type { Destination } from '../../io/destination.ts';
+import type { Origin } from '../../origin.ts';
+import { below } from '../addresses.ts';
+import { batches, gcpEncoder, type Options } from '../events.ts';
+import { type CloudHost, REJECTED } from './cloud-host.ts';
+import { refusal } from './exchange.ts';
+import type { GoogleAccount } from './google-account.ts';
+
+/** Docker's: queries and sinks that were made for it keep working. */
+const LOG_NAME = 'gcplogs-docker-driver';
+
+export function gcplogs(
+  origin: Origin,
+  options: Options,
+  host: CloudHost,
+  account: GoogleAccount,
+): Destination {
+  const write = async (packets: readonly Uint8Array[]): Promise<void> => {
+    const body = JSON.stringify(await requestOf(packets, options, account));
+    const token = await account.token.get();
+    const answer = await host.remote(below(host.addresses.googleLogging, 'v2/entries:write'), {
+      method: 'POST',
+      headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+      body,
+    });
+    if (answer.status === 200) return;
+    if (answer.status === 401 || answer.status === 403) account.token.forget();
+    const error = refusal('Cloud Logging', answer, [token]);
+    // With this detail the valid entries were written.
+    if (answer.status !== 400 || !answer.text.includes('WriteLogEntriesPartialErrors')) throw error;
+    host.log.warn(REJECTED, { error: error.message });
+  };
+  return {
+    encode: gcpEncoder(origin, options, Buffer.from(host.random.bytes(8)).toString('hex')),
+    transport: {
+      async send(packets) {
+        for (const batch of batches(packets, ({ length }) => length)) await write(batch);
+      },
+    },
+  };
+}
+
+async function requestOf(
+  packets: readonly Uint8Array[],
+  options: Options,
+  account: GoogleAccount,
+): Promise<object> {
+  const machine = await account.machine.get();
+  const project = options['gcp-project'] || machine?.project;
+  if (!project) {
+    account.machine.forget();
+    throw new ShoalError('unavailable', 'no metadata service names a project: set gcp-project');
+  }
+  const { 'gcp-meta-zone': zone, 'gcp-meta-name': name, 'gcp-meta-id': id } = options;
+  const instance = machine?.instance ?? (zone || name || id ? { zone, name, id } : undefined);
+  return {
+    logName: `projects/${project}/logs/${LOG_NAME}`,
+    resource: instance
+      ? {
+          type: 'gce_instance',
+          labels: { instance_id: instance.id ?? '', zone: instance.zone ?? '' },
+        }
+      : { type: 'global', labels: { project_id: project } },
+    partialSuccess: true,
+    entries: packets.map((packet) => {
+      const entry: { jsonPayload: object } = JSON.parse(textOf(packet));
+      return { ...entry, jsonPayload: { instance, ...entry.jsonPayload } };
+    }),
+  };
+}

@@ -1,0 +1,118 @@
+import { sign } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import { readTextFile } from '../../../../../shared/io/text-file.ts';
+import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json-fields.ts';
+import { below } from '../addresses.ts';
+import { Expiring, type Lease } from '../expiring.ts';
+import type { CloudHost } from './cloud-host.ts';
+import { type Answer, refusal } from './exchange.ts';
+
+/** A machine of Compute Engine. */
+type Machine = Readonly<{
+  project: string;
+  instance: Readonly<{ zone: string; name: string; id: string }>;
+}>;
+export type GoogleAccount = Readonly<{
+  token: Expiring<string>;
+  machine: Expiring<Machine | undefined>;
+}>;
+
+const SCOPE = 'https://www.googleapis.com/auth/logging.write';
+const HOUR_S = 3_600;
+
+/** Google's application default credentials: a file, else the account of the machine. */
+export function googleAccount(host: CloudHost): GoogleAccount {
+  return {
+    token: new Expiring(host.clock, () => findToken(host)),
+    machine: new Expiring(host.clock, () => findMachine(host)),
+  };
+}
+
+async function findMachine(host: CloudHost): Promise<Lease<Machine | undefined>> {
+  const read = async (path: string): Promise<string> => (await ofMachine(host, path)).text.trim();
+  try {
+    const project = await read('project/project-id');
+    const [zone, name, id] = await Promise.all([
+      read('instance/zone'),
+      read('instance/name'),
+      read('instance/id'),
+    ]);
+    const instance = { zone: zone.replace(/^.*\//, ''), name, id };
+    return { value: { project, instance }, validMs: Number.POSITIVE_INFINITY };
+  } catch (error) {
+    host.log.debug('this host is not a machine of Compute Engine', { error: messageOf(error) });
+    return { value: undefined, validMs: HOUR_S * 1_000 };
+  }
+}
+
+async function findToken(host: CloudHost): Promise<Lease<string>> {
+  const usual = `${host.home}/.config/gcloud/application_default_credentials.json`;
+  const path = host.env.GOOGLE_APPLICATION_CREDENTIALS || (existsSync(usual) ? usual : '');
+  try {
+    const { fields } = await (path
+      ? byFile(host, path)
+      : ofMachine(host, 'instance/service-accounts/default/token'));
+    const value = textOf(fields.access_token);
+    if (value === '') throw new ShoalError('unavailable', 'the answer has no access token');
+    return { value, validMs: (Number(fields.expires_in) || HOUR_S) * 1_000 };
+  } catch (cause) {
+    const what = path
+      ? `cannot sign in to Google with ${path}`
+      : 'no Google credentials (use GOOGLE_APPLICATION_CREDENTIALS or a service account of the machine)';
+    throw new ShoalError('unavailable', `${what}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+async function byFile({ addresses, clock, remote }: CloudHost, path: string): Promise<Answer> {
+  const file = jsonFields((await readTextFile(path)).text);
+  const url = textOf(file.token_uri) || addresses.googleToken;
+  const grant = grantOf(file, url, Math.floor(clock.now() / 1_000));
+  const answer = await remote(url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/x-www-form-urlencoded' },
+    body: new URLSearchParams(grant).toString(),
+  });
+  if (answer.status === 200) return answer;
+  throw refusal(
+    url,
+    answer,
+    Object.values(grant).flatMap((value) => [value, encodeURIComponent(value)]),
+  );
+}
+
+/** OAuth 2.0: a refresh token for a person (RFC 6749), a signed JWT for a service account (RFC 7523). */
+function grantOf(file: JsonFields, aud: string, iat: number): Record<string, string> {
+  if (file.type === 'authorized_user') {
+    return {
+      grant_type: 'refresh_token',
+      client_id: textOf(file.client_id),
+      client_secret: textOf(file.client_secret),
+      refresh_token: textOf(file.refresh_token),
+    };
+  }
+  if (file.type !== 'service_account') {
+    throw new ShoalError(
+      'invalid-argument',
+      'use a JSON file of the type service_account or authorized_user',
+    );
+  }
+  const content = [
+    { alg: 'RS256', typ: 'JWT', kid: file.private_key_id },
+    { iss: file.client_email, scope: SCOPE, aud, iat, exp: iat + HOUR_S },
+  ]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+    .join('.');
+  const signature = sign('sha256', Buffer.from(content), textOf(file.private_key));
+  return {
+    grant_type: 'urn:ietf:params:oauth:grant-type:jwt-bearer',
+    assertion: `${content}.${signature.toString('base64url')}`,
+  };
+}
+
+async function ofMachine({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
+  const url = below(addresses.googleMetadata, `computeMetadata/v1/${path}`);
+  const answer = await metadata(url, { headers: { 'metadata-flavor': 'Google' } });
+  if (answer.status !== 200) throw refusal('the metadata service', answer, []);
+  return answer;
+}

@@ -1,0 +1,39 @@
+import type { HttpLogDriver } from '../../../../../shared/model/http-log-options.ts';
+import type { ContainerConfig } from '../../../../runtime/types.ts';
+import type { Destination } from '../../io/destination.ts';
+import { originOf } from '../../origin.ts';
+import { awsAccount } from './aws-account.ts';
+import { awslogs } from './awslogs.ts';
+import type { CloudHost, HttpLogHost } from './cloud-host.ts';
+import { exchangeBy } from './exchange.ts';
+import { gcplogs } from './gcplogs.ts';
+import { googleAccount } from './google-account.ts';
+import { splunk } from './splunk.ts';
+
+export type HttpDestinations = (driver: HttpLogDriver, config: ContainerConfig) => Destination;
+
+/** Outside of a cloud nothing answers at the address of the metadata service. */
+const METADATA_MS = 5_000;
+/** Clouds have quotas of requests. */
+const GATHER_MS = 1_000;
+
+/** Nothing is contacted before a container has printed a line. */
+export function httpDestinations(given: HttpLogHost): HttpDestinations {
+  const shared: CloudHost = {
+    ...given,
+    remote: exchangeBy({ proxies: given.proxies }),
+    metadata: exchangeBy({}, METADATA_MS),
+  };
+  const [aws, google] = [awsAccount(shared), googleAccount(shared)];
+  return (driver, config) => {
+    const { id, logOptions = {} } = config;
+    const origin = originOf(config, shared.hostname);
+    const host = { ...shared, log: shared.log.with({ container: id, driver }) };
+    const drivers = {
+      splunk: () => splunk(origin, logOptions, host),
+      awslogs: () => awslogs(origin, logOptions, host, aws),
+      gcplogs: () => gcplogs(origin, logOptions, host, google),
+    };
+    return { ...drivers[driver](), gatherMs: GATHER_MS };
+  };
+}

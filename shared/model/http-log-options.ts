@@ -1,0 +1,124 @@
+import { eventPattern } from './log-event-pattern.ts';
+
+type Options = Readonly<Record<string, string>>;
+
+/** Docker's options of the log drivers that send by HTTP. */
+export const HTTP_LOG_OPTIONS = {
+  splunk: [
+    'splunk-url',
+    'splunk-token',
+    'splunk-source',
+    'splunk-sourcetype',
+    'splunk-index',
+    'splunk-capath',
+    'splunk-caname',
+    'splunk-insecureskipverify',
+    'splunk-format',
+    'splunk-gzip',
+    'splunk-gzip-level',
+    'splunk-index-acknowledgment',
+  ],
+  awslogs: [
+    'awslogs-region',
+    'awslogs-endpoint',
+    'awslogs-group',
+    'awslogs-stream',
+    'awslogs-create-group',
+    'awslogs-create-stream',
+    'awslogs-datetime-format',
+    'awslogs-multiline-pattern',
+    'awslogs-credentials-endpoint',
+    'awslogs-format',
+    'awslogs-force-flush-interval-seconds',
+  ],
+  gcplogs: ['gcp-project', 'gcp-log-cmd', 'gcp-meta-zone', 'gcp-meta-name', 'gcp-meta-id'],
+} as const;
+export type HttpLogDriver = keyof typeof HTTP_LOG_OPTIONS;
+
+const REQUIRED: Readonly<Record<HttpLogDriver, readonly string[]>> = {
+  splunk: ['splunk-url', 'splunk-token'],
+  awslogs: ['awslogs-group'],
+  gcplogs: [],
+};
+
+type Form = readonly [pattern: RegExp, advice: string];
+const SWITCH: Form = [/^([01tf]|true|false)$/i, 'true or false'];
+const FORMS: Readonly<Record<string, Form>> = {
+  'splunk-insecureskipverify': SWITCH,
+  'splunk-verify-connection': SWITCH,
+  'splunk-index-acknowledgment': SWITCH,
+  'splunk-gzip': SWITCH,
+  'splunk-gzip-level': [/^(-1|\d)$/, '-1 to 9'],
+  'splunk-format': [/^(inline|json|raw)$/, 'inline, json or raw'],
+  // These two become parts of addresses that get the host's credentials, or give them.
+  'awslogs-region': [/^[a-z]+(-[a-z]+)+-\d+$/, 'for example eu-west-1'],
+  'awslogs-credentials-endpoint': [/^\/\S*$/, 'a path, for example /v2/credentials/ID'],
+  'awslogs-group': [/^[\w./#-]{1,512}$/, 'up to 512 letters, digits and _-/.#'],
+  'awslogs-stream': [/^[^:*]{1,512}$/, 'up to 512 characters other than : and *'],
+  'awslogs-create-group': SWITCH,
+  'awslogs-create-stream': SWITCH,
+  'awslogs-format': [/^json\/emf$/, 'json/emf'],
+  'awslogs-force-flush-interval-seconds': [/^[1-9]\d{0,4}$/, '1 to 99999'],
+  'gcp-project': [/^[\w.:-]+$/, 'the id of a project'],
+  'gcp-log-cmd': SWITCH,
+};
+const ONE_OF = ['awslogs-datetime-format', 'awslogs-multiline-pattern', 'awslogs-format'];
+
+export function isHttpLogDriver(name: string): name is HttpLogDriver {
+  return Object.hasOwn(HTTP_LOG_OPTIONS, name);
+}
+
+/** Reads a switch in any of Docker's spellings. */
+export function isOn(value: string | undefined): boolean {
+  return /^(1|t|true)$/i.test(value ?? '');
+}
+
+/** Names a required option that is absent. Only a host can judge that: its settings may have the option. */
+export function missingHttpLogOption(driver: HttpLogDriver, options: Options): string | undefined {
+  const name = REQUIRED[driver].find((each) => !options[each]);
+  return (
+    name && `log driver ${driver} needs ${name}: set it by --log-opt, or in log-opts of the host`
+  );
+}
+
+/** Describes the first wrong value. Never repeats a token, or a URL, which may hold one. */
+export function wrongHttpLogOption(options: Options): string | undefined {
+  for (const [name, [pattern, advice]] of Object.entries(FORMS)) {
+    const value = options[name];
+    if (value && !pattern.test(value)) {
+      return `invalid value for ${name}: ${JSON.stringify(value)}: use ${advice}`;
+    }
+  }
+  if (/[^\x20-\x7e]/.test(options['splunk-token'] ?? '')) {
+    return 'invalid value for splunk-token: remove line breaks, byte-order marks and other characters that are not printable ASCII';
+  }
+  for (const name of ['splunk-url', 'awslogs-endpoint']) {
+    const url = options[name];
+    if (url && !isOrigin(name === 'splunk-url' ? url : withScheme(url))) {
+      return `invalid value for ${name}: use https://HOST[:PORT] or http://HOST[:PORT]`;
+    }
+  }
+  const [one, other] = ONE_OF.filter((name) => options[name]);
+  if (other !== undefined) return `${one} and ${other} exclude each other: use one of them`;
+  const pattern = eventPattern(options);
+  return typeof pattern === 'string' ? pattern : undefined;
+}
+
+/** Endpoints of AWS may be bare host names. */
+export function withScheme(endpoint: string): string {
+  return endpoint.includes('://') ? endpoint : `https://${endpoint}`;
+}
+
+/** Options that choose who gets credentials of the host, or which ones are used. */
+export function credentialOptions(options: Options): string[] {
+  const ofSplunk = ['splunk-url', 'splunk-insecureskipverify', 'splunk-caname'];
+  return [
+    'awslogs-endpoint',
+    'awslogs-credentials-endpoint',
+    ...(options['splunk-token'] ? [] : ofSplunk),
+  ].filter((name) => name in options);
+}
+
+function isOrigin(text: string): boolean {
+  return /^https?:\/\/[^\s/\\@?#]+\/?$/.test(text) && URL.canParse(text);
+}

@@ -1,0 +1,78 @@
+const DAYS = 'Monday Tuesday Wednesday Thursday Friday Saturday Sunday'.split(' ');
+const MONTHS =
+  'January February March April May June July August September October November December'.split(
+    ' ',
+  );
+const short = (names: readonly string[]): string => names.map((name) => name.slice(0, 3)).join('|');
+
+/** The codes of strftime that `awslogs-datetime-format` has. As in Docker, `%L` includes its dot. */
+const TIME_CODES: Readonly<Record<string, string>> = {
+  Y: '\\d{4}',
+  y: '\\d\\d',
+  m: '0[1-9]|1[012]',
+  B: MONTHS.join('|'),
+  b: short(MONTHS),
+  d: '0[1-9]|[12]\\d|3[01]',
+  j: '[0-3]\\d\\d',
+  A: DAYS.join('|'),
+  a: short(DAYS),
+  w: '[0-6]',
+  H: '[01]\\d|2[0-3]',
+  I: '0\\d|1[012]',
+  p: 'AM|PM',
+  M: '[0-5]\\d',
+  S: '[0-5]\\d',
+  L: '\\.\\d{3}',
+  f: '\\d{6}',
+  z: '[-+]\\d{4}',
+  Z: 'UTC|[A-Z]{1,4}T',
+  '%': '%',
+};
+
+/** Go's spellings that JavaScript would read as something else. */
+const FROM_GO: Readonly<Record<string, string>> = {
+  '\\A': '^',
+  '\\z': '$',
+  '(?P<': '(?<',
+  '[:alnum:]': 'A-Za-z0-9',
+  '[:alpha:]': 'A-Za-z',
+  '[:blank:]': ' \\t',
+  '[:digit:]': '0-9',
+  '[:graph:]': '!-~',
+  '[:lower:]': 'a-z',
+  '[:print:]': ' -~',
+  '[:punct:]': '!-/:-@\\[-`{-~',
+  '[:space:]': '\\s',
+  '[:upper:]': 'A-Z',
+  '[:word:]': '\\w',
+  '[:xdigit:]': '0-9A-Fa-f',
+};
+const GO_PART = /\\.|\(\?P<|\[:\^?[a-z]+:\]/g;
+
+/** Matches the first line of an event of `awslogs`. Undefined: each line is one. A string says why the option is wrong. */
+export function eventPattern(
+  options: Readonly<Record<string, string>>,
+): RegExp | string | undefined {
+  const isTime = Boolean(options['awslogs-datetime-format']);
+  const name = isTime ? 'awslogs-datetime-format' : 'awslogs-multiline-pattern';
+  const given = options[name];
+  if (!given) return undefined;
+  const unknown: string[] = [];
+  const timeCode = (whole: string, code: string): string => {
+    if (TIME_CODES[code] === undefined) unknown.push(whole);
+    return `(?:${TIME_CODES[code]})`;
+  };
+  const [head = '', flags = ''] = /^\(\?([ims]+)\)/.exec(given) ?? [];
+  const source = given.slice(head.length).replace(GO_PART, (part) => {
+    if (FROM_GO[part] === undefined && /^(\[|\\[pPQ])/.test(part)) unknown.push(part);
+    return FROM_GO[part] ?? part;
+  });
+  const whole = isTime ? source.replace(/%(.)/g, timeCode) : source;
+  const wrong = `invalid value for ${name}: "${given}"`;
+  if (unknown.length > 0) return `${wrong}: ${unknown[0]} is not supported`;
+  try {
+    return new RegExp(whole, flags);
+  } catch {
+    return `${wrong} is not a regular expression`;
+  }
+}
