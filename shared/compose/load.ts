@@ -1,4 +1,5 @@
 import { isShoalError, messageOf, ShoalError } from '../errors.ts';
+import { parseJson } from '../json-fields.ts';
 import { check, type Note, noteText } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
 import { envOfFile } from './env-file.ts';
@@ -18,7 +19,8 @@ import {
   wrongAt,
 } from './node.ts';
 import { absolutePath, folderOf } from './paths.ts';
-import { PlaceError, type Tree } from './reader.ts';
+import { seccompFile } from './privileges.ts';
+import { isTree, PlaceError, type Tree } from './reader.ts';
 
 /** What compose files refer to. */
 export interface ComposeFiles {
@@ -60,7 +62,7 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
   }
-  const found = withPaths(file, options.variables.HOME ?? '');
+  const found = withPaths(withSeccompProfiles(file, options), options.variables.HOME ?? '');
   const places = placesOf(found);
   return {
     tree: plainTree(found),
@@ -341,6 +343,28 @@ function variablesOf(
       });
     }
     return [name, { value, place }];
+  });
+}
+
+/** A service carries its seccomp profile itself: the file is not on the hosts. */
+function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Node {
+  const inlined = (option: Node): Node => {
+    const name = seccompFile(String(option.value));
+    if (name === undefined) return option;
+    const path = absolutePath(option.place.folder, name, variables.HOME);
+    const text = files.text(path);
+    if (text === undefined) throw wrongAt(option.place, `${path} does not exist`);
+    if (!isTree(parseJson(text)))
+      throw wrongAt(option.place, `${path} is not a seccomp profile in JSON`);
+    return { ...option, value: `seccomp=${text.trim().replaceAll(/\n\s*/g, '')}` };
+  };
+  return withPart(file, 'services', (_, service) => {
+    const all = childOf(service, 'security_opt');
+    if (all === undefined || !isList(all.value)) return service;
+    return withEntries(service, [
+      ...entriesOf(service),
+      ['security_opt', { ...all, value: all.value.map(inlined) }],
+    ]);
   });
 }
 

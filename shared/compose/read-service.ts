@@ -2,6 +2,7 @@ import { messageOf } from '../errors.ts';
 import { withTag } from '../model/image-digest.ts';
 import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';
+import { readPrivileges, readSwap } from './privileges.ts';
 import { Entry, PlaceError, wrong } from './reader.ts';
 import {
   type ContainerSpec,
@@ -43,6 +44,7 @@ export function readService(name: string, service: Entry, around: Surroundings):
     ...service.at('pids_limit').as('Pids', ({ number }) => Math.max(number, 0)),
     ...resources(deploy.at('resources').at('limits')),
   };
+  const swap = readSwap(service, limits.MemoryBytes);
   const reservations = {
     ...service.at('mem_reservation').as('MemoryBytes', ({ bytes }) => bytes),
     ...resources(deploy.at('resources').at('reservations')),
@@ -59,10 +61,11 @@ export function readService(name: string, service: Entry, around: Surroundings):
     TaskTemplate: {
       ContainerSpec: container(service, ofStack, around),
       // Empty ones count: without them docker's next deployment of a stack would replace all tasks.
-      ...((stack !== '' || isFilled(limits) || isFilled(reservations)) && {
+      ...((stack !== '' || [limits, reservations, swap].some(isFilled)) && {
         Resources: {
           ...(isFilled(limits) && { Limits: limits }),
           ...(isFilled(reservations) && { Reservations: reservations }),
+          ...swap,
         },
       }),
       ...restart(service, isJob),
@@ -230,6 +233,7 @@ function container(
       ),
       ...at('oom_score_adj').as('OomScoreAdj', ({ number }) => number),
       ...(around.stack !== '' && { Privileges: { NoNewPrivileges: false } }),
+      ...at('security_opt').as('Privileges', ({ texts }) => readPrivileges(texts)),
       ...at('group_add').as('Groups', ({ texts }) => texts),
       ...at('healthcheck').as('Healthcheck', healthcheck),
       ...(mounts.length > 0 && { Mounts: mounts }),

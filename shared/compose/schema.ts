@@ -1,4 +1,5 @@
 import { shortPorts } from './ports.ts';
+import { securityRemark } from './privileges.ts';
 import {
   anything,
   bytes,
@@ -174,8 +175,8 @@ const service = keys({
   mac_address: idle(),
   mem_limit: bytes,
   mem_reservation: bytes,
-  mem_swappiness: idle(),
-  memswap_limit: idle(),
+  mem_swappiness: number,
+  memswap_limit: text,
   models: idle(),
   network_mode: idle(
     'for the network of the hosts declare an external network with the name "host", and attach it',
@@ -229,7 +230,7 @@ const service = keys({
   runtime: idle(),
   scale: count,
   secrets: files,
-  security_opt: idle(),
+  security_opt: list(remarked(securityRemark)),
   shm_size: idle('use volumes: [{type: tmpfs, target: /dev/shm, tmpfs: {size: 64m}}]'),
   stdin_open: flag,
   stop_grace_period: duration,

@@ -44,6 +44,20 @@ export type FileReference = Readonly<{
   ConfigName?: string;
 }>;
 
+export type PrivilegesSpec = Readonly<{
+  NoNewPrivileges?: boolean;
+  /** `Profile` is in base64. */
+  Seccomp?: Readonly<{ Mode?: string; Profile?: string }>;
+  AppArmor?: Readonly<{ Mode?: string }>;
+  SELinuxContext?: Readonly<{
+    Disable: boolean;
+    User: string;
+    Role: string;
+    Type: string;
+    Level: string;
+  }> | null;
+}>;
+
 export type ContainerSpec = Readonly<{
   Image?: string;
   Labels?: Words;
@@ -79,7 +93,7 @@ export type ContainerSpec = Readonly<{
     StartInterval?: number;
     Retries?: number;
   }>;
-  Privileges?: Readonly<{ NoNewPrivileges?: boolean }>;
+  Privileges?: PrivilegesSpec;
   Mounts?: readonly MountSpec[];
   Secrets?: readonly FileReference[];
   Configs?: readonly FileReference[];
@@ -103,7 +117,12 @@ export type ServiceSpec = Readonly<{
   }>;
   TaskTemplate: Readonly<{
     ContainerSpec?: ContainerSpec;
-    Resources?: Readonly<{ Limits?: ResourcesSpec; Reservations?: ResourcesSpec }>;
+    Resources?: Readonly<{
+      Limits?: ResourcesSpec;
+      Reservations?: ResourcesSpec;
+      SwapBytes?: number;
+      MemorySwappiness?: number;
+    }>;
     RestartPolicy?: Readonly<{
       Condition?: string;
       Delay?: number;

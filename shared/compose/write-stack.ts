@@ -1,5 +1,6 @@
 import { withTag } from '../model/image-digest.ts';
 import { escaped } from './interpolate.ts';
+import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
 import {
   type ContainerSpec,
@@ -95,6 +96,7 @@ function serviceTree(
   return tree({
     image: imageOf(spec),
     ...containerTree(container, parts),
+    ...writePrivilegesAndSwap(task),
     networks:
       isDefault && !hasOptions
         ? undefined

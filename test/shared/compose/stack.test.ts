@@ -21,6 +21,9 @@ services:
     ulimits: {nofile: 1024, nproc: {soft: 10, hard: 20}}
     extra_hosts: ["db:10.0.0.5"]
     stop_grace_period: 1m
+    security_opt: ["no-new-privileges:true", 'seccomp={"é": 1}', "apparmor:unconfined", "label=level:s0:c1", "label:type:a_t"]
+    memswap_limit: 1g
+    mem_swappiness: 0
     logging: {driver: json-file, options: {max-size: 10m}}
     x-autoscale: {max: 9, cpu: 60%}
     deploy:
@@ -254,4 +257,27 @@ test('keys of compose that the docker client does not know have their effect', (
     },
   });
   t.deepEqual(needs, [{ service: 'shop_web', on: 'shop_once', until: 'completed' }]);
+});
+
+test('security_opt and swap reach the service; options that cannot are named', (t) => {
+  const file = (keys: string) => `services: {a: {image: a, ${keys}}}`;
+  const main = file(
+    'mem_limit: 64m, memswap_limit: 96m, security_opt: [seccomp=p.json, apparmor=mine, "label:disable"]',
+  );
+  const { tree, notes } = loadFiles({ main, 'p.json': '{\n  "a": 1\n}\n' });
+  t.like(stackOf(tree).services[0]?.TaskTemplate, {
+    Resources: { SwapBytes: 2 ** 25 },
+    ContainerSpec: {
+      Privileges: {
+        Seccomp: { Mode: 'custom', Profile: btoa('{"a": 1}') },
+        SELinuxContext: { Disable: true },
+        AppArmor: undefined,
+      },
+    },
+  });
+  t.is(notes.length, 1);
+  t.regex(notes.map(noteText).join(), /security_opt.1.* has no effect/);
+  t.throws(() => loadFiles({ main }), { message: /p\.json does not exist/ });
+  t.throws(() => loadFiles({ main, 'p.json': 'a' }), { message: /not a seccomp profile/ });
+  t.throws(() => stackOf(file('memswap_limit: 1g')), { message: /set mem_limit too/ });
 });

@@ -1,0 +1,100 @@
+// `security_opt` and swap of a compose file as fields of a service, and back.
+import { type Entry, type Tree, wrong } from './reader.ts';
+import type { PrivilegesSpec, ServiceSpec } from './spec.ts';
+
+const LABEL_PARTS = ['User', 'Role', 'Type', 'Level'] as const;
+
+export function readPrivileges(options: readonly string[]): PrivilegesSpec {
+  let all: PrivilegesSpec = { NoNewPrivileges: false };
+  for (const option of options) all = { ...all, ...privilegeOf(option, all) };
+  return all;
+}
+
+/** For an option that services have no field for. */
+export function securityRemark(option: string): string | undefined {
+  return (seccompFile(option) ?? privilegeOf(option, {})) === undefined
+    ? 'has no effect in a cluster: services take no-new-privileges, seccomp, label and apparmor=unconfined'
+    : undefined;
+}
+
+/** The file that the option names. The loader puts its content in its place. */
+export function seccompFile(option: string): string | undefined {
+  return /^seccomp[=:](?!\{|unconfined$|builtin$)(.+)$/.exec(option)?.[1];
+}
+
+function privilegeOf(option: string, before: PrivilegesSpec): PrivilegesSpec | undefined {
+  const [, name, value = 'true'] = /^([^=:]+)(?:[=:](.*))?$/s.exec(option) ?? [];
+  if (name === 'no-new-privileges' && /^([01tf]|true|false)$/i.test(value)) {
+    return { NoNewPrivileges: /^[1t]/i.test(value) };
+  }
+  if (name === 'apparmor' && value === 'unconfined') return { AppArmor: { Mode: 'disabled' } };
+  if (name === 'apparmor' && value === 'docker-default') return { AppArmor: { Mode: 'default' } };
+  if (name === 'seccomp') return seccompOf(value);
+  if (name !== 'label') return undefined;
+  const context = before.SELinuxContext ?? {
+    Disable: false,
+    User: '',
+    Role: '',
+    Type: '',
+    Level: '',
+  };
+  if (value === 'disable') return { SELinuxContext: { ...context, Disable: true } };
+  const part = LABEL_PARTS.find((each) => value.startsWith(`${each.toLowerCase()}:`));
+  return part && { SELinuxContext: { ...context, [part]: value.slice(part.length + 1) } };
+}
+
+function seccompOf(value: string): PrivilegesSpec | undefined {
+  if (value === 'unconfined') return { Seccomp: { Mode: value } };
+  if (value === 'builtin') return { Seccomp: { Mode: 'default' } };
+  if (!value.startsWith('{')) return undefined;
+  const bytes = Array.from(new TextEncoder().encode(value), (byte) => String.fromCharCode(byte));
+  return { Seccomp: { Mode: 'custom', Profile: btoa(bytes.join('')) } };
+}
+
+/** `memswap_limit` counts memory and swap together; a service names the swap alone. */
+export function readSwap(
+  service: Entry,
+  memoryBytes = 0,
+): Readonly<{ SwapBytes?: number; MemorySwappiness?: number }> {
+  const swappiness = service.at('mem_swappiness').as('MemorySwappiness', ({ number }) => number);
+  const total = service.at('memswap_limit');
+  if (!total.isGiven || total.text === '0') return swappiness;
+  if (total.text === '-1') return { ...swappiness, ...(memoryBytes > 0 && { SwapBytes: -1 }) };
+  if (memoryBytes === 0 || total.bytes < memoryBytes) {
+    throw wrong(
+      total.path,
+      'memory and swap together: set mem_limit too, and not above it',
+      total.value,
+    );
+  }
+  return { ...swappiness, SwapBytes: total.bytes - memoryBytes };
+}
+
+export function writePrivilegesAndSwap({
+  ContainerSpec,
+  Resources,
+}: ServiceSpec['TaskTemplate']): Tree {
+  const {
+    NoNewPrivileges,
+    Seccomp,
+    AppArmor,
+    SELinuxContext: context,
+  } = ContainerSpec?.Privileges ?? {};
+  const { SwapBytes: swap, MemorySwappiness, Limits } = Resources ?? {};
+  const bytes = Uint8Array.from(atob(Seccomp?.Profile ?? ''), (each) => each.charCodeAt(0));
+  const profile = new TextDecoder().decode(bytes).trimStart();
+  return {
+    security_opt: [
+      NoNewPrivileges && 'no-new-privileges',
+      Seccomp?.Mode && `seccomp=${profile || Seccomp.Mode.replace('default', 'builtin')}`,
+      AppArmor?.Mode &&
+        `apparmor=${AppArmor.Mode === 'disabled' ? 'unconfined' : 'docker-default'}`,
+      context?.Disable && 'label=disable',
+      ...LABEL_PARTS.map(
+        (part) => context?.[part] && `label=${part.toLowerCase()}:${context[part]}`,
+      ),
+    ].filter(Boolean),
+    memswap_limit: swap === undefined || swap < 0 ? swap : swap + (Limits?.MemoryBytes ?? 0),
+    mem_swappiness: MemorySwappiness,
+  };
+}
