@@ -85,6 +85,7 @@ import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 import { containersParent, inContainersScope } from './runtime/containers-scope.ts';
 import { cgroupMounts } from './runtime/io/cgroup-files.ts';
+import { hostConfinement } from './runtime/io/confinement.ts';
 import { accepts, containerdCommand, waitReady } from './runtime/io/containerd-daemon.ts';
 import { hostLimits } from './runtime/io/host.ts';
 import { linkToPort } from './runtime/io/port-link.ts';
@@ -335,6 +336,10 @@ async function main(): Promise<void> {
         insecure: flags.insecureRegistries,
         mirrors: flags.registryMirrors,
         proxies: flags.proxies,
+      },
+      confinement: {
+        ...hostConfinement(),
+        noNewPrivileges: flags.taskDefaults.noNewPrivileges ?? false,
       },
       logDriver: flags.taskDefaults.logDriver,
       containerdVersion,

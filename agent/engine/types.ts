@@ -226,6 +226,8 @@ export type HostFacts = Readonly<{
   }>;
   /** For tasks whose service names none. */
   logDriver: string;
+  /** Of all containers, beside seccomp. */
+  confinement?: Readonly<{ apparmor: boolean; selinux: boolean; noNewPrivileges: boolean }>;
   containerdVersion: string;
   /** The program that makes containers: `crun` or `runc`. */
   ociRuntime: Readonly<{ name: string; version: string }>;

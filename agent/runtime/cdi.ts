@@ -1,7 +1,7 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { HostDevices } from './devices.ts';
 import type { OciDevice, OciHook, OciMount, OciSpec } from './oci.ts';
-import type { ContainerDevices, GpuRequest } from './options.ts';
+import type { ContainerDevices, GpuRequest, NamedResource } from './options.ts';
 
 /** A file of the Container Device Interface: how containers get devices of a vendor. */
 export type CdiSpec = Readonly<{
@@ -26,6 +26,9 @@ type CdiEdits = Readonly<{
   additionalGids?: readonly number[];
 }>;
 
+/** By the interface's specification; a later folder wins. */
+export const CDI_FOLDERS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
+
 /** Whose devices `--gpus` means: the first that the host has. */
 const GPU_KINDS = ['nvidia.com/gpu', 'amd.com/gpu'];
 
@@ -39,11 +42,13 @@ export function withCdiDevices(
   specs: () => readonly CdiSpec[],
   host: HostDevices,
 ): OciSpec {
-  if ((asked?.cdi.length ?? 0) + (asked?.gpus.length ?? 0) === 0) return spec;
+  const { cdi = [], gpus = [], reserved = [] } = asked ?? {};
+  if (cdi.length + gpus.length + reserved.length === 0) return spec;
   const files = specs();
   const names = [
-    ...(asked?.cdi ?? []),
-    ...(asked?.gpus ?? []).flatMap((request) => gpuNames(request, files)),
+    ...cdi,
+    ...reserved.flatMap((resource) => reservedNames(resource, files)),
+    ...gpus.flatMap((request) => gpuNames(request, files)),
   ];
   const found = names.map((name) => [name, findDevice(name, files)] as const);
   const missing = found.filter(([, device]) => device === undefined).map(([name]) => name);
@@ -63,10 +68,32 @@ function findDevice(name: string, files: readonly CdiSpec[]) {
   const [kind, short] = name.split('=');
   // A later file wins: those in /var/run come after those in /etc.
   for (const file of files.filter((each) => each.kind === kind).reverse()) {
-    const device = file.devices?.find((each) => each.name === short);
+    const device = file.devices?.find((each) => String(each.name) === short);
     if (device !== undefined) return { file, device };
   }
   return undefined;
+}
+
+/** The device that a resource stands for, if any. The kinds `gpu` and `NVIDIA-GPU` both fit `nvidia.com/gpu`. */
+function reservedNames({ kind, name }: NamedResource, files: readonly CdiSpec[]): string[] {
+  const fits = (file: CdiSpec): boolean =>
+    [file.kind.replace(/^.*\//, ''), file.kind.replace(/\..*\//, '-')].some(
+      (each) => each.toLowerCase() === kind.toLowerCase(),
+    );
+  // Hosts that were set up for Swarm name a GPU by the first group of its UUID.
+  const isShort = /^GPU-[0-9a-f]{8}$/.test(name);
+  const found = files.filter(fits).flatMap((file) =>
+    (file.devices ?? [])
+      .map((device) => String(device.name))
+      .filter((each) => each === name || (isShort && each.startsWith(name)))
+      .map((each) => `${file.kind}=${each}`),
+  );
+  const names = [...new Set(found)];
+  if (names.length <= 1) return names;
+  throw new ShoalError(
+    'invalid-argument',
+    `the resource ${kind}=${name} fits several CDI devices (${names.join(', ')}): name its kind as VENDOR-CLASS, for example nvidia-gpu`,
+  );
 }
 
 function gpuNames({ count, ids, capabilities }: GpuRequest, files: readonly CdiSpec[]): string[] {

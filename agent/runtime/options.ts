@@ -45,7 +45,11 @@ export type ContainerDevices = Readonly<{
   /** Names in the host's CDI specifications: `vendor.com/class=name`. */
   cdi: readonly string[];
   gpus: readonly GpuRequest[];
+  /** Named resources that the scheduler gave to a task. Those that a CDI file describes are devices. */
+  reserved?: readonly NamedResource[];
 }>;
+
+export type NamedResource = Readonly<{ kind: string; name: string }>;
 
 export type GpuRequest = Readonly<{
   /** -1: all. */

@@ -179,6 +179,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       wiring,
       usesHostNetwork(task) ? inputs.names : undefined,
     ),
+    ...devicesOf(task),
     ...logOf(task),
   };
 }
@@ -290,6 +291,15 @@ function swapOf({ limits, swapBytes, memorySwappiness }: Partial<ResourceRequire
     ...(memorySwapBytes === undefined ? {} : { memorySwapBytes }),
     ...(memorySwappiness === undefined ? {} : { memorySwappiness }),
   };
+}
+
+function devicesOf({ assignedResources }: Task): Pick<ContainerConfig, 'devices'> {
+  const reserved = assignedResources.flatMap(({ kind, value }) =>
+    typeof value?.value === 'string' ? [{ kind, name: value.value }] : [],
+  );
+  return reserved.length === 0
+    ? {}
+    : { devices: { mappings: [], rules: [], cdi: [], gpus: [], reserved } };
 }
 
 function logOf(task: Task) {

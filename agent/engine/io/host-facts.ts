@@ -16,6 +16,7 @@ export async function hostFacts(
     | 'genericResources'
     | 'registries'
     | 'logDriver'
+    | 'confinement'
     | 'containerdVersion'
     | 'shoalVersion'
     | 'cgroupVersion'

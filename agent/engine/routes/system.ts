@@ -4,6 +4,7 @@ import { parseCidr } from '../../../shared/model/cidr.ts';
 import { LOG_DRIVERS } from '../../../shared/model/log-driver.ts';
 import { withoutCredentials } from '../../image/proxy.ts';
 import { imageSizes } from '../../image/sizes.ts';
+import { CDI_FOLDERS } from '../../runtime/cdi.ts';
 import { limitWarnings } from '../../runtime/cgroup-limits.ts';
 import type { Container } from '../../runtime/types.ts';
 import type { Volume } from '../../volume/types.ts';
@@ -172,8 +173,13 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
     // As in Docker: of the default one, whatever its name.
     RuncCommit: { ID: host.ociRuntime.version },
     InitCommit: { ID: '' },
-    SecurityOptions: ['name=seccomp,profile=builtin'],
-    CDISpecDirs: null,
+    SecurityOptions: [
+      ...(host.confinement?.apparmor ? ['name=apparmor'] : []),
+      'name=seccomp,profile=builtin',
+      ...(host.confinement?.selinux ? ['name=selinux'] : []),
+      ...(host.confinement?.noNewPrivileges ? ['name=no-new-privileges'] : []),
+    ],
+    CDISpecDirs: CDI_FOLDERS,
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }

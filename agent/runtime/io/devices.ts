@@ -3,14 +3,12 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { CdiSpec } from '../cdi.ts';
+import { CDI_FOLDERS, type CdiSpec } from '../cdi.ts';
 import type { HostDevices } from '../devices.ts';
 import type { OciDevice } from '../oci.ts';
 
 /** Terminals, and what belongs to one process or to another manager of containers. */
 const LEFT_OUT = new Set(['pts', 'shm', 'fd', 'mqueue', 'console', '.lxc', '.lxd-mounts', '.udev']);
-/** By the interface's specification; a later folder wins. */
-const CDI_FOLDERS = ['/etc/cdi', '/var/run/cdi'];
 
 export const hostDevices: HostDevices = {
   at: (path) => {

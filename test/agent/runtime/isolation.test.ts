@@ -212,3 +212,23 @@ test('mounts that others shall see make the root folder pass them on', (t) => {
   const bound = of('rslave').mounts.find(({ destination }) => destination === '/a');
   t.deepEqual(bound?.options, ['rbind', 'rslave', 'rro']);
 });
+
+test('a named resource of a task is the CDI device of its class and name, if there is one', (t) => {
+  const file = (kind: string, ...names: string[]) => ({
+    kind,
+    devices: names.map((name) => ({ name, containerEdits: { env: [`GOT=${kind} ${name}`] } })),
+  });
+  const cdiSpecs = () => [
+    file('nvidia.com/gpu', 'left', 'GPU-45cbf7b3-f919'),
+    file('amd.com/gpu', 'left'),
+  ];
+  const got = (kind: string, name: string) =>
+    specOf(
+      { devices: { mappings: [], rules: [], cdi: [], gpus: [], reserved: [{ kind, name }] } },
+      { cdiSpecs },
+    ).process.env.filter((each) => each.startsWith('GOT='));
+  t.deepEqual(got('gpu', 'GPU-45cbf7b3'), ['GOT=nvidia.com/gpu GPU-45cbf7b3-f919']);
+  t.deepEqual(got('AMD-GPU', 'left'), ['GOT=amd.com/gpu left']);
+  t.deepEqual([...got('seat', 'left'), ...got('gpu', 'le')], []);
+  t.throws(() => got('gpu', 'left'), { message: /fits several CDI devices/ });
+});
