@@ -347,6 +347,17 @@ function hostConfigMount(mount: ContainerMount) {
   };
 }
 
+function securityOptions({ security = {} }: ContainerConfig): string[] | null {
+  const { noNewPrivileges, seccomp, apparmor, labels = [] } = security;
+  const options = [
+    ...(noNewPrivileges ? ['no-new-privileges'] : []),
+    ...(seccomp ? [`seccomp=${seccomp}`] : []),
+    ...(apparmor ? [`apparmor=${apparmor}`] : []),
+    ...labels.map((label) => `label=${label}`),
+  ];
+  return options.length > 0 ? options : null;
+}
+
 function hostConfigJson(config: ContainerConfig, ociRuntime: string) {
   const { resources } = config;
   return {
@@ -385,7 +396,7 @@ function hostConfigJson(config: ContainerConfig, ociRuntime: string) {
     Privileged: false,
     PublishAllPorts: false,
     ReadonlyRootfs: config.readOnly,
-    SecurityOpt: null,
+    SecurityOpt: securityOptions(config),
     UTSMode: '',
     UsernsMode: '',
     ShmSize: 67_108_864,
@@ -397,8 +408,8 @@ function hostConfigJson(config: ContainerConfig, ociRuntime: string) {
     NanoCpus: resources.nanoCpus,
     CgroupParent: '',
     MemoryReservation: resources.memoryReservationBytes,
-    MemorySwap: 0,
-    MemorySwappiness: null,
+    MemorySwap: resources.memorySwapBytes ?? 0,
+    MemorySwappiness: resources.memorySwappiness ?? null,
     OomKillDisable: null,
     PidsLimit: resources.pids > 0 ? resources.pids : null,
     Ulimits: config.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
