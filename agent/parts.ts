@@ -14,6 +14,7 @@ import { LIB_FOLDER } from '../shared/io/lib-folder.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import type { Log } from '../shared/log.ts';
 import { isHttpLogDriver } from '../shared/model/http-log-options.ts';
+import { DOCKERS_FOLDERS, PluginClient } from '../shared/plugins/io/plugin-client.ts';
 import { FetchedContexts } from './build/context/io/fetched-contexts.ts';
 import type { EngineBuilder } from './build/engine/builder.ts';
 import { openBuilder } from './build/engine/io/open-builder.ts';
@@ -71,7 +72,6 @@ import { SignatureFiles } from './trust/io/signature-files.ts';
 import { clusterPolicy } from './trust/policy.ts';
 import { LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
-import { DOCKERS_FOLDERS, PluginClient } from './volume/io/plugin-client.ts';
 import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
 

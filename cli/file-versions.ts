@@ -1,4 +1,6 @@
 import type { FileBody } from '../shared/compose/plan.ts';
+import { sameValue } from '../shared/model/equal.ts';
+import { FIRST_NAME_LABEL } from '../shared/model/named-files.ts';
 import { contentVersion } from './io/content-version.ts';
 import { type Engine, EngineError } from './io/engine.ts';
 
@@ -12,19 +14,19 @@ export type FileObject = Readonly<{
     Name: string;
     Labels?: Readonly<Record<string, string>> | null;
     Data?: string;
+    Driver?: FileBody['Driver'];
     Templating?: Readonly<{ Name: string }>;
   }>;
 }>;
 
 /** Secrets and configs never change: new content is a new object, `NAME.VERSION`, with the first name in a label. */
 const VERSION_LABEL = 'shoal.version';
-const FIRST_LABEL = 'shoal.version-of';
 
-export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[FIRST_LABEL] ?? Spec.Name;
+export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[FIRST_NAME_LABEL] ?? Spec.Name;
 
 /** The labels that people gave it. */
-export function ownLabels({ Spec }: FileObject): Readonly<Record<string, string>> {
-  const { [VERSION_LABEL]: _version, [FIRST_LABEL]: _first, ...labels } = Spec.Labels ?? {};
+export function ownLabels({ Spec }: Pick<FileObject, 'Spec'>): Readonly<Record<string, string>> {
+  const { [VERSION_LABEL]: _version, [FIRST_NAME_LABEL]: _first, ...labels } = Spec.Labels ?? {};
   return labels;
 }
 
@@ -35,6 +37,7 @@ export type WantedFile = Readonly<{
   labels: Readonly<Record<string, string>>;
   template: string;
   data: Uint8Array;
+  driver?: FileBody['Driver'];
 }>;
 
 /** `found` has the content already. `isUnknown`: only the managers can tell whether a secret has it. */
@@ -48,10 +51,14 @@ export type FileVersion = Readonly<{
 
 /** Compares what the cluster has under a name with what shall be there. */
 export async function fileVersion(
-  { kind, name, labels, template, data }: WantedFile,
+  { kind, name, labels, template, data, driver }: WantedFile,
   objects: readonly FileObject[],
 ): Promise<FileVersion> {
-  const version = await contentVersion(name, template, data);
+  // A driver finds the value by the labels.
+  const content = driver
+    ? Buffer.from(JSON.stringify([driver, Object.entries(labels).sort()]))
+    : data;
+  const version = await contentVersion(name, template, content);
   const Data = Buffer.from(data).toString('base64');
   const family = objects.filter((each) => firstName(each) === name || each.Spec.Name === name);
   const has = ({ Spec }: FileObject) => {
@@ -67,8 +74,13 @@ export async function fileVersion(
       kind === 'secret' && family.some(({ Spec }) => Spec.Labels?.[VERSION_LABEL] === undefined),
     body: (own) => ({
       Name: own,
-      Labels: { ...labels, [VERSION_LABEL]: version, ...(own !== name && { [FIRST_LABEL]: name }) },
+      Labels: {
+        ...labels,
+        [VERSION_LABEL]: version,
+        ...(own !== name && { [FIRST_NAME_LABEL]: name }),
+      },
       Data,
+      ...(driver && { Driver: driver }),
       ...(template !== '' && { Templating: { Name: template } }),
     }),
   };
@@ -108,6 +120,7 @@ async function hasContent(
   { ID, Version, Spec }: FileObject,
   body: FileBody,
 ): Promise<boolean> {
+  if (Spec.Driver && !sameValue(ownLabels({ Spec }), ownLabels({ Spec: body }))) return false;
   try {
     const Labels = { ...Spec.Labels, ...body.Labels };
     await engine.post(`/${kind}s/${ID}/update?version=${Version.Index}`, {

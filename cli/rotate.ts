@@ -38,6 +38,11 @@ export async function rotate(
   if (known === undefined) {
     throw new Error(`there is no ${kind} "${given}": make it by "docker ${kind} create"`);
   }
+  if (known.Spec.Driver) {
+    throw new Error(
+      `secret ${given} comes from the driver ${known.Spec.Driver.Name}: change it there, then run "docker service update --force"`,
+    );
+  }
   const name = firstName(known);
   const template = known.Spec.Templating?.Name ?? '';
   const wanted = { kind, name, labels: ownLabels(known), template, data };

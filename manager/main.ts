@@ -305,6 +305,12 @@ async function main(): Promise<void> {
     kek,
   );
   const services = createManagerServices({
+    callPlugin: async (...call) => {
+      const { DOCKERS_FOLDERS, PluginClient } = await import(
+        '../shared/plugins/io/plugin-client.ts'
+      );
+      return new PluginClient(DOCKERS_FOLDERS, { isSecret: true }).call(...call);
+    },
     identity,
     store,
     writer,

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
-import { messageOf } from '../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { Assignments } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../shared/log.ts';
@@ -12,6 +12,7 @@ import type { Container } from '../runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { AssignmentSet } from './assignment-set.ts';
 import { localTask, SERVICE_ID_LABEL, TASK_ID_LABEL } from './container-config.ts';
+import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { OwnTables } from './own-tables.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
@@ -24,7 +25,9 @@ export interface AssignmentFile {
 }
 
 export type TaskManagerDeps = Readonly<
-  Omit<RunnerDeps, 'secret' | 'config' | 'networkName' | 'ownTables'> & {
+  Omit<RunnerDeps, 'secret' | 'config' | 'networkName' | 'ownTables' | 'driverSecrets'> & {
+    /** Left out: no manager can be asked. */
+    fetchSecret?: FetchSecret;
     /** Of the host; left out: none. */
     defaults?: TaskDefaults;
     file: AssignmentFile;
@@ -33,6 +36,8 @@ export type TaskManagerDeps = Readonly<
   }
 >;
 
+const WITHOUT_MANAGERS: FetchSecret = () =>
+  Promise.reject(new ShoalError('unavailable', 'no manager can be asked for secrets of drivers'));
 const SAVE_AFTER_MS = 500;
 
 /**
@@ -43,6 +48,7 @@ export class TaskManager {
   readonly #deps: TaskManagerDeps;
   readonly #set = new AssignmentSet();
   readonly #runners = new Map<string, TaskRunner>();
+  readonly #driverSecrets: DriverSecrets;
   readonly #ownTables: OwnTables;
   readonly #guard: PartitionGuard;
   /** Containers of tasks that no assignment has named yet. */
@@ -56,6 +62,7 @@ export class TaskManager {
 
   constructor(deps: TaskManagerDeps) {
     this.#deps = deps;
+    this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
     this.#ownTables = new OwnTables(deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
@@ -220,10 +227,14 @@ export class TaskManager {
       {
         ...this.#deps,
         ownTables: this.#ownTables,
+        driverSecrets: this.#driverSecrets,
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         networkName: (id) => this.#set.networkName(id),
-        report: (id, status) => this.#deps.report(id, status),
+        report: (id, status) => {
+          if (isTerminal(status.state)) this.#driverSecrets.release(id);
+          this.#deps.report(id, status);
+        },
       },
       task,
       existing,
@@ -235,6 +246,7 @@ export class TaskManager {
         log.error('a task runner broke', { task: task.id, error: messageOf(error) }),
       )
       .finally(() => {
+        this.#driverSecrets.release(task.id);
         if (this.#runners.get(task.id) === runner) this.#runners.delete(task.id);
       });
   }

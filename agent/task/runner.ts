@@ -32,11 +32,12 @@ import {
   volumeRequests,
 } from './container-config.ts';
 import { Drain } from './drain.ts';
+import type { DriverSecrets } from './driver-secrets.ts';
 import { expectedPorts, type HasUnread, type OpenPorts, untilReady } from './listening.ts';
 import type { OwnTables } from './own-tables.ts';
 import { runPreStop } from './pre-stop.ts';
 import { type Note, Preparation } from './preparation.ts';
-import { fileContents, type HostFacts } from './template.ts';
+import { type FileContent, fileContents, type HostFacts, specOf } from './template.ts';
 
 /** How the runner sees the rest of the agent. */
 export type RunnerDeps = Readonly<{
@@ -54,6 +55,7 @@ export type RunnerDeps = Readonly<{
   hostNames(): Promise<HostNameFiles>;
   secret(id: string): Secret | undefined;
   config(id: string): Config | undefined;
+  driverSecrets: Pick<DriverSecrets, 'get'>;
   networkName(networkId: string): string;
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
@@ -216,7 +218,7 @@ export class TaskRunner {
         ),
       ]);
       const files = await steps.during('fetching its secrets and configs', (note) =>
-        this.#patiently(async () => fileContents(this.#task, deps.host, deps), note),
+        this.#files(note),
       );
       const config = containerConfig({
         task: this.#task,
@@ -408,6 +410,23 @@ export class TaskRunner {
       });
     }
     this.#stop.signal.throwIfAborted();
+  }
+
+  #files(note: Note): Promise<FileContent[]> {
+    const deps = this.#deps;
+    // Kept over the tries: a driver may make new credentials for each request.
+    const fetched = new Map<string, Secret>();
+    const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
+    return this.#patiently(async () => {
+      for (const { secretId, secretName } of this.#task.spec?.container?.secrets ?? []) {
+        const known = secret(secretId);
+        const spec = specOf('secret', secretName, known);
+        if (!known?.spec?.driver || fetched.has(secretId)) continue;
+        const data = await deps.driverSecrets.get(this.#task, secretId, this.#stop.signal);
+        fetched.set(secretId, { ...known, spec: { ...spec, data } });
+      }
+      return fileContents(this.#task, deps.host, { secret, config: deps.config });
+    }, note);
   }
 
   /** Repeats what is only not possible now (no network yet, containerd away), until it works or the task shall stop. */

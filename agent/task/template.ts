@@ -1,5 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
-import type { Config, Secret, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Config, ConfigSpec, Secret, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { slotText, taskName } from '../../shared/model/task-name.ts';
 import { templateError } from '../template/error.ts';
 import { expand } from '../template/expand.ts';
@@ -85,7 +85,12 @@ function filled(
   }
 }
 
-function specOf(kind: 'secret' | 'config', name: string, file: Secret | Config | undefined) {
+/** Throws ShoalError `unavailable` for one that is not here yet. */
+export function specOf(
+  kind: 'secret' | 'config',
+  name: string,
+  file: Secret | Config | undefined,
+): ConfigSpec {
   if (file?.spec !== undefined) return file.spec;
   throw new ShoalError('unavailable', `${kind} ${name} has not reached this node yet`);
 }

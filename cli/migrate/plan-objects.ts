@@ -69,8 +69,10 @@ export function planFile(
 ): Item<FileJob> {
   const item = { kind, name: Spec.Name } as const;
   const same = here.find((other) => other.Spec.Name === Spec.Name);
-  if (Spec.Driver) {
-    const notes = [`its content comes from the driver "${Spec.Driver.Name}"`];
+  if (Spec.Driver && !same?.Spec.Driver) {
+    const notes = [
+      `its content comes from the driver "${Spec.Driver.Name}": run the plugin on the managers here, and create the secret by "docker secret create --driver"`,
+    ];
     return { ...item, verdict: 'no', notes };
   }
   if (same !== undefined && same.Spec.Data !== Spec.Data) {

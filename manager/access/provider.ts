@@ -4,6 +4,7 @@ import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/
 import type { UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { precondition } from '../model/refuse.ts';
+import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { checkedSpec } from './users.ts';
 
@@ -96,7 +97,7 @@ export class ProviderSignIn {
 
   #secretOf({ clientSecret }: ProviderSettings): string {
     if (clientSecret === '') return '';
-    const data = this.#view.byName('secret', clientSecret)?.spec?.data;
+    const data = secretData(this.#view, clientSecret);
     if (data !== undefined) return Buffer.from(data).toString().trim();
     throw precondition(
       `sign-in: the cluster has no secret ${clientSecret}, which client-secret names`,

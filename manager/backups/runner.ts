@@ -10,6 +10,7 @@ import { type BackupDeps, backup } from '../control/backup.ts';
 import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
 import { Bell } from '../model/bell.ts';
 import type { LeaderDeps } from '../model/loop.ts';
+import { secretData } from '../model/secret-data.ts';
 import { updateAction } from '../store/tables.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
@@ -115,7 +116,7 @@ async function* messagesOf(deps: BackupDeps, signal: AbortSignal): AsyncGenerato
 }
 
 function passphraseOf({ store }: BackupsDeps, name: string): string {
-  const data = store.byName('secret', name)?.spec?.data;
+  const data = secretData(store, name);
   if (data === undefined) throw new ShoalError('not-found', `there is no secret ${name}`);
   return backupPassphrase(data);
 }

@@ -9,6 +9,7 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { isTimeZone } from '../../shared/model/time-zone.ts';
 import { backupPassphrase, backupTarget, s3Keys } from '../model/backup-target.ts';
 import { invalid, notFound } from '../model/refuse.ts';
+import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
@@ -55,9 +56,9 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
   if (schedule.keepForMs < 0) throw invalid('backups: an age cannot be negative');
   const secret = (name: string, what: string): Uint8Array => {
     if (name === '') throw invalid(`backups: name a secret of the cluster with ${what}`);
-    const found = store.byName('secret', name);
+    const found = secretData(store, name);
     if (found === undefined) throw notFound('secret', name);
-    return found.spec?.data ?? new Uint8Array();
+    return found;
   };
   backupPassphrase(secret(schedule.passphraseSecret, 'the passphrase'));
   if (target.kind === 's3') s3Keys(secret(schedule.credentialsSecret, "the store's credentials"));

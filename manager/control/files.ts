@@ -2,13 +2,16 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { Config, ConfigSpec, Secret, SecretSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { SECRET_DRIVERS_FEATURE } from '../../shared/model/features.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
-import { KIB } from '../../shared/model/units.ts';
+import { MAX_DATA_BYTES } from '../../shared/model/named-files.ts';
+import { PLUGIN_NAME } from '../../shared/plugins/plugin-file.ts';
 import { PROVIDER_LABEL, parseProvider } from '../access/provider.ts';
 import { parseSink, SINK_LABEL } from '../events/settings.ts';
+import { requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { invalid, outOfSequence } from '../model/refuse.ts';
-import { createAction, removeAction, updateAction } from '../store/tables.ts';
+import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
@@ -17,10 +20,7 @@ import { checkFileName } from './validation/names.ts';
 
 /** Secrets and configs: named bytes that never change. */
 export type FileKind = 'secret' | 'config';
-type FileSpec = SecretSpec | ConfigSpec;
-
-/** Swarm's limits, exclusive. A config of this size still fits into one entry and one snapshot chunk. */
-const MAX_DATA_BYTES = { secret: 500 * KIB, config: 1000 * KIB } as const;
+type FileSpec = ConfigSpec & Pick<SecretSpec, 'driver'>;
 
 export async function createFile(
   { store, writer, random }: Pick<ControlDeps, 'store' | 'writer' | 'random'>,
@@ -35,7 +35,9 @@ export async function createFile(
   }
   const id = newId(random);
   const file: Secret | Config = { id, meta: undefined, spec };
-  await writer.write([createAction(kind, file)], signal);
+  const features = spec.driver ? [SECRET_DRIVERS_FEATURE] : [];
+  for (const feature of features) requireManagers(store, feature);
+  await writer.write([...features.map(requireAction), createAction(kind, file)], signal);
   return id;
 }
 
@@ -50,8 +52,10 @@ export async function updateFile(
 ): Promise<string> {
   const stored = find(store, kind, reference);
   if (stored.meta?.version !== version) throw outOfSequence();
-  const { spec } = stored;
-  const sameData = given.data.length === 0 || sameValue(given.data, spec?.data);
+  const spec: FileSpec | undefined = stored.spec;
+  const sameData =
+    (given.data.length === 0 || sameValue(given.data, spec?.data)) &&
+    (given.driver === undefined || sameValue(given.driver, spec?.driver));
   if (given.name !== spec?.name || given.templating !== spec.templating || !sameData) {
     throw invalid('only updates to Labels are allowed');
   }
@@ -83,7 +87,13 @@ function checkFileSpec(kind: FileKind, spec: FileSpec): void {
   checkFileName(spec.name);
   checkLabels('labels', spec.labels);
   const max = MAX_DATA_BYTES[kind];
-  if (spec.data.length === 0 || spec.data.length >= max) {
+  if (spec.driver !== undefined) {
+    if (!PLUGIN_NAME.test(spec.driver.name))
+      throw invalid(
+        `secret driver ${JSON.stringify(spec.driver.name)} is not valid: use the name of a plugin's socket, such as vault for /run/docker/plugins/vault.sock`,
+      );
+    if (spec.data.length > 0) throw invalid('a secret has data or a driver, not both');
+  } else if (spec.data.length === 0 || spec.data.length >= max) {
     throw invalid(`${kind} data must be larger than 0 and less than ${max} bytes`);
   }
   if (!['', 'golang'].includes(spec.templating)) {

@@ -220,6 +220,10 @@ export class JudgedControl {
 
   #judgeChanged(object: StoreObject): void {
     this.#check('change', object);
+    // Its name and labels choose what the plugin reads, whatever the caller's scope is.
+    if (object.kind?.$case === 'secret' && object.kind.value.spec?.driver) {
+      checkRight(this.#caller, 'use', nameless('host'));
+    }
     if (object.kind?.$case !== 'config') return;
     const labels = object.kind.value.spec?.labels ?? {};
     if (CLUSTER_LABELS.some((label) => labels[label] !== undefined)) {

@@ -11,6 +11,7 @@ import { metricName } from '../../shared/model/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
 import { portKey } from '../../shared/model/port-key.ts';
 import { invalid, precondition, unimplemented } from '../model/refuse.ts';
+import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
@@ -154,7 +155,7 @@ function checkTargets<R extends { file?: FileTarget | undefined }>(
 /** Secrets are named by what a service is scaled by, and looked up at each reading: they must exist now. */
 function checkSourceSecrets(view: ReadView, spec: ServiceSpec): void {
   for (const [secret, metric] of sourceSecrets(spec)) {
-    if (view.byName('secret', secret) !== undefined) continue;
+    if (secretData(view, secret) !== undefined) continue;
     throw invalid(`Autoscale: secret not found: ${secret}, which metric ${metric} is read with`);
   }
 }

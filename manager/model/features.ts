@@ -7,6 +7,7 @@ import {
   IPV6_FEATURE,
   PARTITION_FEATURE,
   POLICIES_FEATURE,
+  SECRET_DRIVERS_FEATURE,
   USERS_FEATURE,
 } from '../../shared/model/features.ts';
 import { isEncrypted } from '../../shared/model/network-options.ts';
@@ -17,6 +18,7 @@ import { precondition } from './refuse.ts';
 /** In words for people, after "knows no". */
 const NAMES: Readonly<Record<string, string>> = {
   [USERS_FEATURE]: 'users',
+  [SECRET_DRIVERS_FEATURE]: 'secrets of drivers',
   [IPV6_FEATURE]: 'networks with IPv6',
   [ENCRYPTION_FEATURE]: 'encrypted networks',
   [POLICIES_FEATURE]: 'policies between services',
@@ -70,6 +72,7 @@ export function unknownFeature(view: ReadView, features: readonly string[]): str
   for (const { spec } of view.all('service')) {
     for (const feature of featuresOfService(spec)) used.add(feature);
   }
+  for (const { spec } of view.all('secret')) if (spec?.driver) used.add(SECRET_DRIVERS_FEATURE);
   const unknown = [...used].find((feature) => !features.includes(feature));
   return unknown && NAMES[unknown];
 }

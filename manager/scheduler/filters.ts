@@ -10,7 +10,7 @@ import {
   meetsConstraints,
   parseConstraints,
 } from '../../shared/model/constraint.ts';
-import { PARTITION_FEATURE } from '../../shared/model/features.ts';
+import { PARTITION_FEATURE, SECRET_DRIVERS_FEATURE } from '../../shared/model/features.ts';
 import type { NetworkFeature } from '../../shared/model/network-features.ts';
 import { PARTITION_LABEL, partitionPolicyOf } from '../../shared/model/partition.ts';
 import { MIB, NANO_CPUS_PER_CPU } from '../../shared/model/units.ts';
@@ -27,6 +27,7 @@ export type FilterOptions = Readonly<{
   /** All nodes as they are now, for rules that look at more than one. */
   seen?: () => Iterable<Seen>;
   networkNeeds?: readonly NetworkFeature[];
+  hasDriverSecrets?: boolean;
 }>;
 
 /** The filters that say something about this task, in Swarm's order. Cheap ones come first. */
@@ -40,6 +41,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (plugins.length > 0) filters.push(pluginFilter(plugins));
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
   if (partitionPolicyOf(task.serviceLabels).kind === 'stop-after') filters.push(partitionFilter);
+  if (options.hasDriverSecrets) filters.push(secretDriverFilter);
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
@@ -121,12 +123,17 @@ function networkFilter(needs: readonly NetworkFeature[]): Filter {
 }
 
 /** Others take the place of such a task because its host stops it. */
-const partitionFilter: Filter = {
-  changes: false,
-  passes: ({ node }) => node.description?.features.includes(PARTITION_FEATURE) ?? false,
-  explain: (count) => `an earlier version of Shoal on ${nodes(count)}`,
-  detail: () => `does not know ${PARTITION_LABEL}: update Shoal there`,
-};
+const partitionFilter = featureFilter(PARTITION_FEATURE, PARTITION_LABEL);
+const secretDriverFilter = featureFilter(SECRET_DRIVERS_FEATURE, 'secrets of drivers');
+
+function featureFilter(feature: string, name: string): Filter {
+  return {
+    changes: false,
+    passes: ({ node }) => node.description?.features.includes(feature) ?? false,
+    explain: (count) => `an earlier version of Shoal on ${nodes(count)}`,
+    detail: () => `does not know ${name}: update Shoal there`,
+  };
+}
 
 function constraintFilter(expressions: readonly string[]): Filter {
   const constraints = parsed(expressions);

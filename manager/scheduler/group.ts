@@ -21,6 +21,9 @@ export function groupOf(
     nodeId: first.nodeId || undefined,
     plugins: pluginsOf(store, first),
     networkNeeds: networkNeeds(store, first),
+    hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
+      ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
+    ),
     neighbours: neighboursOf(store, cluster, first.serviceId),
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,

@@ -35,6 +35,7 @@ export type Group = Readonly<{
   neighbours?: readonly NeighbourRule[];
   rules?: PlacementRules | undefined;
   networkNeeds?: readonly NetworkFeature[];
+  hasDriverSecrets?: boolean;
   /** Ids of tasks whose volumes are on a node where the task before them has yet to stop. */
   heldAtVolume?: ReadonlySet<string>;
   /** Tasks with their volumes there wait until these are copied. */

@@ -2,7 +2,7 @@ import { sameValue } from '../model/equal.ts';
 import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
 import type { ServiceSpec } from './spec.ts';
-import type { NetworkBody, Stack } from './stack.ts';
+import type { NetworkBody, Stack, StackFile } from './stack.ts';
 
 /** The body of `POST /secrets/create` and of `POST /configs/create`. */
 export type FileBody = Readonly<{
@@ -10,6 +10,7 @@ export type FileBody = Readonly<{
   Labels: Readonly<Record<string, string>>;
   /** In base64. */
   Data: string;
+  Driver?: StackFile['driver'];
   Templating?: Readonly<{ Name: string }>;
 }>;
 

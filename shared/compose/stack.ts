@@ -30,6 +30,8 @@ export type StackFile = Readonly<{
   labels: Words;
   /** `golang`: placeholders in it are filled in for each task. */
   template: string;
+  /** Of a secret that a plugin has: then its content is empty. */
+  driver?: Readonly<{ Name: string; Options?: Words }>;
   /** Where its bytes are. */
   source: Readonly<{ kind: 'file' | 'environment' | 'content'; text: string; path: string }>;
 }>;
@@ -220,14 +222,15 @@ function filesOf(file: Entry, kind: StackFile['kind'], stack: string): readonly 
     .filter(([, options]) => !isExternal(options))
     .map(([key, options]) => {
       const driver = options.isGiven ? options.at('driver') : options;
-      if (driver.isGiven)
-        throw wrong(driver.path, 'no driver: only the cluster itself keeps secrets');
-      const sources = (['file', 'environment', 'content'] as const).filter(
+      const sources = (['file', 'environment', 'content', 'driver'] as const).filter(
         (each) => options.isGiven && options.at(each).isGiven,
       );
       const [source] = sources;
       if (source === undefined || sources.length > 1) {
-        throw wrong(options.path, 'one of file, environment, content, or "external: true"');
+        throw wrong(
+          options.path,
+          `one of file, environment, content, ${kind === 'secret' ? 'driver, ' : ''}or "external: true"`,
+        );
       }
       const { text, path } = options.at(source);
       const template = options.at('template_driver');
@@ -236,7 +239,12 @@ function filesOf(file: Entry, kind: StackFile['kind'], stack: string): readonly 
         name: nameOf(options, key, stack),
         labels: labelsOf(options, stack),
         template: template.isGiven ? template.text : '',
-        source: { kind: source, text, path },
+        source:
+          source === 'driver' ? { kind: 'content', text: '', path } : { kind: source, text, path },
+        ...driver.as('driver', () => ({
+          Name: text,
+          ...options.at('driver_opts').as('Options', ({ words }) => words),
+        })),
       };
     });
 }

@@ -10,10 +10,13 @@ export const POLICIES_FEATURE = 'network-policies';
 export const PARTITION_FEATURE = 'partition-policies';
 /** The network `bridge` beside others. */
 export const BRIDGED_FEATURE = 'bridge-beside-networks';
+/** Hosts need it, too: one that does not know it would mount an empty secret. */
+export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
 
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
   USERS_FEATURE,
+  SECRET_DRIVERS_FEATURE,
   IPV6_FEATURE,
   ENCRYPTION_FEATURE,
   POLICIES_FEATURE,

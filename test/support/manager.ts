@@ -47,6 +47,7 @@ export async function startManager(
     yield undefined;
   };
   const services = createManagerServices({
+    callPlugin: () => Promise.reject(new Error('this manager has no plugins')),
     ...deps,
     writer,
     identity,

@@ -114,7 +114,10 @@ const refuse = (path: string): never => {
 const NO_FILES = { parse: refuse, text: refuse };
 
 /** Secrets and configs whose content stands in the file. */
-function fileStep({ kind, name, labels, template, source }: StackFile, reading: Reading): Step {
+function fileStep(
+  { kind, name, labels, template, source, driver }: StackFile,
+  reading: Reading,
+): Step {
   if (source.kind !== 'content') {
     reading(() => {
       throw new PlaceError(
@@ -129,6 +132,7 @@ function fileStep({ kind, name, labels, template, source }: StackFile, reading: 
     Name: name,
     Labels: labels,
     Data,
+    ...(driver && { Driver: driver }),
     ...(template && { Templating: { Name: template } }),
   };
   return { kind: `create-${kind}`, name, file };

@@ -5,6 +5,7 @@ import type {
   Secret,
   SecretSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { driverConfig } from '../../container/docker-json.ts';
 import { metaFields } from './meta.ts';
 
 /** Secrets and configs: named bytes. The same shape in both, but a secret's bytes are never shown. */
@@ -21,15 +22,13 @@ export const configSpec: Codec<ConfigSpec> = struct<ConfigSpec>({
   templating: ['Templating', templating],
 });
 
-export const secretSpec: Codec<SecretSpec> = struct<SecretSpec>(
-  {
-    name: ['Name', text],
-    labels: ['Labels', textMap],
-    data: ['Data', { decode: base64.decode, encode: () => undefined }],
-    templating: ['Templating', templating],
-  },
-  ['Driver'],
-);
+export const secretSpec: Codec<SecretSpec> = struct<SecretSpec>({
+  name: ['Name', text],
+  labels: ['Labels', textMap],
+  data: ['Data', { decode: base64.decode, encode: () => undefined }],
+  templating: ['Templating', templating],
+  driver: ['Driver', maybe(driverConfig)],
+});
 
 export function configJson(config: Config) {
   const spec = config.spec ?? configSpec.decode(undefined, '');

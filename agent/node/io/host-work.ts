@@ -17,6 +17,7 @@ import { LinuxDataPlane } from '../../network/io/linux-data-plane.ts';
 import type { RuleChanges } from '../../network/rule-changes.ts';
 import type { ContainerdRuntime } from '../../runtime/runtime.ts';
 import type { AgentFlags } from '../../settings/flags.ts';
+import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
@@ -51,7 +52,10 @@ export function hostWork(
   host: NodeDescription,
   log: Log,
   report: (taskId: string, status: TaskStatus) => void,
-  neighboursOf?: (taskId: string) => ImageNeighbours,
+  managers?: Readonly<{
+    neighboursOf: (taskId: string) => ImageNeighbours;
+    fetchSecret: FetchSecret;
+  }>,
 ) {
   const { flags } = parts;
   const dataPlane = new LinuxDataPlane({
@@ -85,7 +89,7 @@ export function hostWork(
     file: assignmentFile(join(flags.stateDir, 'tasks', 'assignments.bin')),
     newContainerId: () => newHexId(systemRandom),
     registryAuth,
-    ...(neighboursOf && { neighboursOf }),
+    ...managers,
     report,
     clock: systemClock,
     log: log.with({ part: 'tasks' }),

@@ -20,6 +20,7 @@ import { splitHostPort } from '../address.ts';
 import { MemberSide } from '../member-side.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateKeeper } from '../renewal.ts';
+import { secretFetcher } from './fetch-secret.ts';
 import { needFreePorts } from './free-ports.ts';
 import { hostLoad } from './host-load.ts';
 import { describeBy, type HostParts, hostWork } from './host-work.ts';
@@ -145,7 +146,10 @@ export async function startSide(
     host,
     log,
     (taskId, status) => session.report({ taskId, status }),
-    (taskId) => sharing.neighboursOf(taskId),
+    {
+      neighboursOf: (taskId) => sharing.neighboursOf(taskId),
+      fetchSecret: secretFetcher(identity, () => directory.targets()),
+    },
   );
   const session = new AgentSession({
     link: managerLink(identity),

@@ -1,9 +1,10 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
+import { isObject } from '../../../shared/codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { textOf } from '../../../shared/json-fields.ts';
 import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
-import { isRecord, textOf } from '../plugin-file.ts';
-import type { PluginClient } from './plugin-client.ts';
+import type { PluginClient } from '../../../shared/plugins/io/plugin-client.ts';
 
 /** As long as Docker waits: some make a disk first. */
 const LONG_MS = 120_000;
@@ -152,7 +153,7 @@ function ticket(name: string) {
 }
 
 function volumeOf(driver: string, value: unknown): PluginVolume[] {
-  if (!isRecord(value) || textOf(value.Name) === '') return [];
+  if (!isObject(value) || textOf(value.Name) === '') return [];
   const createdAtMs = Date.parse(textOf(value.CreatedAt)) || 0;
   return [{ driver, name: textOf(value.Name), createdAtMs }];
 }

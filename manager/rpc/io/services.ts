@@ -33,6 +33,7 @@ import { autoscaleMetrics, managerMetrics } from '../../control/metrics.ts';
 import { findTaskContainer } from '../../control/task-container.ts';
 import { findVolumeHost } from '../../control/volume-host.ts';
 import { Dispatcher } from '../../dispatcher/dispatcher.ts';
+import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
 import { imageSources } from '../../dispatcher/image-sources.ts';
 import { tcpConnections } from '../../dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
@@ -58,6 +59,7 @@ export type ManagerServicesDeps = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
+  callPlugin: PluginCall;
   /** Whether a shoald runs on this host. */
   isAgentAlive: () => boolean;
   /** What locks the TLS key of this host, and what takes its place; undefined for nothing. */
@@ -492,6 +494,7 @@ const DISPATCHER_ON_SERVER = {
   attachNetwork: DispatcherService.attachNetwork,
   detachNetwork: DispatcherService.detachNetwork,
   locateImage: DispatcherService.locateImage,
+  getDriverSecret: DispatcherService.getDriverSecret,
 } as const;
 
 /** For a whole image over a slow line; asked for again with each task. */
@@ -504,10 +507,15 @@ function dispatcherHandlers(
     dispatcher,
     logs,
   }: Readonly<{ control: Control; dispatcher: Dispatcher; logs: LogBroker }>,
-  { store, identity, clock, random }: ManagerServicesDeps,
+  { store, identity, clock, random, callPlugin }: ManagerServicesDeps,
 ) {
-  const { session, publishLogs, locateImage } = DISPATCHER_ON_SERVER;
+  const { session, publishLogs, locateImage, getDriverSecret } = DISPATCHER_ON_SERVER;
   return {
+    getDriverSecret: handleUnary(
+      methods.here(getDriverSecret.path, (request, _signal, { nodeId }) =>
+        driverSecret(store, callPlugin, nodeId, request),
+      ),
+    ),
     locateImage: handleUnary(
       methods.here(locateImage.path, ({ taskId }, _signal, { nodeId }) => {
         const { digest, ...sources } = imageSources(store, nodeId, taskId, random);

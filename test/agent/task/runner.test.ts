@@ -54,6 +54,7 @@ function setUp() {
     report: (_id, status) => reports.push(status),
     health,
     hasUnread: async () => false,
+    driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
     ownTables: { caughtUp: async () => false },
     openPorts: async (pid) => new Set(pid === 42 ? listening : []),
     clock,

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { LocalVolumes } from '../../../agent/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../../agent/volume/io/mounter.ts';
-import { PluginClient } from '../../../agent/volume/io/plugin-client.ts';
 import { VolumePlugins } from '../../../agent/volume/io/volume-plugins.ts';
-import { readPluginFile } from '../../../agent/volume/plugin-file.ts';
 import { systemClock } from '../../../shared/io/system.ts';
+import { PluginClient } from '../../../shared/plugins/io/plugin-client.ts';
+import { readPluginFile } from '../../../shared/plugins/plugin-file.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { VolumePlugin } from '../../support/volume-plugin.ts';
 

@@ -1,7 +1,10 @@
 import test from 'ava';
 import { createFile } from '../../../manager/control/files.ts';
+import { unknownFeature } from '../../../manager/model/features.ts';
 import { isShoalError } from '../../../shared/errors.ts';
+import { NodeRole, SecretSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../support/control.ts';
+import { nodeFixture } from '../../support/objects.ts';
 
 for (const kind of ['secret', 'config'] as const) {
   const max = { secret: 512_000, config: 1_024_000 }[kind];
@@ -108,4 +111,30 @@ test('a removal and a new user of a secret cannot slip past each other', async (
     ['fulfilled', 'rejected'],
   );
   t.is(store.count('secret'), 1);
+});
+
+test('a secret of a driver has no data, keeps its driver, and waits until all managers know of it', async (t) => {
+  const driver = { name: 'vault', options: {} };
+  const spec = SecretSpec.fromPartial({ name: 'a', driver });
+  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { features: [] } });
+  await t.throwsAsync(createFile(await controlFixture({ node: [old] }), 'secret', spec), {
+    message: /knows no secrets of drivers/,
+  });
+  const the = await controlFixture();
+  await t.throwsAsync(createFile(the, 'secret', { ...spec, data: Buffer.from('a') }), {
+    message: /not both/,
+  });
+  await t.throwsAsync(
+    createFile(the, 'secret', { ...spec, driver: { ...driver, name: 'a/b:1' } }),
+    { message: /name of a plugin/ },
+  );
+  const id = await createFile(the, 'secret', spec);
+  const update = (change: object) =>
+    the.updateObject('secret', id, the.store.get('secret', id)?.meta?.version ?? 0, {
+      spec: { name: 'a', ...change },
+    });
+  await t.throwsAsync(update({ driver: { name: 'other' } }), { message: /only updates to Labels/ });
+  await update({ labels: { a: 'b' } });
+  t.like(the.store.get('secret', id)?.spec, { labels: { a: 'b' }, driver: { name: 'vault' } });
+  t.is(unknownFeature(the.store, []), 'secrets of drivers');
 });

@@ -346,3 +346,10 @@ test('a plan names no tasks that the caller may not see', async (t) => {
   t.deepEqual(await namesFor(SOCKET_CALLER), ['shop_batch.1', 'blog_db.2']);
   t.deepEqual(await namesFor(operator), ['shop_batch.1', 'a task of others']);
 });
+
+test('a secret of a driver needs the right to use hosts', async (t) => {
+  const the = await setUp();
+  const request = { object: object('secret', { name: 'shop_key', driver: { name: 'vault' } }) };
+  await t.throwsAsync(() => the.by(operator).create(request), { code: 'permission-denied' });
+  t.is(nameOf(await the.by({ ...operator, mayUseHosts: true }).create(request)), 'shop_key');
+});

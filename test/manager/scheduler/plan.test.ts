@@ -287,6 +287,12 @@ test('plan() gives tasks that their host has to stop only to hosts that know of 
   });
 });
 
+test('plan() gives no task with a secret of a driver to a host that would mount it empty', (t) => {
+  t.like(plan(cluster(nodes(1)), [{ ...group(1), hasDriverSecrets: true }])[0], {
+    err: 'no suitable node (an earlier version of Shoal on 1 node)',
+  });
+});
+
 test('plan() does not ask nodes for plugins of a type that they say nothing about', (t) => {
   t.deepEqual(
     spread(plan(cluster(nodes(1)), [{ ...group(1), plugins: ['Network/overlay', 'Authz/x'] }])),

@@ -141,9 +141,9 @@ for (const [what, service, message] of [
   ['one that waits for itself', 'image: a, depends_on: [web]', /makes a circle of shop_web/],
   ['one that waits for nobody', 'image: a, depends_on: [db]', /there is no "db"/],
   [
-    'a secret of a driver',
-    'image: a}\nsecrets:\n  x: {driver: vault',
-    /^line 5: secrets\.x\.driver: expected no driver/,
+    'a secret of a driver and a file',
+    'image: a}\nsecrets:\n  x: {driver: vault, file: a',
+    /^line 5: secrets\.x: expected one of file/,
   ],
   ['an unknown word', 'image: a, deploy: {mode: often}', /mode is "often": expected replicated, /],
 ] as const) {

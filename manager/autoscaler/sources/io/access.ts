@@ -5,6 +5,7 @@ import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../../shared/model/host-port.ts';
 import { redact } from '../../../../shared/redact.ts';
 import type { Address, Dial } from '../../../model/address.ts';
+import { secretData } from '../../../model/secret-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { type Credentials, credentialsOf, hiddenOf, type SecretLookup } from '../credentials.ts';
 import { resolveAddress, type ServiceLookup } from '../resolve.ts';
@@ -27,7 +28,7 @@ export function accessDeps(
       byName: (name) => store.byName('service', name),
       all: () => store.all('service'),
     },
-    secret: (name) => store.byName('secret', name)?.spec?.data,
+    secret: (name) => secretData(store, name),
     names: new Names(clock),
   };
 }

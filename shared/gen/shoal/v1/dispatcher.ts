@@ -24,6 +24,17 @@ import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
 import { Config, ImagePolicy, Network, Node, NodeDescription, PortConfig, Secret, Task } from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
 
+export interface DriverSecretRequest {
+  taskId: string;
+  secretId: string;
+}
+
+export interface DriverSecret {
+  value: Buffer;
+  /** The value is for this task alone. */
+  doNotReuse: boolean;
+}
+
 export interface LocateImageRequest {
   taskId: string;
 }
@@ -335,6 +346,140 @@ export interface LogSubscriptionChange {
   /** Tasks of this node that match. */
   taskIds: string[];
 }
+
+function createBaseDriverSecretRequest(): DriverSecretRequest {
+  return { taskId: "", secretId: "" };
+}
+
+export const DriverSecretRequest: MessageFns<DriverSecretRequest> = {
+  encode(message: DriverSecretRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.taskId !== "") {
+      writer.uint32(10).string(message.taskId);
+    }
+    if (message.secretId !== "") {
+      writer.uint32(18).string(message.secretId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DriverSecretRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDriverSecretRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.secretId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DriverSecretRequest>): DriverSecretRequest {
+    return DriverSecretRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DriverSecretRequest>): DriverSecretRequest {
+    const message = createBaseDriverSecretRequest();
+    message.taskId = object.taskId ?? "";
+    message.secretId = object.secretId ?? "";
+    return message;
+  },
+};
+
+function createBaseDriverSecret(): DriverSecret {
+  return { value: Buffer.alloc(0), doNotReuse: false };
+}
+
+export const DriverSecret: MessageFns<DriverSecret> = {
+  encode(message: DriverSecret, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.value.length !== 0) {
+      writer.uint32(10).bytes(message.value);
+    }
+    if (message.doNotReuse !== false) {
+      writer.uint32(16).bool(message.doNotReuse);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DriverSecret {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDriverSecret();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.doNotReuse = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DriverSecret>): DriverSecret {
+    return DriverSecret.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DriverSecret>): DriverSecret {
+    const message = createBaseDriverSecret();
+    message.value = object.value ?? Buffer.alloc(0);
+    message.doNotReuse = object.doNotReuse ?? false;
+    return message;
+  },
+};
 
 function createBaseLocateImageRequest(): LocateImageRequest {
   return { taskId: "" };
@@ -3194,6 +3339,16 @@ export const DispatcherService = {
     responseSerialize: (value: ImageSources): Buffer => Buffer.from(ImageSources.encode(value).finish()),
     responseDeserialize: (value: Buffer): ImageSources => ImageSources.decode(value),
   },
+  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  getDriverSecret: {
+    path: "/shoal.v1.Dispatcher/GetDriverSecret" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DriverSecretRequest): Buffer => Buffer.from(DriverSecretRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DriverSecretRequest => DriverSecretRequest.decode(value),
+    responseSerialize: (value: DriverSecret): Buffer => Buffer.from(DriverSecret.encode(value).finish()),
+    responseDeserialize: (value: Buffer): DriverSecret => DriverSecret.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -3208,6 +3363,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   detachNetwork: handleUnaryCall<DetachNetworkRequest, DetachNetworkResponse>;
   /** Asked by a node that lacks the image of one of its tasks. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
+  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  getDriverSecret: handleUnaryCall<DriverSecretRequest, DriverSecret>;
 }
 
 export interface DispatcherClient extends Client {
@@ -3280,6 +3437,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ImageSources) => void,
+  ): ClientUnaryCall;
+  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  getDriverSecret(
+    request: DriverSecretRequest,
+    callback: (error: ServiceError | null, response: DriverSecret) => void,
+  ): ClientUnaryCall;
+  getDriverSecret(
+    request: DriverSecretRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: DriverSecret) => void,
+  ): ClientUnaryCall;
+  getDriverSecret(
+    request: DriverSecretRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: DriverSecret) => void,
   ): ClientUnaryCall;
 }
 

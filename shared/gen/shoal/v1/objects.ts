@@ -718,9 +718,21 @@ export interface SecretSpec {
   data: Buffer;
   /** golang, or empty. */
   templating: string;
+  /** The plugin that has the value; then there is no data. */
+  driver?: SecretDriver | undefined;
 }
 
 export interface SecretSpec_LabelsEntry {
+  key: string;
+  value: string;
+}
+
+export interface SecretDriver {
+  name: string;
+  options: { [key: string]: string };
+}
+
+export interface SecretDriver_OptionsEntry {
   key: string;
   value: string;
 }
@@ -7943,7 +7955,7 @@ export const Network: MessageFns<Network> = {
 };
 
 function createBaseSecretSpec(): SecretSpec {
-  return { name: "", labels: {}, data: Buffer.alloc(0), templating: "" };
+  return { name: "", labels: {}, data: Buffer.alloc(0), templating: "", driver: undefined };
 }
 
 export const SecretSpec: MessageFns<SecretSpec> = {
@@ -7959,6 +7971,9 @@ export const SecretSpec: MessageFns<SecretSpec> = {
     }
     if (message.templating !== "") {
       writer.uint32(34).string(message.templating);
+    }
+    if (message.driver !== undefined) {
+      SecretDriver.encode(message.driver, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -8011,6 +8026,14 @@ export const SecretSpec: MessageFns<SecretSpec> = {
             message.templating = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.driver = SecretDriver.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8040,6 +8063,9 @@ export const SecretSpec: MessageFns<SecretSpec> = {
     );
     message.data = object.data ?? Buffer.alloc(0);
     message.templating = object.templating ?? "";
+    message.driver = (object.driver !== undefined && object.driver !== null)
+      ? SecretDriver.fromPartial(object.driver)
+      : undefined;
     return message;
   },
 };
@@ -8105,6 +8131,151 @@ export const SecretSpec_LabelsEntry: MessageFns<SecretSpec_LabelsEntry> = {
   },
   fromPartial(object: DeepPartial<SecretSpec_LabelsEntry>): SecretSpec_LabelsEntry {
     const message = createBaseSecretSpec_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseSecretDriver(): SecretDriver {
+  return { name: "", options: {} };
+}
+
+export const SecretDriver: MessageFns<SecretDriver> = {
+  encode(message: SecretDriver, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    globalThis.Object.entries(message.options).forEach(([key, value]: [string, string]) => {
+      SecretDriver_OptionsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SecretDriver {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSecretDriver();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = SecretDriver_OptionsEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.options[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SecretDriver>): SecretDriver {
+    return SecretDriver.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SecretDriver>): SecretDriver {
+    const message = createBaseSecretDriver();
+    message.name = object.name ?? "";
+    message.options = (globalThis.Object.entries(object.options ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseSecretDriver_OptionsEntry(): SecretDriver_OptionsEntry {
+  return { key: "", value: "" };
+}
+
+export const SecretDriver_OptionsEntry: MessageFns<SecretDriver_OptionsEntry> = {
+  encode(message: SecretDriver_OptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SecretDriver_OptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSecretDriver_OptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SecretDriver_OptionsEntry>): SecretDriver_OptionsEntry {
+    return SecretDriver_OptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SecretDriver_OptionsEntry>): SecretDriver_OptionsEntry {
+    const message = createBaseSecretDriver_OptionsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

@@ -2,12 +2,13 @@ import { access, readdir, readFile } from 'node:fs/promises';
 import { request as plainRequest, type RequestOptions } from 'node:http';
 import { request as tlsRequest } from 'node:https';
 import { join } from 'node:path';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { isRecord, type PluginAddress, readPluginFile, textOf } from '../plugin-file.ts';
+import { isObject } from '../../codec.ts';
+import { messageOf, ShoalError } from '../../errors.ts';
+import { textOf } from '../../json-fields.ts';
+import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.ts';
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
 const ANSWER_MAX_BYTES = 8 * 1024 * 1024;
-const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 
 export type PluginFolders = Readonly<{
   /** With `NAME.sock`, or `NAME/NAME.sock`. */
@@ -24,8 +25,11 @@ export const DOCKERS_FOLDERS: PluginFolders = {
 /** Programs of this host that extend a container engine by Docker's protocol: JSON over HTTP, mostly by a socket. */
 export class PluginClient {
   readonly #folders: PluginFolders;
+  readonly #isSecret: boolean;
 
-  constructor(folders: PluginFolders) {
+  /** `isSecret`: errors do not quote an answer that cannot be read. */
+  constructor(folders: PluginFolders, { isSecret = false } = {}) {
+    this.#isSecret = isSecret;
     this.#folders = folders;
   }
 
@@ -43,7 +47,7 @@ export class PluginClient {
         if (name !== undefined) found.add(name);
       }
     }
-    return [...found].filter((name) => NAME.test(name)).sort();
+    return [...found].filter((name) => PLUGIN_NAME.test(name)).sort();
   }
 
   /** What the plugin answers. Throws ShoalError that names it: `not-found`, `unavailable`, or what it says itself. */
@@ -64,7 +68,8 @@ export class PluginClient {
     const fields = fieldsOf(answer.text);
     const refusal = textOf(fields?.Err);
     if (refusal !== '' || answer.status !== 200 || fields === undefined) {
-      const words = refusal || `status ${answer.status}: ${answer.text.slice(0, 200).trim()}`;
+      const quoted = this.#isSecret ? 'not a valid answer' : answer.text.slice(0, 200).trim();
+      const words = refusal || `status ${answer.status}: ${quoted}`;
       throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${words}`);
     }
     return fields;
@@ -72,7 +77,7 @@ export class PluginClient {
 
   async #addressOf(name: string): Promise<PluginAddress> {
     const { sockets, files } = this.#folders;
-    if (NAME.test(name)) {
+    if (PLUGIN_NAME.test(name)) {
       for (const path of [join(sockets, `${name}.sock`), join(sockets, name, `${name}.sock`)]) {
         if (await isThere(path)) return { kind: 'unix', path };
       }
@@ -150,7 +155,7 @@ function fieldsOf(text: string): Record<string, unknown> | undefined {
   try {
     // Some answer with nothing where there is nothing to say.
     const value: unknown = JSON.parse(text.trim() || '{}');
-    return isRecord(value) ? value : undefined;
+    return isObject(value) ? value : undefined;
   } catch {
     return undefined; // the caller tells the text
   }

@@ -1,4 +1,8 @@
-import { ShoalError } from '../../shared/errors.ts';
+import { isObject } from '../codec.ts';
+import { ShoalError } from '../errors.ts';
+import { textOf } from '../json-fields.ts';
+
+export const PLUGIN_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 
 /** Where a plugin answers, in the forms of Docker's protocol. */
 export type PluginAddress =
@@ -17,13 +21,13 @@ export function readPluginFile(path: string, text: string): PluginAddress {
   if (!path.endsWith('.json')) return addressOf(path, text.trim(), undefined);
   const fields = parse(path, text);
   const { TLSConfig: tls } = fields;
-  return addressOf(path, textOf(fields.Addr), isRecord(tls) ? tlsOf(tls) : undefined);
+  return addressOf(path, textOf(fields.Addr), isObject(tls) ? tlsOf(tls) : undefined);
 }
 
 function parse(path: string, text: string): Record<string, unknown> {
   try {
     const fields: unknown = JSON.parse(text);
-    if (isRecord(fields)) return fields;
+    if (isObject(fields)) return fields;
   } catch {
     // told below, as any other text that is no object
   }
@@ -56,12 +60,4 @@ function tlsOf(fields: Record<string, unknown>): PluginTls {
 
 function unreadable(path: string, why: string): ShoalError {
   return new ShoalError('failed-precondition', `cannot read the plugin's file ${path}: ${why}`);
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-export function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : '';
 }

@@ -1,0 +1,105 @@
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { type JsonFields, textOf } from '../../shared/json-fields.ts';
+import { FIRST_NAME_LABEL, MAX_DATA_BYTES } from '../../shared/model/named-files.ts';
+import { taskName } from '../../shared/model/task-name.ts';
+import { isWanted } from '../../shared/model/task-state.ts';
+import { isHeld } from '../model/items.ts';
+import type { ReadView } from '../store/types.ts';
+
+/** Calls a plugin of this host. Throws ShoalError `not-found`, `unavailable`, or `failed-precondition` with its refusal. */
+export type PluginCall = (
+  name: string,
+  method: string,
+  body: JsonFields,
+  withinMs: number,
+) => Promise<JsonFields>;
+
+const ACTIVATE_MS = 5_000;
+const ANSWER_MS = 30_000;
+/** In the order of their numbers in the protocol. */
+const PROTOCOLS = ['tcp', 'udp', 'sctp'];
+
+/**
+ * Asks a secret's driver for the value that a task gets, by Docker's protocol for secret providers. Nothing is kept. Throws
+ * ShoalError `permission-denied` unless the task shall run on the node with that secret, `unavailable` when another manager or
+ * a later try may succeed, `failed-precondition` when the driver refuses.
+ */
+export async function driverSecret(
+  view: ReadView,
+  call: PluginCall,
+  nodeId: string,
+  { taskId, secretId }: DriverSecretRequest,
+): Promise<DriverSecret> {
+  const task = view.get('task', taskId);
+  const spec = view.get('secret', secretId)?.spec;
+  const isUsed = task?.spec?.container?.secrets.some((each) => each.secretId === secretId);
+  if (
+    task?.nodeId !== nodeId ||
+    !isHeld(task) ||
+    !isWanted(task.desiredState) ||
+    !isUsed ||
+    !spec?.driver
+  ) {
+    throw new ShoalError(
+      'permission-denied',
+      `task ${taskId} does not run on node ${nodeId} with secret ${secretId} of a driver`,
+    );
+  }
+  try {
+    return await ask(call, spec.driver.name, requestOf(view, spec, task));
+  } catch (cause) {
+    const why = `secret ${spec.name}: ${messageOf(cause)}`;
+    if (isShoalError(cause, 'failed-precondition'))
+      throw new ShoalError(cause.code, why, { cause });
+    throw new ShoalError('unavailable', `${why}: run the plugin on the managers`, { cause });
+  }
+}
+
+async function ask(call: PluginCall, plugin: string, request: JsonFields): Promise<DriverSecret> {
+  const refused = (why: string) =>
+    new ShoalError('failed-precondition', `plugin "${plugin}" ${why}`);
+  const { Implements: kinds } = await call(plugin, 'Plugin.Activate', {}, ACTIVATE_MS);
+  if (
+    !Array.isArray(kinds) ||
+    !kinds.some((kind) => textOf(kind).toLowerCase() === 'secretprovider')
+  ) {
+    throw refused('is not a secret provider');
+  }
+  const answer = await call(plugin, 'SecretProvider.GetSecret', request, ANSWER_MS);
+  const text = textOf(answer.Value).replaceAll(/[\r\n]/g, '');
+  const value = Buffer.from(text, 'base64');
+  if (value.toString('base64') !== text) throw refused('returned a value that is not base64');
+  if (value.length === 0 || value.length >= MAX_DATA_BYTES.secret) {
+    throw refused(`returned ${value.length} bytes: a secret has 1 to ${MAX_DATA_BYTES.secret - 1}`);
+  }
+  return { value, doNotReuse: answer.DoNotReuse === true };
+}
+
+function requestOf(view: ReadView, { name, labels }: SecretSpec, task: Task): JsonFields {
+  const endpoint = view.get('service', task.serviceId)?.spec?.endpoint;
+  return {
+    // Drivers look values up by this name: the versions that a stack makes must not change it.
+    SecretName: labels[FIRST_NAME_LABEL] ?? name,
+    SecretLabels: labels,
+    ServiceID: task.serviceId,
+    ServiceName: task.serviceName,
+    ServiceLabels: task.serviceLabels,
+    ServiceHostname: task.spec?.container?.hostname,
+    TaskID: task.id,
+    TaskName: taskName(task),
+    TaskImage: task.spec?.container?.image,
+    NodeID: task.nodeId,
+    ServiceEndpointSpec: endpoint && {
+      Mode: endpoint.mode === 'dnsrr' ? 1 : 0,
+      Ports: endpoint.ports.map((port) => ({
+        Name: port.name,
+        Protocol: PROTOCOLS.indexOf(port.protocol || 'tcp'),
+        TargetPort: port.targetPort,
+        PublishedPort: port.publishedPort,
+        PublishMode: port.publishMode === 'host' ? 1 : 0,
+      })),
+    },
+  };
+}

@@ -1,0 +1,17 @@
+// A secret provider at the socket that its argument names. The secret's label `mode` chooses the answer.
+import { createServer } from 'node:http';
+import { text } from 'node:stream/consumers';
+
+createServer(async (request, response) => {
+  const { SecretName, SecretLabels: { mode = '' } = {}, TaskID } = JSON.parse(await text(request));
+  const answer = JSON.stringify(
+    request.url === '/Plugin.Activate'
+      ? { Implements: ['secretprovider'] }
+      : {
+          Value: btoa(`hidden-${SecretName}-${TaskID}`),
+          DoNotReuse: mode === 'each',
+          Err: mode === 'deny' ? 'no such path' : '',
+        },
+  );
+  response.end(mode === 'torn' ? answer.slice(0, -1) : answer);
+}).listen(process.argv[2]);
