@@ -1,5 +1,3 @@
-import { isObject } from './codec.ts';
-
 /** A JSON object that another program wrote: no field is certain. */
 export type JsonFields = Readonly<Record<string, unknown>>;
 
@@ -20,5 +18,5 @@ export function parseJson(text: string): unknown {
 /** No fields for a text that is not a JSON object. */
 export function jsonFields(text: string): JsonFields {
   const value = parseJson(text);
-  return isObject(value) ? value : {};
+  return typeof value === 'object' && !Array.isArray(value) ? { ...value } : {};
 }
