@@ -6,7 +6,7 @@ import { isJob } from './jobs.ts';
 import { isTimeZone } from './time-zone.ts';
 
 /** A job says in labels when it runs: `cron.schedule=0 3 * * *`. Labels are what stock clients carry. */
-const CRON_PREFIX = 'cron.';
+export const CRON_PREFIX = 'cron.';
 
 const CONCURRENCY = ['allow', 'forbid', 'replace'] as const;
 const MINUTE_MS = 60_000;
@@ -142,7 +142,9 @@ export function cronOf(spec: ServiceSpec | undefined): CronSettings | undefined 
 
 /** Whether both run at the same times. */
 export function hasSameSchedule(a: ServiceSpec, b: ServiceSpec): boolean {
-  return ['schedule', 'time-zone', 'suspend'].every(
-    (key) => a.labels[`${CRON_PREFIX}${key}`] === b.labels[`${CRON_PREFIX}${key}`],
-  );
+  const defaults = { schedule: '', 'time-zone': 'UTC', suspend: 'false' };
+  return Object.entries(defaults).every(([key, otherwise]) => {
+    const label = `${CRON_PREFIX}${key}`;
+    return (a.labels[label] ?? otherwise) === (b.labels[label] ?? otherwise);
+  });
 }

@@ -85,6 +85,31 @@ test.serial('a job with a schedule waits for its time, or for run-now', async (t
   await cluster.ok(manager, 'service rm yearly');
 });
 
+test.serial('a schedule from the field Cron outlives an update by the docker client', async (t) => {
+  const manager = cluster.host(1);
+  const inspect = async () => {
+    const { text } = await cluster.api(manager, 'GET', '/services/field');
+    return JSON.parse(text);
+  };
+  const created = await cluster.api(manager, 'POST', '/services/create', {
+    Name: 'field',
+    Mode: { ReplicatedJob: {} },
+    TaskTemplate: { ContainerSpec: { Image: IMAGE, Args: ['true'] } },
+    Cron: { Schedule: '@daily', Concurrency: 'replace', Suspend: true },
+  });
+  t.is(created.status, 201, created.text);
+  await cluster.ok(manager, 'service update -d --no-resolve-image --env-add A=1 field');
+  const { JobStatus, Spec, Version } = await inspect();
+  t.like(JobStatus, {
+    JobIteration: { Index: 0 },
+    Cron: { Schedule: '@daily', TimeZone: 'UTC', Concurrency: 'replace' },
+  });
+  const path = `/services/field/update?version=${Version.Index}`;
+  t.is((await cluster.api(manager, 'POST', path, { ...Spec, Cron: null })).status, 200);
+  t.is((await inspect()).JobStatus.Cron, undefined);
+  await cluster.ok(manager, 'service rm field');
+});
+
 test.serial('a failed task is tried again as often as the policy says', async (t) => {
   const manager = cluster.host(1);
   const policy = '--restart-condition on-failure --restart-max-attempts 1 --restart-delay 0s';

@@ -27,6 +27,7 @@ import { cronOf } from '../../../shared/model/cron-labels.ts';
 import { nextRunMs } from '../../../shared/model/cron-runs.ts';
 import { isJob, jobIterationOf } from '../../../shared/model/jobs.ts';
 import { autoscaleSpec } from './autoscale.ts';
+import { type CronField, cronField, cronJson, withCron } from './cron.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { networkAttachmentConfig, taskSpec } from './task-spec.ts';
 
@@ -118,6 +119,7 @@ type WireService = Omit<ServiceSpec, 'task' | 'update' | 'rollback' | 'endpoint'
   rollback: UpdateConfig | undefined;
   endpoint: EndpointSpec | undefined;
   networks: TaskSpec['networks'];
+  cron: CronField;
 };
 
 /** The whole spec. Networks on the service itself are the form before API 1.44; they move to the task. */
@@ -132,11 +134,10 @@ export const serviceSpec: Codec<ServiceSpec> = via(
     networks: ['Networks', sparse(list(networkAttachmentConfig))],
     endpoint: ['EndpointSpec', maybe(endpointSpec)],
     autoscale: ['Autoscale', maybe(autoscaleSpec)],
+    cron: ['Cron', cronField],
   }),
-  ({ networks, task, ...rest }) => ({
-    ...rest,
-    task: task.networks.length === 0 ? { ...task, networks } : task,
-  }),
+  ({ networks, task, cron, ...rest }) =>
+    withCron({ ...rest, task: task.networks.length === 0 ? { ...task, networks } : task }, cron),
   ({ name, labels, task, mode, update, rollback, endpoint, autoscale }) => ({
     name,
     labels,
@@ -147,6 +148,7 @@ export const serviceSpec: Codec<ServiceSpec> = via(
     endpoint,
     autoscale,
     networks: [],
+    cron: undefined,
   }),
 );
 
@@ -217,6 +219,7 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
         }),
         // Not in Docker's API.
         ...(nextMs !== undefined && { NextExecution: rfc3339(nextMs) }),
+        ...(hasSchedule && { Cron: cronJson(spec) }),
       },
     }),
     // Not an object of its own in Docker's API, so that clients that know it can say why.

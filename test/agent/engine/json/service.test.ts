@@ -315,6 +315,15 @@ test('a job shows which run it is in, and since when; other services have no suc
     {
       JobIteration: { Index: 0 },
       NextExecution: '1970-01-01T01:00:00.000Z',
+      Cron: {
+        Schedule: '@hourly',
+        TimeZone: 'UTC',
+        Concurrency: 'forbid',
+        CatchUp: 600e9,
+        KeepCompleted: 3,
+        KeepFailed: 1,
+        Suspend: false,
+      },
     },
   );
 });
