@@ -72,14 +72,19 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
 }
 
 /** Says why, of the tasks that this round stops because they were asked to move. */
-export function explainMoves(draft: ServiceDraft, { moves }: Service): void {
+export function explainMoves(
+  draft: ServiceDraft,
+  { moves }: Service,
+  { leaving }: ServiceContext,
+): void {
   if (moves === undefined) return;
   for (const { wanted, entries } of draft.slots.values()) {
     if (wanted.length === 0) continue;
     for (const entry of entries) {
       const stopReason = moves.reasons[entry.task.id];
       const isStopped = entry.task.desiredState !== entry.stored?.desiredState;
-      if (stopReason !== undefined && isStopped) entry.task = { ...entry.task, stopReason };
+      if (stopReason === undefined || !isStopped) continue;
+      if (isRunning(entry) && leaving(entry.task)) entry.task = { ...entry.task, stopReason };
     }
   }
 }

@@ -47,7 +47,7 @@ export function reconcileService(
     scaleReplicated(draft, service, context);
     moveTasks(draft, service, context);
     roll(draft, service, context);
-    explainMoves(draft, service);
+    explainMoves(draft, service, context);
     forgetVolumeMove(draft, context.nowMs);
   } else if (mode === 'global') {
     scaleGlobal(draft, service, context);

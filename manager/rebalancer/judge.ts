@@ -1,15 +1,11 @@
-import {
-  type Node,
-  type Service,
-  type Task,
-  TaskState,
-} from '../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasLocalVolume } from '../../shared/model/local-volume.ts';
 import { placementOf } from '../../shared/model/placement-labels.ts';
 import type { RebalancePolicy } from '../../shared/model/rebalance-labels.ts';
 import { replicasOf } from '../../shared/model/replicas.ts';
 import { isWanted } from '../../shared/model/task-state.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
+import { isDown, takesNewTasks } from '../orchestrator/nodes.ts';
 import { updatePolicyOf } from '../orchestrator/policy.ts';
 import { groupOf } from '../scheduler/group.ts';
 import type { Mirror } from '../scheduler/mirror.ts';
@@ -51,14 +47,23 @@ export function fixedBecause({ spec }: Service): string | undefined {
 }
 
 /** Tasks of a service that its nodes would be more even without, by the rules of its placement and updates. */
-export function movesFor(view: RebalanceView, service: Service, budget: number): Move[] {
+export function movesFor(
+  view: RebalanceView,
+  service: Service,
+  budget: number,
+  avoided: ReadonlySet<string> = failingNodes(view, service),
+): Move[] {
   const { store, cluster, nowMs, newId } = view;
-  const tasks = runningTasks(store, service);
+  // A paused node is left alone, and a drain has its own pace.
+  const tasks = runningTasks(store, service).filter(({ nodeId }) => {
+    const node = cluster.node(nodeId);
+    return node !== undefined && takesNewTasks(node);
+  });
   return chooseMoves(cluster, groupOf(store, cluster, [nextTask(store, service, nowMs, newId)]), {
     tasks,
     budget,
     startFirst: updatePolicyOf(service, false).order === 'start-first',
-    avoids: failingNodes(store, service),
+    avoids: ({ id }) => avoided.has(id),
   });
 }
 
@@ -87,7 +92,13 @@ export function judge(view: RebalanceView, service: Service, policy: RebalancePo
     return { kind: 'held', reason, untilMs };
   }
   const most = Math.max(1, Math.floor(MOST_LOOKS / Math.max(1, cluster.nodeCount)));
-  return { kind: 'moves', moves: movesFor(view, service, Math.min(left, most)) };
+  const avoided = failingNodes(view, service);
+  const moves = movesFor(view, service, Math.min(left, most), avoided);
+  const [barred] =
+    moves.length === 0 && avoided.size > 0 ? movesFor(view, service, 1, new Set()) : [];
+  if (barred === undefined) return { kind: 'moves', moves };
+  const name = cluster.node(barred.toNodeId)?.description?.hostname ?? barred.toNodeId;
+  return { kind: 'held', reason: `its tasks failed on ${name} within the last hour` };
 }
 
 /** The service with these moves asked for, and counted. */
@@ -108,38 +119,40 @@ export function withMoves(
   };
 }
 
-/** Also one of a clock that was ahead: it counts from now on. */
+/** Drops moves dated far ahead, too: a wrong clock would use up the budget until then. */
 function recent({ rebalanced }: Service, nowMs: number): Service['rebalanced'] {
-  return rebalanced
-    .map((batch) => (batch.atMs > nowMs ? { ...batch, atMs: nowMs } : batch))
-    .filter(({ atMs }) => atMs > nowMs - HOUR_MS);
+  return rebalanced.filter(({ atMs }) => Math.abs(nowMs - atMs) < HOUR_MS);
 }
 
 function movedTasks(service: Service, nowMs: number): number {
   return recent(service, nowMs).reduce((total, { tasks }) => total + tasks, 0);
 }
 
+/** Without those on a node that is down, which `shoal.partition` keeps wanted. */
 function runningTasks(store: ReadView, { id }: Service): Task[] {
-  return [...store.tasksOfService(id)].filter(
-    ({ status, desiredState }) => status?.state === TaskState.RUNNING && isWanted(desiredState),
-  );
+  return [...store.tasksOfService(id)].filter(({ status, desiredState, nodeId }) => {
+    const node = store.get('node', nodeId);
+    if (node === undefined || isDown(node)) return false;
+    return status?.state === TaskState.RUNNING && isWanted(desiredState);
+  });
 }
 
 /**
- * Nodes where a slot failed twice with the present version. Once is no reason: a host that lost its power leaves one
- * failed task of each slot that it had.
+ * Nodes where a slot failed twice within an hour with the present version. Once is no reason: a host that lost its power
+ * leaves one failed task of each slot that it had.
  */
-function failingNodes(store: ReadView, { id, specVersion }: Service): (node: Node) => boolean {
+function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Service): Set<string> {
   const failed = new Set<string>();
   const failing = new Set<string>();
-  for (const { nodeId, slot, status, specVersion: version } of store.tasksOfService(id)) {
+  for (const { nodeId, slot, status, meta, specVersion: version } of store.tasksOfService(id)) {
     const hasFailed = status?.state === TaskState.FAILED || status?.state === TaskState.REJECTED;
     if (!hasFailed || version !== specVersion) continue;
+    if (nowMs - (meta?.updatedAtMs ?? 0) >= HOUR_MS) continue;
     const key = `${nodeId}/${slot}`;
     if (failed.has(key)) failing.add(nodeId);
     failed.add(key);
   }
-  return (node) => failing.has(node.id);
+  return failing;
 }
 
 function timeText(atMs: number): string {

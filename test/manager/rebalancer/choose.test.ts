@@ -91,6 +91,7 @@ for (const [what, cluster, budget, expected, reason] of [
     [2, 1, 3],
   ],
   ['a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [1] }, 10, [4, 0]],
+  ['tasks of a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [0] }, 10, [4, 0]],
   ['no room', { zones: ['a', 'a'], on: [2, 0], memoryGib: 9 }, 10, [2, 0]],
   [
     'a neighbour of its own kind that is in the way',

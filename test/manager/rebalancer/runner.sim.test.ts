@@ -3,10 +3,11 @@
 // Method: the real loops over the in-memory store with fake hosts and a manual clock; faults from a seed.
 import test, { type ExecutionContext } from 'ava';
 import { runRebalancer } from '../../../manager/rebalancer/runner.ts';
-import { TaskState, UpdateConfig } from '../../../shared/gen/shoal/v1/objects.ts';
+import { removeAction, updateAction } from '../../../manager/store/tables.ts';
+import { Resources, TaskState, UpdateConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../shared/random.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
-import { serviceFixture } from '../../support/objects.ts';
+import { serviceFixture, taskSpecFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -110,6 +111,62 @@ test('a node where the service fails is not tried again and again', async (t) =>
   await cluster.run(600_000);
   t.is(made.size, before);
   t.is(cluster.serving(id).length, 4);
+});
+
+test('no task moves toward a node whose failures only the scheduler remembers', async (t) => {
+  const { cluster, first, id, counts } = await running(t, 15, AFTER);
+  const doomed = cluster.serving(id).flatMap((task) => (task.nodeId === first ? task.id : []));
+  cluster.behaviour = (task) =>
+    doomed.includes(task.id) ? { end: { state: TaskState.FAILED, afterMs: 1 } } : {};
+  await cluster.run(1_000);
+  // As the history limit does.
+  await cluster.fixture.writer.write(doomed.map((task) => removeAction('task', task)));
+  await cluster.run(12_000);
+  t.is(counts()[0], 0);
+  t.deepEqual(cluster.service(id).rebalanced, []);
+  await cluster.fixture.clock.advance(360_000);
+  await cluster.until(() => counts()[0] === 5);
+});
+
+test('a task that fails while it waits for its move is not called rebalanced', async (t) => {
+  const { cluster, id, first } = await running(t, 3, {}, 'start-first');
+  const old = cluster.serving(id).find(({ nodeId }) => nodeId === first)?.id ?? '';
+  cluster.behaviour = (task) =>
+    task.id === old ? { end: { state: TaskState.FAILED, afterMs: 100 } } : { startMs: 500 };
+  const moves = {
+    taskIds: [old],
+    untilMs: cluster.nowMs + 9_000,
+    reasons: { [old]: 'rebalanced' },
+  };
+  await cluster.fixture.writer.write([updateAction('service', { ...cluster.service(id), moves })]);
+  await cluster.run(1_000);
+  t.like(cluster.fixture.store.get('task', old), {
+    desiredState: TaskState.SHUTDOWN,
+    stopReason: undefined,
+  });
+});
+
+test('two services do not stop tasks for the same free room', async (t) => {
+  const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
+  t.teardown(() => cluster.stopLeading());
+  const [small = '', ...large] = cluster.nodes.map((node) => node.id);
+  const reservations = Resources.fromPartial({ nanoCpus: 1e9 });
+  await cluster.changeNode(small, ({ description, ...node }) => ({
+    ...node,
+    description: description && { ...description, resources: reservations },
+  }));
+  await cluster.down(small);
+  const spec = {
+    labels: AFTER,
+    mode: { $case: 'replicated' as const, value: { replicas: 2 * large.length } },
+    task: taskSpecFixture({ resources: { reservations } }),
+  };
+  await cluster.create(serviceFixture({ spec }));
+  await cluster.create(serviceFixture({ spec }));
+  await cluster.run(1_000);
+  await cluster.up(small);
+  await cluster.run(25_000);
+  t.is([...cluster.fixture.store.all('task')].filter(({ stopReason }) => stopReason).length, 1);
 });
 
 for (let seed = 1; seed <= 12; seed++) {
