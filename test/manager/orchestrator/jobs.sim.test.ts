@@ -10,6 +10,7 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { randomInt } from '../../../shared/random.ts';
 import { type Behaviour, SimulatedCluster } from '../../support/leader.ts';
 import { nodeFixture, serviceFixture, taskSpecFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -201,5 +202,36 @@ for (let seed = 1; seed <= 20; seed++) {
     t.is(slots(), 12);
     t.is(cluster.running(id).length, 0);
     await cluster.stopLeading();
+  });
+}
+
+for (let seed = 1; seed <= 20; seed++) {
+  test(`each slot completes exactly once while tasks fail and leaders change, seed ${seed}`, async (t) => {
+    const random = new SeededRandom(seed);
+    const ends = new Map<string, Partial<Behaviour>>();
+    const cluster = await SimulatedCluster.start({ seed });
+    t.teardown(() => cluster.stopLeading());
+    cluster.behaviour = ({ id: task }) => {
+      if (!ends.has(task)) ends.set(task, random.next() < 0.3 ? fails() : completes());
+      return ends.get(task) ?? {};
+    };
+    const total = randomInt(random, 1, 13);
+    const id = await cluster.create(jobOf(randomInt(random, 1, total + 1), total, { delayNs: 0 }));
+    const slotOf = new Map<string, number>();
+    cluster.onStep = () => {
+      for (const task of completed(cluster, id)) slotOf.set(task.id, task.slot);
+    };
+    for (let change = 0; change < 4; change++) {
+      await cluster.run(randomInt(random, 0, 300));
+      await cluster.stopLeading();
+      await cluster.run(randomInt(random, 0, 300));
+      cluster.lead();
+    }
+    await cluster.until(() => slotOf.size >= total);
+    await cluster.run(1000);
+    t.deepEqual(
+      [...slotOf.values()].sort((a, b) => a - b),
+      Array.from({ length: total }, (_, i) => i + 1),
+    );
   });
 }

@@ -472,6 +472,34 @@ test('plan() leaves no two nodes further apart than one task of a service withou
   t.pass();
 });
 
+test('plan() spreads within one task wherever constraints and room allow', (t) => {
+  fc.assert(
+    fc.property(
+      fc.array(anyNode, { maxLength: 10 }),
+      fc.integer({ min: 1, max: 40 }),
+      (hosts, replicas) => {
+        const list = hosts.map(({ zone, memoryGib }, i) =>
+          nodeFixture({
+            ...labelled(`n${i}`, { zone }),
+            description: { resources: { memoryBytes: memoryGib * GIB } },
+          }),
+        );
+        const tasks = group(replicas, {
+          placement: { constraints: ['node.labels.zone!=c'] },
+          resources: { reservations: { memoryBytes: GIB } },
+        });
+        const counts = spread(plan(cluster(list), [tasks]));
+        const most = Math.max(0, ...Object.values(counts));
+        return hosts.every(({ zone, memoryGib }, i) => {
+          const count = counts[`n${i}`] ?? 0;
+          return zone === 'c' ? count === 0 : count === memoryGib || count >= most - 1;
+        });
+      },
+    ),
+  );
+  t.pass();
+});
+
 test('plan() depends on neither the order of nodes nor earlier calls', (t) => {
   const list = nodes(6);
   const tasks = [group(9), group(4)];
