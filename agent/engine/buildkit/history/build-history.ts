@@ -41,7 +41,7 @@ export interface HistoryFiles {
   add(record: BuildHistoryRecord, blobs: readonly Blob[]): Promise<void>;
   replace(record: BuildHistoryRecord): Promise<void>;
   remove(ref: string): Promise<void>;
-  read(ref: string, digest: string): Promise<Buffer>;
+  read(record: BuildHistoryRecord, digest: string): Promise<Buffer>;
 }
 
 export type FinishedBuild = Readonly<{
@@ -164,8 +164,8 @@ export class BuildHistory {
 
   /** What a build has told; undefined for one that is not in the history. */
   async progress(ref: string): Promise<Iterable<StatusResponse> | undefined> {
-    const logs = (await this.#change(async (records) => records.get(ref)))?.logs;
-    return logs && readLog(await this.#deps.files.read(ref, logs.digest));
+    const record = await this.#change(async (records) => records.get(ref));
+    return record?.logs && readLog(await this.#deps.files.read(record, record.logs.digest));
   }
 
   /** By the digest that a record names. Throws `not-found`. */
@@ -174,7 +174,7 @@ export class BuildHistory {
     for (const record of records) {
       const descriptor = blobsOf(record).find((each) => each.digest === digest);
       if (descriptor === undefined) continue;
-      return { descriptor, bytes: await this.#deps.files.read(record.ref, digest) };
+      return { descriptor, bytes: await this.#deps.files.read(record, digest) };
     }
     throw new ShoalError('not-found', `content ${digest}: not found`);
   }

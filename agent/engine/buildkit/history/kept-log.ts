@@ -1,7 +1,6 @@
 import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
+import { joinParts, splitParts } from './parts.ts';
 import type { SecretTexts } from './secret-texts.ts';
-
-const LENGTH_BYTES = 4;
 
 type Vertex = StatusResponse['vertexes'][number];
 
@@ -35,20 +34,11 @@ export function keptLog(responses: readonly StatusResponse[], secrets: SecretTex
     }
   }
   for (const pieces of output.values()) secrets.blot(pieces);
-  const parts = responses.flatMap((response) => {
-    const bytes = StatusResponse.encode(response).finish();
-    const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(bytes.length);
-    return [length, bytes];
-  });
-  return { bytes: Buffer.concat(parts), steps, warnings };
+  const parts = responses.map((response) => StatusResponse.encode(response).finish());
+  return { bytes: joinParts(parts), steps, warnings };
 }
 
 /** The messages of such a log. */
 export function* readLog(bytes: Buffer): Generator<StatusResponse> {
-  for (let at = 0; at + LENGTH_BYTES <= bytes.length; ) {
-    const begin = at + LENGTH_BYTES;
-    at = begin + bytes.readUInt32LE(at);
-    yield StatusResponse.decode(bytes.subarray(begin, at));
-  }
+  for (const part of splitParts(bytes)) yield StatusResponse.decode(part);
 }

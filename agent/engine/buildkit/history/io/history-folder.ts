@@ -1,13 +1,15 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ShoalError } from '../../../../../shared/errors.ts';
 import { BuildHistoryRecord } from '../../../../../shared/gen/buildkit/control.ts';
 import type { Blob, HistoryFiles } from '../build-history.ts';
+import { joinParts, splitParts } from '../parts.ts';
+import { blobsOf } from '../surplus.ts';
 
-const RECORD = 'record';
 const HALF_DONE = '.new';
 
-/** A folder for each build, with its record and what belongs to it. For root alone. */
+/** One file for each build: its record, then the blobs in the order in which the record names them. For root alone. */
 export class HistoryFolder implements HistoryFiles {
   readonly #path: string;
 
@@ -19,54 +21,63 @@ export class HistoryFolder implements HistoryFiles {
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     const records: BuildHistoryRecord[] = [];
     for (const name of await readdir(this.#path)) {
-      const folder = join(this.#path, name);
-      const record = name.endsWith(HALF_DONE) ? undefined : await readRecord(folder);
-      if (record === undefined) await rm(folder, { recursive: true, force: true });
+      const file = join(this.#path, name);
+      const record = name.endsWith(HALF_DONE) ? undefined : wholeRecord(await readFile(file));
+      if (record === undefined) await rm(file);
       else records.push(record);
     }
     return records;
   }
 
-  async add(record: BuildHistoryRecord, blobs: readonly Blob[]): Promise<void> {
-    const folder = this.#folder(record.ref);
-    const made = `${folder}${HALF_DONE}`;
-    for (const old of [made, folder]) await rm(old, { recursive: true, force: true });
-    await mkdir(made, { mode: 0o700 });
-    await writeFile(join(made, RECORD), BuildHistoryRecord.encode(record).finish());
-    for (const { descriptor, bytes } of blobs) {
-      await writeFile(join(made, nameOf(descriptor.digest)), bytes);
-    }
-    await rename(made, folder);
+  /** In place: `load` removes a file that a crash has cut off. */
+  add(record: BuildHistoryRecord, blobs: readonly Blob[]): Promise<void> {
+    const byDigest = new Map(blobs.map(({ descriptor, bytes }) => [descriptor.digest, bytes]));
+    const ordered = blobsOf(record).flatMap(({ digest }) => byDigest.get(digest) ?? []);
+    return write(this.#file(record.ref), record, ordered);
   }
 
   async replace(record: BuildHistoryRecord): Promise<void> {
-    const path = join(this.#folder(record.ref), RECORD);
-    await writeFile(`${path}${HALF_DONE}`, BuildHistoryRecord.encode(record).finish());
-    await rename(`${path}${HALF_DONE}`, path);
+    const file = this.#file(record.ref);
+    const [, ...blobs] = splitParts(await readFile(file));
+    await write(`${file}${HALF_DONE}`, record, blobs);
+    await rename(`${file}${HALF_DONE}`, file);
   }
 
   remove(ref: string): Promise<void> {
-    return rm(this.#folder(ref), { recursive: true, force: true });
+    return rm(this.#file(ref), { force: true });
   }
 
-  read(ref: string, digest: string): Promise<Buffer> {
-    return readFile(join(this.#folder(ref), nameOf(digest)));
+  async read(record: BuildHistoryRecord, digest: string): Promise<Buffer> {
+    const [, ...blobs] = splitParts(await readFile(this.#file(record.ref)));
+    const blob = blobs[blobsOf(record).findIndex((each) => each.digest === digest)];
+    if (blob === undefined) throw new ShoalError('not-found', `content ${digest}: not found`);
+    return blob;
   }
 
   /** Clients choose the names of their builds. */
-  #folder(ref: string): string {
-    return join(this.#path, createHash('sha256').update(ref).digest('hex'));
+  #file(ref: string): string {
+    return join(this.#path, hash('sha256', ref));
   }
 }
 
-/** Undefined where a loss of power left none that can be read. */
-async function readRecord(folder: string): Promise<BuildHistoryRecord | undefined> {
+function write(
+  file: string,
+  record: BuildHistoryRecord,
+  blobs: readonly Uint8Array[],
+): Promise<void> {
+  const bytes = joinParts([BuildHistoryRecord.encode(record).finish(), ...blobs]);
+  return writeFile(file, bytes, { mode: 0o600 });
+}
+
+/** Undefined for a file that a loss of power has damaged. */
+function wholeRecord(bytes: Buffer): BuildHistoryRecord | undefined {
+  const [first = Buffer.alloc(0)] = splitParts(bytes);
   try {
-    const record = BuildHistoryRecord.decode(await readFile(join(folder, RECORD)));
-    return record.ref === '' ? undefined : record;
+    const record = BuildHistoryRecord.decode(first);
+    if (record.ref === '') return undefined;
+    const [, ...blobs] = splitParts(bytes);
+    return blobsOf(record).every(({ size }, i) => blobs[i]?.length === size) ? record : undefined;
   } catch {
     return undefined;
   }
 }
-
-const nameOf = (digest: string) => digest.replace(/^sha256:/, '');

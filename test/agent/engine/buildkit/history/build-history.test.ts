@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -105,6 +105,22 @@ test('the history has builds with what they told, also after a restart', async (
   const { digest = '' } = failed?.record?.externalError ?? {};
   t.regex(Buffer.from((await history.blob(digest)).bytes).toString(), /errdefs\.Vertex\+json/);
   await t.throwsAsync(history.blob(sha256(Buffer.from('x'))), { message: /not found/ });
+});
+
+test('a pinned build keeps its log, and a file that a crash has cut off is removed', async (t) => {
+  const parts = new Parts(t);
+  parts.build('a', { said: 'hello world' });
+  await parts.history.update(UpdateBuildHistoryRequest.fromPartial({ ref: 'a', pinned: true }));
+  t.is([...((await parts.open().progress('a')) ?? [])][0]?.logs.length, 2);
+  const folder = join(parts.folder, 'history');
+  const file = join(folder, readdirSync(folder)[0] ?? '');
+  const whole = readFileSync(file);
+  for (let length = whole.length - 1; length >= 0; length -= 23) {
+    writeFileSync(file, whole.subarray(0, length));
+    parts.open();
+    t.deepEqual(await parts.refs(), []);
+    t.deepEqual(readdirSync(folder), []);
+  }
 });
 
 test('secrets of a build are not kept', async (t) => {

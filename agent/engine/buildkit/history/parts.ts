@@ -1,0 +1,22 @@
+const LENGTH_BYTES = 4;
+
+/** Each part after its length. */
+export function joinParts(parts: readonly Uint8Array[]): Buffer {
+  const all = Buffer.alloc(parts.reduce((sum, { length }) => sum + LENGTH_BYTES + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    at = all.writeUInt32LE(part.length, at);
+    all.set(part, at);
+    at += part.length;
+  }
+  return all;
+}
+
+/** Leaves out a last part that is cut off. */
+export function* splitParts(bytes: Buffer): Generator<Buffer> {
+  for (let at = 0; at + LENGTH_BYTES <= bytes.length; ) {
+    const begin = at + LENGTH_BYTES;
+    at = begin + bytes.readUInt32LE(at);
+    if (at <= bytes.length) yield bytes.subarray(begin, at);
+  }
+}
