@@ -2,7 +2,8 @@
 # docker-build.sh IMAGE.tar IMAGE NAME=SOCKET=CPU...: what `docker build` costs on several engines, in turn. IMAGE has
 # busybox; CPU is a command that prints the seconds of CPU that the engine and its containers have used. Prints a Markdown table:
 # seconds of CPU and of time, for a file of three stages (built anew, and from the cache) and for a COPY of 2,000 files (40 MB). The
-# median of RUNS (default 5). Clients take buildx where it is installed; their own CPU does not count.
+# median of RUNS (default 5). Clients take buildx where it is installed; their own CPU does not count. Engines write
+# records and collect garbage after they have answered: the next AFTER seconds (default 0.5) count as CPU of that build.
 set -euo pipefail
 tar=$1 image=$2 runs=${RUNS:-5}
 shift 2
@@ -34,11 +35,13 @@ FILE
 printf 'FROM %s\nCOPY . /files\n' "$image" >"$work/files/Dockerfile"
 used() { eval "$cpu"; }
 measure() { # measure FOLDER OPTION...: "CPU TIME" of one build
-  local folder=$1 before from
+  local folder=$1 before from until
   shift
   before=$(used) from=$(date +%s.%N)
   docker build -q "$@" -t bench "$work/$folder" >"$work/output" 2>&1 || { cat "$work/output" >&2; exit 1; }
-  awk -v a="$before" -v b="$(used)" -v c="$from" -v d="$(date +%s.%N)" 'BEGIN { printf "%.2f %.2f\n", b - a, d - c }'
+  until=$(date +%s.%N)
+  sleep "${AFTER:-0.5}"
+  awk -v a="$before" -v b="$(used)" -v c="$from" -v d="$until" 'BEGIN { printf "%.3f %.2f\n", b - a, d - c }'
 }
 median() { # median COLUMN, of lines on stdin
   awk -v c="$1" '{print $c}' | sort -n | sed -n "$(((runs + 1) / 2))p"
