@@ -420,7 +420,7 @@ async function main(): Promise<void> {
     });
     cleanup.defer(() => dashboard.close());
   }
-  trimWhenIdle();
+  trimWhenIdle(() => builder.isAtWork);
   log.info('shoald is up', {
     socket: flags.socket,
     hosts: flags.tcpHosts.map(tcpHostUrl).join(', ') || undefined,

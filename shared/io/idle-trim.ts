@@ -13,9 +13,10 @@ const ADDON = join(LIB_FOLDER, 'malloc-trim.node');
  * 10 MiB in shoald, 8 in the manager). A young generation of 1 MiB from the outset does that too, but
  * takes up to twice the CPU in large scheduling rounds. The main thread also gives back what the C library holds
  * of freed buffers (13 MiB in shoald after an image's import). Needs `--expose-gc`, does nothing without it.
- * Holds no process open.
+ * Holds no process open. `isAtWork` reports work that leaves this thread little to do: a collection would drop the code that it
+ * is about to run again.
  */
-export function trimWhenIdle(): void {
+export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   if (globalThis.gc === undefined) return;
   const { collect = collectTwice, mallocTrim } = loadAddon();
   const trimMalloc = isMainThread ? mallocTrim : undefined;
@@ -24,7 +25,8 @@ export function trimWhenIdle(): void {
   const check = (checks: number) => {
     const now = cpuAndTimeMs();
     // A burst is none the less one in a longer time.
-    const busyRatio = (now.cpuMs - seen.cpuMs) / Math.min(CHECK_MS, now.timeMs - seen.timeMs);
+    const share = (now.cpuMs - seen.cpuMs) / Math.min(CHECK_MS, now.timeMs - seen.timeMs);
+    const busyRatio = isAtWork() ? 1 : share;
     seen = now;
     const sample = { busyRatio, heapBytes: heapBytes(), heldBytes: heldBytes(), checks };
     const judged = judgeTrim(state, sample);

@@ -20,6 +20,7 @@ import {
 import type { BuildEvent, BuildRequest } from '../types.ts';
 import { importedSteps } from './imported-steps.ts';
 import { baseImage } from './plan-request.ts';
+import type { Recent } from './recent.ts';
 import { CACHE_CONFIG, sharedSteps } from './shared-cache.ts';
 import type { ImportedStep } from './types.ts';
 
@@ -28,6 +29,8 @@ type Deps = Readonly<{
   /** Also before the steps of a build: they run what their image has. */
   gate: ImageGate;
   content: ContentStore;
+  /** Configurations of images, by their ids. */
+  configs: Recent<Buffer>;
   clock: Clock;
 }>;
 
@@ -155,7 +158,8 @@ export class BuildImages {
   }
 
   async #read(id: string): Promise<object> {
-    return parseJson(await this.#deps.content.document(id), 'image configuration');
+    const { configs, content } = this.#deps;
+    return parseJson(await configs.get(id, () => content.document(id)), 'image configuration');
   }
 
   get(name: ImageName, signal: AbortSignal): Promise<Image> {

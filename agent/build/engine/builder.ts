@@ -22,6 +22,7 @@ import type { CacheFolders } from './io/cache-folders.ts';
 import type { RemoteSources } from './io/remote-files.ts';
 import type { StepRuntime } from './io/step-runtime.ts';
 import { planRequest } from './plan-request.ts';
+import type { Recent } from './recent.ts';
 import { Solver } from './solver.ts';
 import { type Files, NO_FILES } from './types.ts';
 
@@ -32,6 +33,7 @@ export type EngineBuilderDeps = BuiltDeps &
     folders: CacheFolders;
     runtime: StepRuntime;
     mark: BuildMark;
+    configs: Recent<Buffer>;
     remote: RemoteSources;
     /** Steps that run at once, of all builds. */
     limiter: Limiter;
@@ -109,6 +111,11 @@ export class EngineBuilder implements Builder {
       await close();
       throw error;
     }
+  }
+
+  /** Also for some seconds after a build: they come in bursts. */
+  get isAtWork(): boolean {
+    return this.#open.size > 0 || this.#resting !== undefined;
   }
 
   join(parts: readonly Built[]): Built {

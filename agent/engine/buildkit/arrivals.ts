@@ -34,6 +34,8 @@ export class Arrivals<T> {
 
   /** Waits for it a little. Throws `not-found` when it does not come, the signal's reason when that aborts. */
   wait(id: string, signal: AbortSignal): Promise<T> {
+    const present = this.#present.get(id);
+    if (present !== undefined && !signal.aborted) return Promise.resolve(present);
     return new Promise((resolve, reject) => {
       const settle = () => {
         timer.cancel();

@@ -9,8 +9,8 @@ const MOST_OUTPUT_BYTES = 4 * 1024 * 1024;
 const MOST_MESSAGE_BYTES = 1024 * 1024;
 /** Of an entry without its text. */
 const ENTRY_BYTES = 128;
-/** So long more may come for the same message. */
-const GATHER_MS = 30;
+/** So long more may come for the same message. Clients draw no more often. */
+const GATHER_MS = 100;
 
 type Output = Extract<BuildEvent, { kind: 'log' | 'transfer' }>;
 
@@ -110,11 +110,18 @@ function bytesOf(event: Output): number {
 
 function responseOf(events: readonly BuildEvent[], missed: number, nowMs: number): StatusResponse {
   const response: StatusResponse = { vertexes: [], statuses: [], logs: [], warnings: [] };
+  /** Positions of steps that have not ended: a later state replaces theirs. */
+  const open = new Map<string, number>();
   for (const event of events) {
     switch (event.kind) {
-      case 'vertex':
-        response.vertexes.push(vertexOf(event.vertex));
+      case 'vertex': {
+        const { id, completedMs } = event.vertex;
+        const at = open.get(id) ?? response.vertexes.length;
+        response.vertexes[at] = vertexOf(event.vertex);
+        if (completedMs === undefined) open.set(id, at);
+        else open.delete(id);
         break;
+      }
       case 'warning':
         response.warnings.push({
           vertex: event.vertex,

@@ -71,6 +71,9 @@ const HEADERS_WITHIN_MS = 30_000;
 /** How long a client that has its whole answer may go on sending before it is cut off. */
 const UNREAD_BODY_MS = 10_000;
 
+/** Made once: each request ends with it, and an error takes long to make. */
+const CLIENT_GONE = new Error('the client went away');
+
 const COMMON_HEADERS = {
   'Api-Version': API_VERSION,
   // Without it the docker client refuses `build --squash`.
@@ -235,7 +238,7 @@ export class EngineServer {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     await pacedConnection(request).turn(request, response);
     const gone = new AbortController();
-    response.once('close', () => gone.abort(new Error('the client went away')));
+    response.once('close', () => gone.abort(CLIENT_GONE));
     if (this.#isRefused(request)) response.setHeader('Connection', 'close');
     const { reply, error } = await this.#answer(request, () => request, gone.signal);
     if (error !== undefined) this.#report(request, error);
@@ -353,7 +356,7 @@ export class EngineServer {
     const gone = new AbortController();
     socket.once('close', () => {
       this.#upgraded.delete(socket);
-      gone.abort(new Error('the client went away'));
+      gone.abort(CLIENT_GONE);
     });
     socket.on('error', (error) =>
       this.#options.log.debug('hijacked connection broke', { error: error.message }),

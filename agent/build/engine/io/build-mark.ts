@@ -13,7 +13,7 @@ export class BuildMark {
   }
 
   set(): void {
-    writeFileSync(this.#path, '');
+    if (!this.isSet) writeFileSync(this.#path, '');
   }
 
   clear(): void {

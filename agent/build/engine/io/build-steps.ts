@@ -23,6 +23,7 @@ import { importKey } from '../imported-steps.ts';
 import { type StepKey, stepKey } from '../keys.ts';
 import { fitsName, hasWildcards } from '../name-pattern.ts';
 import { ownerIds } from '../owner.ts';
+import { Recent } from '../recent.ts';
 import { networkOf } from '../run-config.ts';
 import type { Steps } from '../solver.ts';
 import type { NewResult, StepCache } from '../step-cache.ts';
@@ -65,8 +66,8 @@ const MOST_DIGESTS = 1_000;
 /** Does steps in snapshots, one for each. */
 export class BuildSteps implements Steps {
   readonly #deps: BuildStepsDeps;
-  /** What COPY took of stages and images. The last one asked for is last. */
-  readonly #digests = new Map<string, string>();
+  /** Of the files that COPY took. */
+  readonly #digests = new Recent<string>(MOST_DIGESTS);
 
   constructor(deps: BuildStepsDeps) {
     this.#deps = deps;
@@ -203,7 +204,7 @@ export class BuildSteps implements Steps {
         const id =
           from.kind === 'files' ? from.files.id : contextFiles(from.name, work.request).version;
         if (id === undefined) return digest();
-        return this.#remembered(JSON.stringify([id, choice, owner]), digest);
+        return this.#digests.get(JSON.stringify([id, choice, owner]), digest);
       }
       case 'git':
       case 'url':
@@ -211,16 +212,6 @@ export class BuildSteps implements Steps {
       default:
         return unreachable(source);
     }
-  }
-
-  /** Of files that never change. */
-  async #remembered(key: string, digest: () => Promise<string>): Promise<string> {
-    const found = this.#digests.get(key) ?? (await digest());
-    this.#digests.delete(key);
-    this.#digests.set(key, found);
-    const [oldest] = this.#digests.keys();
-    if (this.#digests.size > MOST_DIGESTS && oldest !== undefined) this.#digests.delete(oldest);
-    return found;
   }
 
   async #rootOf(from: FilesFrom, paths: readonly string[], work: Inputs): Promise<Root> {

@@ -18,6 +18,7 @@ import type { ContainerDefaults } from '../../../runtime/options.ts';
 import type { ImageGate } from '../../../trust/types.ts';
 import { EngineBuilder } from '../builder.ts';
 import type { BuiltIndexDeps } from '../built-index.ts';
+import { Recent } from '../recent.ts';
 import { StepCache } from '../step-cache.ts';
 import { BuildMark } from './build-mark.ts';
 import { BuildSteps } from './build-steps.ts';
@@ -56,6 +57,7 @@ export type BuilderOptions = Readonly<{
 }>;
 
 const STEPS_PER_CORE = 2;
+const MOST_CONFIGS = 16;
 const CACHE_PART = 0.1;
 
 /** Puts a builder together. It touches nothing before its first use. */
@@ -98,6 +100,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     cache,
     folders,
     content,
+    configs: new Recent(MOST_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
     limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
     mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_PART,

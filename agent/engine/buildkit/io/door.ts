@@ -63,14 +63,21 @@ export class BuildkitDoor implements Http2Door {
     // Clients ask for HTTP/2 by words of HTTP/1.1, when TLS has settled on that already.
     if (socket instanceof TLSSocket) socket.alpnProtocol = 'h2';
     if (path === SESSION) this.#acceptSession(headers, socket);
-    else {
-      this.#calls ??= this.#serve();
-      this.#calls.injectConnection(socket);
-    }
+    else this.#acceptCalls(socket);
   }
 
   close(): Promise<void> {
     return this.#history.close();
+  }
+
+  /** HTTP/2 begins with the client's first bytes: buildx closes most of its connections unused. */
+  #acceptCalls(socket: Socket): void {
+    socket.once('data', (first: Buffer) => {
+      socket.pause().unshift(first);
+      this.#calls ??= this.#serve();
+      this.#calls.injectConnection(socket);
+    });
+    socket.resume();
   }
 
   #acceptSession(headers: SessionHeaders, connection: Socket | Duplex): void {

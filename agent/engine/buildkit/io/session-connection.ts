@@ -14,18 +14,30 @@ import type { Session, SessionCall, SessionCallOptions } from '../sessions.ts';
 
 /** Of one call: some pieces of files under way, so that the client need not wait for each. */
 const WINDOW_BYTES = 1024 * 1024;
+/** Clients hang up after 10 s without a greeting. */
+const GREET_WITHIN_MS = 2_000;
+/** A client sends its settings before it is greeted, and nothing else. */
+const MOST_EARLY_BYTES = 1024;
+const CLOSED = new ShoalError('cancelled', 'the client closed its session');
 
 /** Headers by lower-case name, repeated ones as they came. */
 export type SessionHeaders = Readonly<Record<string, readonly string[] | undefined>>;
 
-/** The client listens on the connection that it opened: here it is the other way round, and we call. */
+/**
+ * The client listens on the connection that it opened: here it is the other way round, and we call. HTTP/2 begins with the first
+ * call, as buildx closes two of the three sessions of a build unused.
+ */
 export class SessionConnection implements Session {
   readonly id: string;
   readonly name: string;
   readonly sharedKey: string;
   readonly closed: AbortSignal;
   readonly #methods: ReadonlySet<string> | undefined;
-  readonly #http2: ClientHttp2Session;
+  readonly #connection: Socket | Duplex;
+  readonly #closed = new AbortController();
+  readonly #greeting = setTimeout(() => this.#connect(), GREET_WITHIN_MS);
+  #early = Buffer.alloc(0);
+  #http2: ClientHttp2Session | undefined;
 
   constructor(headers: SessionHeaders, connection: Socket | Duplex) {
     const first = (name: string) => headers[`x-docker-expose-session-${name}`]?.[0] ?? '';
@@ -34,19 +46,11 @@ export class SessionConnection implements Session {
     this.sharedKey = first('sharedkey');
     const methods = headers['x-docker-expose-session-grpc-method'];
     this.#methods = methods && new Set(methods);
-    const closed = new AbortController();
-    this.closed = closed.signal;
-    this.#http2 = connect('http://localhost', {
-      createConnection: () => connection,
-      settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
-    });
-    this.#http2.once('connect', () => {
-      if (!this.#http2.destroyed) this.#http2.setLocalWindowSize(4 * WINDOW_BYTES);
-    });
-    const end = () => closed.abort(new ShoalError('cancelled', 'the client closed its session'));
-    this.#http2.on('error', end);
-    this.#http2.once('close', end);
-    connection.once('close', end);
+    this.closed = this.#closed.signal;
+    this.#connection = connection;
+    connection.on('error', this.#onClose).once('close', this.#onClose);
+    // Only a connection that is read reports its end.
+    connection.on('data', this.#onEarlyData).once('end', this.#onEarlyEnd).resume();
   }
 
   /** Some clients list no methods: then only a call can tell. */
@@ -68,12 +72,41 @@ export class SessionConnection implements Session {
       if (Array.isArray(values)) values.push(value);
       else headers[name] = [value];
     }
-    return new Call(this.#http2.request(headers, { signal }), signal);
+    return new Call(this.#connect().request(headers, { signal }), signal);
   }
 
-  close(): void {
-    this.#http2.destroy();
+  #connect(): ClientHttp2Session {
+    if (this.#http2 !== undefined) return this.#http2;
+    clearTimeout(this.#greeting);
+    const connection = this.#connection;
+    connection.pause().off('data', this.#onEarlyData).off('end', this.#onEarlyEnd);
+    if (this.#early.length > 0) connection.unshift(this.#early);
+    const http2 = connect('http://localhost', {
+      createConnection: () => connection,
+      settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
+    });
+    http2.once('connect', () => {
+      if (!http2.destroyed) http2.setLocalWindowSize(4 * WINDOW_BYTES);
+    });
+    http2.on('error', this.#onClose).once('close', this.#onClose);
+    this.#http2 = http2;
+    return http2;
   }
+
+  readonly #onEarlyData = (chunk: Buffer) => {
+    this.#early = Buffer.concat([this.#early, chunk]);
+    if (this.#early.length > MOST_EARLY_BYTES) this.#connection.pause();
+  };
+
+  readonly #onEarlyEnd = () => {
+    this.#onClose();
+    this.#connection.destroy();
+  };
+
+  readonly #onClose = () => {
+    clearTimeout(this.#greeting);
+    this.#closed.abort(CLOSED);
+  };
 }
 
 class Call implements SessionCall {
@@ -113,7 +146,10 @@ class Call implements SessionCall {
   async *#read(signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const messages = new GrpcMessages();
     try {
-      for await (const chunk of this.#stream) yield* messages.push(chunk as Buffer);
+      for await (const chunk of this.#stream) {
+        // Not `yield*`: that wraps each message in two more promises.
+        for (const message of messages.push(chunk as Buffer)) yield message;
+      }
     } catch (error) {
       signal.throwIfAborted();
       this.#check();

@@ -34,7 +34,6 @@ export type Received = Readonly<{
 }>;
 
 type Job = {
-  readonly buffers: ArrayBuffer[];
   takenBytes: number;
   onTaken: (() => void) | undefined;
   request: (ids: readonly number[]) => void;
@@ -54,6 +53,8 @@ export class TreeThread {
   #worker: Worker | undefined;
   #idle: NodeJS.Timeout | undefined;
   readonly #jobs = new Map<number, Job>();
+  /** Came back from the thread; they go with it. */
+  readonly #buffers: ArrayBuffer[] = [];
   #lastJob = 0;
 
   /** Makes a folder what the client lists on the call that `open` begins (`received-tree.ts`). */
@@ -73,7 +74,7 @@ export class TreeThread {
     const request = (ids: readonly number[]) => {
       for (const id of ids) call.send(requestPacket(id)).catch(fail);
     };
-    const state: Job = { buffers: [], takenBytes: 0, onTaken: undefined, request, done, fail };
+    const state: Job = { takenBytes: 0, onTaken: undefined, request, done, fail };
     this.#jobs.set(job, state);
     try {
       post({ kind: 'open', job, folder, onlyAdds: options.onlyAdds });
@@ -102,7 +103,7 @@ export class TreeThread {
     state: Job,
     post: (message: ToTreeThread, transfer?: ArrayBuffer[]) => void,
   ): Promise<void> {
-    let batch = new Uint8Array(BATCH_BYTES);
+    let batch = new Uint8Array(0);
     let used = 0;
     let sentBytes = 0;
     let isFlushing = false;
@@ -111,13 +112,12 @@ export class TreeThread {
       if (used === 0) return;
       sentBytes += used;
       post({ kind: 'packets', job, packets: batch.subarray(0, used) }, [batch.buffer]);
-      batch = new Uint8Array(state.buffers.pop() ?? new ArrayBuffer(BATCH_BYTES));
       used = 0;
     };
     for await (const packet of call.messages) {
       const length = 4 + packet.length;
       if (used + length > batch.length) flush();
-      if (length > batch.length) batch = new Uint8Array(length);
+      if (used === 0) batch = this.#batchFor(length);
       new DataView(batch.buffer).setUint32(used, packet.length);
       batch.set(packet, used + 4);
       used += length;
@@ -133,6 +133,11 @@ export class TreeThread {
     }
     flush();
     post({ kind: 'end', job });
+  }
+
+  #batchFor(bytes: number): Uint8Array<ArrayBuffer> {
+    if (bytes > BATCH_BYTES) return new Uint8Array(bytes);
+    return new Uint8Array(this.#buffers.pop() ?? new ArrayBuffer(BATCH_BYTES));
   }
 
   #start(): Worker {
@@ -159,7 +164,7 @@ export class TreeThread {
     if (job === undefined) return;
     if (message.kind === 'taken') {
       job.takenBytes += message.bytes;
-      if (message.buffer.byteLength === BATCH_BYTES) job.buffers.push(message.buffer);
+      if (message.buffer.byteLength === BATCH_BYTES) this.#buffers.push(message.buffer);
       job.request(message.requests);
       job.onTaken?.();
     } else if (message.kind === 'done') job.done(message);
@@ -172,6 +177,7 @@ export class TreeThread {
     this.#idle = setTimeout(() => {
       const worker = this.#worker;
       this.#worker = undefined;
+      this.#buffers.length = 0;
       void worker?.terminate();
     }, IDLE_MS);
     this.#idle.unref();

@@ -17,7 +17,7 @@ async function all(progress: ProgressLog): Promise<StatusResponse[]> {
   return responses;
 }
 
-test('a client that comes late gets everything from the beginning', async (t) => {
+test('a client that comes late gets all output, and the last state of each step', async (t) => {
   const progress = new ProgressLog(new ManualClock());
   progress.add({ kind: 'vertex', vertex });
   progress.add(log('hello'));
@@ -28,10 +28,7 @@ test('a client that comes late gets everything from the beginning', async (t) =>
   t.is(more.length, 0);
   t.deepEqual(
     response?.vertexes.map(({ started, completed, error }) => [started, completed, error]),
-    [
-      [{ seconds: 1, nanos: 5e8 }, undefined, ''],
-      [{ seconds: 1, nanos: 5e8 }, { seconds: 2, nanos: 5e8 }, 'no'],
-    ],
+    [[{ seconds: 1, nanos: 5e8 }, { seconds: 2, nanos: 5e8 }, 'no']],
   );
   t.deepEqual(
     response?.logs.map(({ stream, msg }) => [stream, msg.toString()]),
@@ -48,7 +45,7 @@ test('a client gets what comes later, gathered', async (t) => {
   await clock.advance(1);
   progress.add(log('a'));
   progress.add(log('b'));
-  await clock.advance(30);
+  await clock.advance(100);
   progress.add(log('c'));
   progress.end();
   const texts = (await watched).map(({ logs }) => logs.map(({ msg }) => msg.toString()).join(''));

@@ -1,10 +1,13 @@
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { duplexPair } from 'node:stream';
 import test from 'ava';
 import { SessionConnection } from '../../../../agent/engine/buildkit/io/session-connection.ts';
 import { askClient, Sessions } from '../../../../agent/engine/buildkit/sessions.ts';
 import { EngineServer } from '../../../../agent/engine/io/server.ts';
+import { aborted } from '../../../../shared/abort.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { BuildClient, type OfferedService } from '../../../support/build-client.ts';
@@ -35,6 +38,23 @@ const ECHO: OfferedService = [
     },
   },
 ];
+
+test('a session that is never called ends with its connection', async (t) => {
+  const [client, ours] = duplexPair();
+  const session = new SessionConnection({}, ours);
+  client.end(Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]));
+  await aborted(session.closed);
+  t.throws(() => session.call('/a/B', { signal: never }), { code: 'cancelled' });
+  t.true(ours.destroyed);
+});
+
+test('a session that waits for its first call is greeted', async (t) => {
+  const [client, ours] = duplexPair();
+  const session = new SessionConnection({}, ours);
+  t.teardown(() => ours.destroy());
+  t.regex(String((await once(client, 'data'))[0]), /^PRI \* HTTP\/2/);
+  t.false(session.closed.aborted);
+});
 
 test('calls go to the client on the connection that it opened', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-session-'));
