@@ -4,6 +4,7 @@
  *   pack ROOT PATH NAME            the same, then a tar stream whose first entry is called NAME
  *   unpack ROOT PATH k|- UID:GID|- extracts the tar stream on stdin; k: folders and other files never replace each other
  *   export ROOT PID|0              a tar stream of the root file system alone; of a running container with its first process
+ *   export ROOT all                the same with all that is mounted in it
  *   changes UPPER LOWER...         what the topmost layer changes: A, C or D and a path, then a zero byte, for each
  *   mount ROOT SOURCE PATH ro|rw   binds SOURCE, a path of the host, at PATH, which is made where it is missing
  *   limit BYTES PROJECT FOLDER...  limits what new folders hold together (limit.c)

@@ -6,7 +6,7 @@
 #include <sys/syscall.h>
 #include <sys/xattr.h>
 
-enum { MOST_LINKS = 40, CLONE_TREE = 1, SHORT = 100 };
+enum { MOST_LINKS = 40, CLONE_TREE = 1, WITH_MOUNTS = 0x8000, SHORT = 100 };
 
 /* The present entry's name in the archive. */
 static char path[PATH_LIMIT];
@@ -230,7 +230,7 @@ void pack(const char *from, const char *name) {
   end_archive();
 }
 
-/* The root's own mount is taken without those on it: what they cover shows, what is in them does not. */
+/* Unless `pid` is "all", the root's own mount is taken without those on it: what they cover shows, what is in them does not. */
 void pack_root(const char *root, const char *pid) {
   struct stat wanted, s;
   if (chdir(root) != 0 || stat(".", &wanted) != 0) fail_at(root);
@@ -242,7 +242,8 @@ void pack_root(const char *root, const char *pid) {
     if (chdir("/") != 0 || stat(".", &s) != 0 || s.st_dev != wanted.st_dev || s.st_ino != wanted.st_ino)
       fail(FAILED, "the container has ended meanwhile: try again");
   }
-  int folder = (int)syscall(SYS_open_tree, AT_FDCWD, ".", CLONE_TREE | O_CLOEXEC);
+  int below = strcmp(pid, "all") == 0 ? WITH_MOUNTS : 0;
+  int folder = (int)syscall(SYS_open_tree, AT_FDCWD, ".", CLONE_TREE | below | O_CLOEXEC);
   if (folder < 0 || fstat(folder, &s) != 0) fail(FAILED, "cannot copy the mount: %s", strerror(errno));
   struct dirent **names;
   int real = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -25,9 +25,8 @@ export async function exportResult(
   { type, attrs }: Exporter,
   target: Target,
 ): Promise<Readonly<Record<string, string>>> {
-  if (built.platform.includes(',') && (type === 'tar' || type === 'docker')) {
-    const other = type === 'tar' ? 'local' : 'oci';
-    throw notSupported(`several platforms in an output type=${type}: use type=${other}`);
+  if (built.platform.includes(',') && type === 'docker') {
+    throw notSupported('several platforms in an output type=docker: use type=oci');
   }
   const names = (attrs.name ?? '').split(',').filter((name) => name !== '');
   switch (type) {
@@ -42,7 +41,7 @@ export async function exportResult(
     case 'tar':
       await shown(deps, target, 'tarball', (onBytes) =>
         built.withRoot((root) => {
-          const { output } = deps.tool.start(['export', root, '0'], target.signal);
+          const { output } = deps.tool.start(['export', root, 'all'], target.signal);
           return sendBytes(openCall(target), output, onBytes);
         }),
       );
