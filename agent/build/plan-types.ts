@@ -167,6 +167,23 @@ export type Plan = Readonly<{
     /** `SOURCE_DATE_EPOCH`: when the image and its history say they were made. */
     createdMs?: number;
   }>;
+  args?: readonly DeclaredArg[];
+  warnings: readonly Warning[];
+}>;
+
+/** An ARG with the value that it has in this build. */
+export type DeclaredArg = Readonly<{
+  name: string;
+  value: string;
+  description: string;
+  firstLine: number;
+  lastLine: number;
+}>;
+
+export type Warning = Readonly<{
   /** `JSONArgsRecommended: JSON arguments recommended for CMD ... (line 3)`. */
-  warnings: readonly Readonly<{ message: string; line?: number }>[];
+  message: string;
+  line?: number;
+  /** The parts of the message, where a rule of style was broken. */
+  rule?: Readonly<{ name: string; text: string }>;
 }>;

@@ -2,6 +2,7 @@ import type { Descriptor } from '../image/manifest.ts';
 import type { RawImageConfig } from '../image/raw-config.ts';
 import type { ImageSource, LayersTarget } from '../image/source.ts';
 import type { RegistryAuth } from '../image/types.ts';
+import type { Plan } from './plan-types.ts';
 
 /** Files that a client offers, or that were fetched for it. Links and `..` never lead out of them. */
 export interface ContextFiles {
@@ -84,6 +85,8 @@ export type BuildRequest = Readonly<{
   hostname: string;
   limits: BuildLimits;
   squash: boolean;
+  /** Only its warnings are wanted: none is an error, and without a target all stages count. */
+  isCheck?: boolean;
   /** Only files are wanted (`-o DIR`): layers are not made ahead. */
   isForFiles?: boolean;
   /** Documents that are stored beside the image; undefined for none. */
@@ -194,6 +197,12 @@ export interface Builder {
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
   ): Promise<Built>;
+  /** Fetches the base images, and runs no step. */
+  plan(
+    request: BuildRequest,
+    onEvent: (event: BuildEvent) => void,
+    signal: AbortSignal,
+  ): Promise<Plan>;
   /** One image of several, each for another platform. Closing the parts is left to the caller. */
   join(parts: readonly Built[]): Built;
   usage(): Promise<readonly CacheRecord[]>;

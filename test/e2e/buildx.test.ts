@@ -135,6 +135,19 @@ test.serial('one build makes an image for several platforms', (t) =>
     amd64
     $ tar xf both.tar -C out; grep -l '"architecture":"arm64"' out/blobs/sha256/* | wc -l
     2
+    $ docker build -q --platform linux/arm64,linux/amd64 -o type=tar,dest=files.tar both && tar xOf files.tar linux_amd64/out linux_arm64/out
+    for amd64
+    for arm64
+    `,
+  ),
+);
+
+test.serial('buildx lists the arguments of a Dockerfile without a build', (t) =>
+  session(
+    t,
+    `
+    $ BUILDX_EXPERIMENTAL=1 docker build -q --print outline --build-arg WHO=me web | grep WHO | xargs
+    WHO me
     `,
   ),
 );

@@ -1,3 +1,5 @@
+import { planRequest } from '../../agent/build/engine/plan-request.ts';
+import type { Plan } from '../../agent/build/plan-types.ts';
 import type {
   BuildEvent,
   Builder,
@@ -47,6 +49,11 @@ export class FakeBuilder implements Builder {
         this.open -= 1;
       },
     };
+  }
+
+  plan(request: BuildRequest): Promise<Plan> {
+    const platform = 'linux/amd64';
+    return planRequest(request, platform, async () => ({ config: {}, platform }));
   }
 
   join(parts: readonly Built[]): Built {

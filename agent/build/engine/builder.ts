@@ -4,6 +4,7 @@ import type { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Platform } from '../../image/manifest.ts';
 import type { ImageName } from '../language/base-images.ts';
+import type { Plan } from '../plan-types.ts';
 import type {
   BuildEvent,
   Builder,
@@ -72,9 +73,7 @@ export class EngineBuilder implements Builder {
     const startedMs = clock.now();
     await this.#sweep();
     const images = new BuildImages(this.#deps, request, onEvent);
-    const plan = await planRequest(request, platformText(this.#deps.platform), (needed) =>
-      images.base(needed, signal),
-    );
+    const plan = await this.#plan(request, images, signal);
     for (const { message, line } of plan.warnings) {
       onEvent({ kind: 'warning', vertex: '', message, ...(line === undefined ? {} : { line }) });
     }
@@ -111,6 +110,19 @@ export class EngineBuilder implements Builder {
       await close();
       throw error;
     }
+  }
+
+  plan(
+    request: BuildRequest,
+    onEvent: (event: BuildEvent) => void,
+    signal: AbortSignal,
+  ): Promise<Plan> {
+    return this.#plan(request, new BuildImages(this.#deps, request, onEvent), signal);
+  }
+
+  #plan(request: BuildRequest, images: BuildImages, signal: AbortSignal): Promise<Plan> {
+    const platform = platformText(this.#deps.platform);
+    return planRequest(request, platform, (needed) => images.base(needed, signal));
   }
 
   /** Also for some seconds after a build: they come in bursts. */

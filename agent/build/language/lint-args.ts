@@ -1,5 +1,6 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { parseReference } from '../../image/reference.ts';
+import type { Warning } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 import type { Known } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
@@ -9,7 +10,7 @@ import { globalArgs } from './global-args.ts';
 import type { Instruction, InstructionOf } from './instructions.ts';
 import { placeOf } from './lint.ts';
 import type { Stage } from './stages.ts';
-import type { Warning, Warnings } from './warnings.ts';
+import type { Warnings } from './warnings.ts';
 
 /** Warns of FROM lines whose arguments nobody declared, or that need a `--build-arg`. */
 export function lintFrom(
@@ -82,7 +83,7 @@ function lintPlatform(from: InstructionOf<'from'>, platform: string, warnings: W
 const argNames = (instruction: Instruction) =>
   instruction.kind === 'arg' ? instruction.args.map(({ name }) => name) : [];
 
-function variablesOf(text: string, file: Dockerfile): ReadonlySet<string> {
+export function variablesOf(text: string, file: Dockerfile): ReadonlySet<string> {
   const names = new Set<string>();
   ifPossible(() =>
     expand(

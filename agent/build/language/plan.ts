@@ -43,14 +43,14 @@ export function planBuild(file: Dockerfile, request: BuildRequest, known: Known)
   const ignore = parseIgnore(request.ignore);
   for (const stage of stages.stages) lintStage(stage, ignore, warnings);
   const unused = unusedArgs(file, stages.stages, request, stages.args);
-  const all = atLines(file.source, TOP, () => warnings.all());
+  if (!request.isCheck) atLines(file.source, TOP, () => warnings.enforce());
   const { platform } = request;
   const result = {
     ...plan.result,
     ...(platform === '' ? {} : { platform: platformName(targetPlatform(file, request, known)) }),
     ...createdAt(file, request, stages.args),
   };
-  return { ...plan, result, warnings: [...unused, ...all] };
+  return { ...plan, result, warnings: [...unused, ...warnings.all()] };
 }
 
 /** `SOURCE_DATE_EPOCH`, in seconds, makes images that are the same each time. */

@@ -1,4 +1,5 @@
 import type {
+  DeclaredArg,
   FilesFrom,
   HistoryStep,
   Plan,
@@ -10,6 +11,7 @@ import type { BuildRequest } from '../types.ts';
 import { imageKey, type Known } from './base-images.ts';
 import { type ConfigInstruction, configure } from './configure.ts';
 import { copyStep } from './copy-step.ts';
+import { declaredArg, declaredArgs } from './declared-args.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { expand, type Lookup } from './expand.ts';
 import { didYouMean } from './flags.ts';
@@ -37,6 +39,7 @@ export class Planner {
   readonly #states = new Map<number, StageState>();
   readonly #steps: Step[] = [];
   readonly #instructions: PlannedInstruction[] = [];
+  readonly #args: DeclaredArg[] = [];
   readonly #images = new Map<string, PlannedImage>();
   readonly #proxies: readonly (readonly [string, string])[];
   readonly #warnings: Warnings;
@@ -64,6 +67,7 @@ export class Planner {
       steps: this.#steps,
       images: [...this.#images.values()],
       instructions: this.#instructions,
+      args: declaredArgs(this.#file, this.#stages, this.#args),
       result: {
         files: state.files,
         ...state.begin,
@@ -230,6 +234,7 @@ export class Planner {
         (value === undefined ? this.#stages.args.get(name) : expand(value, lookup, this.#file));
       if (chosen !== undefined) state.variables.set(name, chosen);
       state.args.set(name, chosen ?? '');
+      this.#args.push(declaredArg(instruction, name, chosen));
       return chosen === undefined ? name : `${name}=${chosen}`;
     });
     return `ARG ${shown.join(' ')}`;

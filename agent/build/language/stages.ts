@@ -47,7 +47,7 @@ export function resolveStages(file: Dockerfile, request: BuildRequest, known: Kn
   const target = resolver.target();
   const found = new Map<number, Stage>();
   const missing = new Map<string, NeededImage>();
-  const waiting = [target];
+  const waiting = request.isCheck && request.target === '' ? [...file.stages.keys()] : [target];
   for (let index = waiting.pop(); index !== undefined; index = waiting.pop()) {
     const text = file.stages[index];
     if (text === undefined || found.has(index)) continue;

@@ -1,6 +1,5 @@
+import type { Warning } from '../plan-types.ts';
 import { refusal } from './source.ts';
-
-export type Warning = Readonly<{ message: string; line?: number }>;
 
 /** Which warnings are wanted: `skip=JSONArgsRecommended,StageNameCasing;error=true`. */
 type CheckSettings = Readonly<{ skips: ReadonlySet<string>; isError: boolean }>;
@@ -26,15 +25,19 @@ export class Warnings {
     const skips = own === undefined ? [] : [...skipsOf(own.slice(own.indexOf('=') + 1))];
     if ([...this.#settings.skips, ...skips].some((each) => each === rule || each === 'all')) return;
     const message = `${rule}: ${text} (line ${line})`;
-    this.#found.set(message, { message, line });
+    this.#found.set(message, { message, line, rule: { name: rule, text } });
     this.#rules.add(rule);
   }
 
-  /** In the order of the file. Throws when the Dockerfile says that warnings are errors. */
-  all(): readonly Warning[] {
+  /** Throws when there are warnings and the Dockerfile says that they are errors. */
+  enforce(): void {
     if (this.#settings.isError && this.#rules.size > 0) {
       throw refusal(`lint violation found for rules: ${[...this.#rules].join(', ')}`);
     }
+  }
+
+  /** In the order of the file. */
+  all(): readonly Warning[] {
     return [...this.#found.values()].sort((a, b) => (a.line ?? 0) - (b.line ?? 0));
   }
 }

@@ -19,6 +19,7 @@ import type { BuildEvent, Builder, BuildRequest, Built, Origin } from '../../bui
 import { notSupported } from '../http.ts';
 import { Arrivals } from './arrivals.ts';
 import { buildStatus } from './build-status.ts';
+import { answerCall } from './calls.ts';
 import { type FrontendOptions, parseFrontendOptions } from './frontend-options.ts';
 import type { BuildHistory, FinishedBuild } from './history/build-history.ts';
 import { recordOf, secretsIn } from './history/record.ts';
@@ -106,6 +107,7 @@ type Build = Readonly<{
 
 type Exported = Readonly<{ told: Record<string, string>; origins: readonly Origin[] }>;
 
+const NO_RESULT = resultOf({ id: '', definition: undefined });
 const NOTHING: Exported = { told: {}, origins: [] };
 /** What is read of a build that has ended comes to an end by itself. */
 const NEVER = new AbortController().signal;
@@ -238,6 +240,10 @@ export class Builds {
       outputs.length > 0 && outputs.every((type) => type === 'local' || type === 'tar');
     const asked = { ...inputs.request, client, isForFiles };
     try {
+      if (options.call !== undefined) {
+        const plan = (each: BuildRequest) => builder.plan(each, onEvent, signal);
+        return { ...NO_RESULT, metadata: await answerCall(options.call, asked, plan) };
+      }
       if (options.platforms.length < 2) {
         return resultOf(keep(await builder.build(asked, onEvent, signal)));
       }
@@ -267,9 +273,7 @@ export class Builds {
 
   /** Clients also pass on what they have, or nothing, as a definition. */
   #known(definition: Definition | undefined): Result {
-    if (definition === undefined || definition.ops.length === 0) {
-      return resultOf({ id: '', definition: undefined });
-    }
+    if (definition === undefined || definition.ops.length === 0) return NO_RESULT;
     const id = resultIdIn(definition);
     if (id === undefined) throw notSupported('LLB definitions: only Dockerfiles are built here');
     this.result(id);

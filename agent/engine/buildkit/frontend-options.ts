@@ -3,6 +3,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { BuildRequest } from '../../build/types.ts';
 import { buildLimits } from '../build/limits.ts';
 import { notSupported } from '../http.ts';
+import type { Call } from './calls.ts';
 
 type Options = Readonly<Record<string, string>>;
 
@@ -23,6 +24,8 @@ export type FrontendOptions = Pick<
   | 'attest'
 > &
   Readonly<{
+    /** Undefined for a build. */
+    call?: Call | undefined;
     /** More than one: an image for each. */
     platforms: readonly string[];
     /** Path in its folder. */
@@ -42,11 +45,13 @@ export type FrontendOptions = Pick<
     ignoredCaches: readonly string[];
   }>;
 
-/** Options that change what a build is or gives, with what they are for. All others that are not read here are hints. */
-const REFUSED: readonly (readonly [option: RegExp, what: string])[] = [
-  [/^attest:(?!(provenance|sbom)$)/, 'attestations other than --provenance and --sbom'],
-  [/^requestid$/, 'calls other than builds (--call, --check, --print)'],
-];
+/** They would change what a build gives. All other options that are not read here are hints. */
+const OTHER_ATTESTATION = /^attest:(?!(provenance|sbom)$)/;
+const CALLS: ReadonlyMap<string, Call> = new Map([
+  ['frontend.lint', 'check'],
+  ['frontend.outline', 'outline'],
+  ['frontend.targets', 'targets'],
+]);
 /** This one is built in. Others would be programs that the client brings. */
 const OWN_SYNTAX = /^(docker\.io\/)?docker\/dockerfile(-upstream)?([:@]|$)/;
 
@@ -64,9 +69,8 @@ const LIMITS = {
 
 /** Throws ShoalError `unimplemented` or `invalid-argument` with the flag that is to blame. */
 export function parseFrontendOptions(options: Options): FrontendOptions {
-  for (const name of Object.keys(options)) {
-    const refused = REFUSED.find(([pattern]) => pattern.test(name));
-    if (refused !== undefined) throw notSupported(refused[1]);
+  if (Object.keys(options).some((name) => OTHER_ATTESTATION.test(name))) {
+    throw notSupported('attestations other than --provenance and --sbom');
   }
   const text = (name: string) => options[name] ?? '';
   const args = below(options, 'build-arg:');
@@ -77,6 +81,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
   const platforms = [...new Set(list(text('platform')))];
   const noCache = options['no-cache'];
   return {
+    call: callOf(text('requestid')),
     filename: text('filename') || 'Dockerfile',
     contextName: text('contextkey') || 'context',
     dockerfileName: text('dockerfilekey') || 'dockerfile',
@@ -97,6 +102,13 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
     attest: attestations(options),
     limits: buildLimits(LIMITS, text, list(text('ulimit')).map(ulimit), invalid),
   };
+}
+
+function callOf(id: string): Call | undefined {
+  if (id === '' || CALLS.has(id)) return CALLS.get(id);
+  throw notSupported(
+    `--call=${id.replace(/^frontend\./, '')}: use build, check, outline or targets`,
+  );
 }
 
 function below(options: Options, prefix: string): Record<string, string> {

@@ -11,6 +11,7 @@ export interface KeptContexts {
 export function withKeptContexts(builder: Builder, contexts: KeptContexts): Builder {
   return {
     build: (request, onEvent, signal) => builder.build(request, onEvent, signal),
+    plan: (request, onEvent, signal) => builder.plan(request, onEvent, signal),
     join: (parts) => builder.join(parts),
     usage: async () => [...(await builder.usage()), ...(await contexts.usage())],
     prune: async (request) => {

@@ -104,7 +104,7 @@ test('planBuild() warns of a FROM that needs an argument, an ignored file, anoth
   ]);
   t.deepEqual(warnings('FROM a\nCOPY log/x y ./', { ignore: 'log\n!log/x\n' }), []);
   const other = planOf('FROM a', {}, { a: { platform: 'linux/arm64' } });
-  t.deepEqual(other.warnings[0], {
+  t.like(other.warnings[0], {
     message:
       'InvalidBaseImagePlatform: Base image a was pulled with platform "linux/arm64", expected "linux/amd64" for current build (line 1)',
     line: 1,

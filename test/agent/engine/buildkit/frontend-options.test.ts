@@ -80,7 +80,7 @@ test('a frontend other than the Dockerfile of Docker is refused by name', (t) =>
 for (const [options, message] of [
   [{ 'attest:sbom': 'generator=mine' }, /--sbom=true/],
   [{ 'attest:other': '' }, /attestations/],
-  [{ requestid: 'frontend.outline' }, /--check/],
+  [{ requestid: 'frontend.other' }, /--call=other: use build/],
   [{ ulimit: 'nofile' }, /invalid ulimit: "nofile"/],
   [{ 'shm-size': 'big' }, /invalid shm-size: "big"/],
   [{ 'add-hosts': 'x' }, /invalid add-host: "x"/],

@@ -1,0 +1,44 @@
+import type { DeclaredArg } from '../plan-types.ts';
+import type { Dockerfile } from './dockerfile.ts';
+import type { Instruction } from './instructions.ts';
+import { variablesOf } from './lint-args.ts';
+import type { Stages } from './stages.ts';
+
+/** The comment `# NAME text` above an instruction describes its stage or argument. */
+export function descriptionOf({ comments }: Instruction, name: string): string {
+  const comment = comments.findLast((each) => each.startsWith(`${name} `));
+  return comment?.slice(name.length).trim() ?? '';
+}
+
+export function declaredArg(instruction: Instruction, name: string, value = ''): DeclaredArg {
+  const { firstLine, lastLine } = instruction;
+  return { name, value, description: descriptionOf(instruction, name), firstLine, lastLine };
+}
+
+/** The arguments that can change a build, each once: `ofStages`, and those before the first FROM that these stages depend on. */
+export function declaredArgs(
+  file: Dockerfile,
+  { stages, args: values }: Stages,
+  ofStages: readonly DeclaredArg[],
+): readonly DeclaredArg[] {
+  const used = new Set(ofStages.map(({ name }) => name));
+  const use = (text: string) => {
+    if (text.includes('$')) for (const name of variablesOf(text, file)) used.add(name);
+  };
+  for (const { text } of stages) use(`${text.from.image} ${text.from.platform ?? ''}`);
+  const globals: DeclaredArg[] = [];
+  // From the last one up: a default uses only arguments above it.
+  for (const instruction of file.args.toReversed()) {
+    for (const { name, value = '' } of instruction.args.toReversed()) {
+      if (!used.has(name)) continue;
+      use(value);
+      globals.push(declaredArg(instruction, name, values.get(name)));
+    }
+  }
+  const byName = new Map<string, DeclaredArg>();
+  for (const arg of [...globals.reverse(), ...ofStages]) {
+    const description = arg.description || (byName.get(arg.name)?.description ?? '');
+    byName.set(arg.name, { ...arg, description });
+  }
+  return [...byName.values()];
+}
