@@ -221,7 +221,12 @@ function measure(
       holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
     } else {
       const { deadlineMs } = policy;
-      const lateAtMs = deadlineMs === undefined ? undefined : dueMs(current.task) + deadlineMs;
+      // A task of this round has no time of creation yet.
+      const sinceMs = Math.max(
+        dueMs(current.task),
+        current.stored === undefined ? nowMs : startedAtMs,
+      );
+      const lateAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
       if (deadlineMs !== undefined && lateAtMs !== undefined && lateAtMs <= nowMs) {
         // An update that may fail goes on without it.
         progress.failed.push({ task: current.task, lateMs: deadlineMs });

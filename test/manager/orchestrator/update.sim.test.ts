@@ -500,6 +500,33 @@ for (const [failureAction, end, message] of [
   });
 }
 
+test('a task that is made during an update has the whole deadline', async (t) => {
+  const deadline = labelled({ 'shoal.update-deadline': '20s' });
+  const { cluster, id, stateOf } = await running(t, 3, {}, deadline);
+  await cluster.update(id, (spec) => ({ ...withImage('web:2')(spec), ...replicas(4) }));
+  await cluster.until(() => stateOf() !== 'updating');
+  t.is(stateOf(), 'completed');
+});
+
+test('an update that is resumed has its deadline anew', async (t) => {
+  const deadline = labelled({ 'shoal.update-deadline': '2s' });
+  const { cluster, id, stateOf } = await running(t, 1, {}, deadline);
+  cluster.behaviour = () => ({ startMs: 3_000 });
+  await cluster.update(id, withImage('web:2'));
+  await cluster.until(() => stateOf() === 'paused');
+  const updateStatus = {
+    state: 'updating',
+    startedAtMs: cluster.nowMs,
+    completedAtMs: 0,
+    message: '',
+  };
+  await cluster.fixture.writer.write([
+    updateAction('service', { ...cluster.service(id), updateStatus }),
+  ]);
+  await cluster.until(() => stateOf() !== 'updating');
+  t.is(stateOf(), 'completed');
+});
+
 test('a canary updates its tasks, waits, and the others follow when it is promoted', async (t) => {
   const { cluster, id, stateOf } = await running(
     t,
