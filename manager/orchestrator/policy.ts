@@ -72,18 +72,20 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
  */
 export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
-  let serving = 0;
+  // Slots, not tasks: one with an old and a new task is about to lose the old one.
+  const serving = new Set<number | string>();
   const nodes = new Set<string>();
-  for (const { desiredState, status, nodeId } of tasks) {
+  for (const { desiredState, status, nodeId, slot } of tasks) {
     // Also of a task that was just told to stop: its successor is yet to be made.
     if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);
     if (!isWanted(desiredState)) continue;
-    if (status?.state === TaskState.RUNNING && status.healthy) serving += 1;
+    if (status?.state === TaskState.RUNNING && status.healthy) serving.add(slot || nodeId);
   }
   const { parallelism, order } = updatePolicyOf(service, false);
+  if (order === 'start-first') return 0;
   const all = replicasOf(service.spec) ?? nodes.size;
-  const mayMiss = order === 'start-first' ? 0 : parallelism === 0 ? all : parallelism;
-  return Math.max(0, serving - (all - mayMiss));
+  const mayMiss = parallelism === 0 ? all : parallelism;
+  return Math.max(0, serving.size - (all - mayMiss));
 }
 
 export function stopGraceMs(task: Task): number {

@@ -188,3 +188,21 @@ test('spareTasks() counts a global task that was just told to stop as missing', 
   const stopping = { ...first, desiredState: TaskState.SHUTDOWN };
   t.is(spareTasks(service, [stopping, ...others]), 0);
 });
+
+test('spareTasks() counts a slot once while its old and its new task both run', (t) => {
+  for (const [order, spare] of [
+    ['start-first', 0],
+    ['stop-first', 1],
+  ] as const) {
+    const mode = { $case: 'replicated' as const, value: { replicas: 2 } };
+    const service = serviceFixture({ spec: { mode, update: { order, parallelism: 1 } } });
+    const status = { state: TaskState.RUNNING, healthy: true };
+    t.is(
+      spareTasks(
+        service,
+        [1, 1, 2].map((slot) => taskOf(service, { slot, status })),
+      ),
+      spare,
+    );
+  }
+});
