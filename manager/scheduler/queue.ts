@@ -3,6 +3,8 @@ import { groupKey } from './plan.ts';
 
 /** Tasks of one group that wait for a node. */
 export type WaitingGroup = {
+  /** In the queue. */
+  readonly id: string;
   readonly key: string;
   readonly serviceId: string;
   readonly nodeId: string | undefined;
@@ -28,6 +30,7 @@ export class Queue {
     let group = this.#groups.get(id);
     if (group === undefined) {
       group = {
+        id,
         key: groupKey(task),
         serviceId: task.serviceId,
         nodeId: task.nodeId || undefined,
@@ -58,19 +61,20 @@ export class Queue {
 
   /** The group is not tried again until something helps. */
   refused(group: WaitingGroup): void {
-    this.#fresh.delete(this.#idOf(group));
+    this.#fresh.delete(group.id);
   }
 
   /** All groups are tried again. */
   refresh(): void {
     for (const id of this.#groups.keys()) this.#fresh.add(id);
   }
-
-  #idOf(group: WaitingGroup): string {
-    return group.nodeId === undefined ? group.key : `${group.key}/${group.nodeId}`;
-  }
 }
 
 function queueKey(task: Task): string {
-  return task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
+  const key = task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
+  if (task.jobIteration === undefined) return key;
+  // An update of a job with a schedule keeps the version, so tasks of one run may differ in what filters look at.
+  const { resources, placement, networks, logDriver, container } = task.spec ?? {};
+  const needs = [resources, placement, networks, logDriver?.name, container?.mounts, task.ports];
+  return `${key}/${JSON.stringify(needs)}`;
 }
