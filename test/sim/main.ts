@@ -3,6 +3,7 @@
  * runs N seeds from S on, on J threads, and tells of each that failed: what was broken, what happened
  * last, and how to see it again. `npm run sim -- --mutants [--seeds N] [--only WORDS]` plants one bug
  * at a time and tells which seed noticed it. With `--managers` whole managers run, not cores alone.
+ * With `--cluster [--agents N]` a whole cluster with services runs, on one thread (`cluster/`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -58,9 +59,23 @@ async function main(): Promise<number> {
       only: { type: 'string', default: '' },
       mutants: { type: 'boolean', default: false },
       managers: { type: 'boolean', default: false },
+      cluster: { type: 'boolean', default: false },
+      agents: { type: 'string', default: '100' },
       verbose: { type: 'boolean', default: false },
     },
   });
+  if (values.cluster) {
+    const { runMutantSeeds, runSeeds } = await import('./cluster/seeds.ts');
+    const search = {
+      ...values,
+      from: whole(values.from, '--from'),
+      count: whole(values.seeds ?? '10', '--seeds'),
+      agents: whole(values.agents, '--agents'),
+      events: whole(values.events, '--events'),
+      tell: console.log,
+    };
+    return (await (values.mutants ? runMutantSeeds : runSeeds)(search)) ? 0 : 1;
+  }
   if (values.mutants) {
     const most = values.seeds === undefined ? {} : { mostSeeds: whole(values.seeds, '--seeds') };
     return (await runMutants({ ...most, only: values.only, tell: console.log })) ? 0 : 1;

@@ -32,7 +32,7 @@ export async function loadMutant({
 }
 
 /**
- * A module of manager/raft/ with edits in it or in those that it imports from there. They are loaded
+ * A module below `root` with edits in it or in those that it imports from there. They are loaded
  * once more under another address, so that the sound ones beside them are not touched. Throws when a
  * text to be replaced is not there (any more): a mutant that does nothing would prove nothing.
  */
@@ -40,20 +40,21 @@ export async function loadEdited(
   name: string,
   edits: readonly Edit[],
   entry: string,
+  root: string = RAFT,
 ): Promise<unknown> {
   const mark = `?mutant=${++loaded}`;
   const found = new Map(edits.map((edit) => [edit, 0]));
   const hooks = registerHooks({
     resolve(specifier: string, context: ResolveHookContext, next) {
       const resolved = next(specifier, context);
-      const inside = context.parentURL?.endsWith(mark) === true && resolved.url.startsWith(RAFT);
+      const inside = context.parentURL?.endsWith(mark) === true && resolved.url.startsWith(root);
       // The simulated disk throws the error class of this one: there must be one class only.
       if (resolved.url === `${RAFT}node/ports.ts`) return resolved;
       return inside ? { ...resolved, url: `${resolved.url}${mark}` } : resolved;
     },
     load(url: string, context: LoadHookContext, next) {
       const result = next(url, context);
-      const mine = edits.filter(({ file }) => url === `${RAFT}${file}${mark}`);
+      const mine = edits.filter(({ file }) => url === `${root}${file}${mark}`);
       if (mine.length === 0) return result;
       let text = sourceText(result.source);
       for (const edit of mine) {
@@ -65,7 +66,7 @@ export async function loadEdited(
     },
   });
   try {
-    const module: unknown = await import(`${RAFT}${entry}${mark}`);
+    const module: unknown = await import(`${root}${entry}${mark}`);
     for (const [{ file, find }, times] of found) {
       if (times === 1) continue;
       throw new Error(`"${find}" is ${times} times in ${file}: rewrite "${name}"`);

@@ -58,6 +58,10 @@ export class SimNetwork<Payload> {
     this.#cut.add(link(from, to));
   }
 
+  isCut(from: string, to: string): boolean {
+    return this.#cut.size > 0 && this.#cut.has(link(from, to));
+  }
+
   mend(from: string, to: string): void {
     this.#cut.delete(link(from, to));
   }

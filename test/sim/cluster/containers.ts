@@ -1,0 +1,111 @@
+import type { Container, Runtime } from '../../../agent/runtime/types.ts';
+import { TASK_ID_LABEL } from '../../../agent/task/container-config.ts';
+import { sleep } from '../../../shared/clock.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGKILL } from '../../../shared/model/signal.ts';
+import { stateOf } from '../../agent/task/fakes.ts';
+import type { Process, World } from './world.ts';
+
+/** Sees what really runs, whatever the managers believe. */
+export interface Witness {
+  /** Also one that the managers have removed. */
+  task(id: string): Task;
+  started(task: Task): void;
+  exited(task: Task, exitCode: number): void;
+}
+
+type Used = 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait';
+type Life = {
+  container: Container;
+  isSignalled?: true;
+  readonly task: Task;
+  readonly waiters: (() => void)[];
+};
+
+/** The containers of one host. They outlive its daemon. Jobs end by themselves, and so does the image `crashing`. */
+export class Containers {
+  readonly #world: World;
+  readonly #witness: Witness;
+  readonly #lives = new Map<string, Life>();
+
+  constructor(world: World, witness: Witness) {
+    this.#world = world;
+    this.#witness = witness;
+  }
+
+  running(): Task[] {
+    return [...this.#lives.values()].filter(isRunning).map(({ task }) => task);
+  }
+
+  killAll(): void {
+    for (const life of this.#lives.values()) this.#exit(life, 255);
+  }
+
+  runtimeFor(daemon: Process): Runtime {
+    const { random, clock } = this.#world;
+    const runtime: Pick<Runtime, Used> = {
+      list: async () => [...this.#lives.values()].map(({ container }) => container),
+      get: async (id) => this.#lives.get(id)?.container,
+      create: async (config) => {
+        const task = this.#witness.task(config.labels[TASK_ID_LABEL] ?? '');
+        const container = { config, state: stateOf('created') };
+        this.#lives.set(config.id, { container, task, waiters: [] });
+      },
+      start: async (id) => {
+        await sleep(daemon, random.between(20, 300));
+        return this.#start(this.#life(id));
+      },
+      kill: async (id, signal) => {
+        const life = this.#life(id);
+        life.isSignalled = true;
+        const takesMs = signal === SIGKILL ? 1 : random.pick([10, 10, 200, 200, 2_000, 60_000]);
+        clock.later(takesMs, () => this.#exit(life, 128 + signal));
+      },
+      remove: async (id) => {
+        const life = this.#lives.get(id);
+        if (life !== undefined) this.#exit(life, 128 + SIGKILL);
+        this.#lives.delete(id);
+      },
+      wait: async (id) => {
+        const life = this.#life(id);
+        if (isRunning(life)) await new Promise<void>((resolve) => life.waiters.push(resolve));
+        await sleep(daemon, 0);
+        return { ...life.container.state, atMs: daemon.now() };
+      },
+    };
+    return runtime as Runtime;
+  }
+
+  #start(life: Life): Container['state'] {
+    const { random, clock } = this.#world;
+    const state = { ...stateOf('running'), startedAtMs: clock.now() };
+    life.container = { ...life.container, state };
+    const { task } = life;
+    this.#witness.started(task);
+    if (task.spec?.container?.image.startsWith('crashing')) {
+      clock.later(random.between(10, 2_000), () => this.#exit(life, 1));
+    } else if (task.jobIteration !== undefined) {
+      const exitCode = random.chance(0.1) ? 1 : 0;
+      const takesMs = random.between(1, random.pick([100, 5_000, 30_000]));
+      clock.later(takesMs, () => this.#exit(life, life.isSignalled ? 1 : exitCode));
+    }
+    return state;
+  }
+
+  #exit(life: Life, exitCode: number): void {
+    if (!isRunning(life)) return;
+    life.container = { ...life.container, state: { ...stateOf('exited'), exitCode } };
+    this.#witness.exited(life.task, exitCode);
+    for (const wake of life.waiters.splice(0)) wake();
+  }
+
+  #life(id: string): Life {
+    const life = this.#lives.get(id);
+    if (life === undefined) throw new Error(`no container ${id}`);
+    return life;
+  }
+}
+
+function isRunning({ container }: Life): boolean {
+  return container.state.status === 'running';
+}

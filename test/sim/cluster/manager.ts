@@ -1,0 +1,227 @@
+import { runAllocator } from '../../../manager/allocator/runner.ts';
+import { localRoots } from '../../../manager/ca/io/roots.ts';
+import { Control } from '../../../manager/control/control.ts';
+import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
+import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
+import { superviseLeadership } from '../../../manager/leadership.ts';
+import { runCron } from '../../../manager/orchestrator/cron-runner.ts';
+import { runOrchestrator } from '../../../manager/orchestrator/runner.ts';
+import { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
+import type { RaftId } from '../../../manager/raft/core/types.ts';
+import { RaftNode } from '../../../manager/raft/node/node.ts';
+import { DEFAULT_TIMING, type NodeStart } from '../../../manager/raft/node/node-start.ts';
+import type { PeerTransport, Pulse, TransportEvents } from '../../../manager/raft/node/ports.ts';
+import { runRebalancer } from '../../../manager/rebalancer/runner.ts';
+import {
+  type LeaderSide,
+  leaderLink,
+  leaderSide,
+  type ReportCalls,
+} from '../../../manager/rpc/leader-link.ts';
+import { runScheduler } from '../../../manager/scheduler/runner.ts';
+import { Store } from '../../../manager/store/store.ts';
+import { StoreWriter } from '../../../manager/store/writer.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
+import { within } from '../../../shared/within.ts';
+import type { Parcel } from '../manager.ts';
+import { NodeDisk } from '../node-disk.ts';
+import { call } from './wire.ts';
+import { Process, type World } from './world.ts';
+
+export const LOOPS = { runAllocator, runOrchestrator, runCron, runScheduler, runRebalancer };
+export type Loops = typeof LOOPS;
+
+/** Between the thread of consensus and the main one. */
+const HOP_MS = 0.05;
+const MOST_SKEW_MS = 400;
+const READY_WITHIN_MS = 10_000;
+
+export type ManagerDeps = Readonly<{
+  world: World;
+  loops: Loops;
+  /** All of them, this one included. */
+  managers: readonly Manager[];
+  /** Gets each entry that this manager applies. */
+  applied: (index: number, data: Uint8Array) => void;
+}>;
+
+type Replica = Readonly<{ process: Process; store: Store; consensus: ConsensusClient }>;
+export type Serving = Replica &
+  Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderSide }>;
+
+/** The production parts of a manager, wired as in `manager/main.ts`, on a simulated disk and simulated links. */
+export class Manager {
+  readonly member: RaftMember;
+  /** Undefined while it is down or starts. */
+  serving: Serving | undefined;
+  readonly #deps: ManagerDeps;
+  readonly #disk = new NodeDisk();
+  #process: Process | undefined;
+
+  constructor(member: RaftMember, deps: ManagerDeps) {
+    this.member = member;
+    this.#deps = deps;
+  }
+
+  get host(): string {
+    return this.member.nodeId;
+  }
+
+  start(start: NodeStart = { kind: 'restart' }): void {
+    const { world } = this.#deps;
+    const skewMs = world.random.between(-MOST_SKEW_MS, MOST_SKEW_MS);
+    const process = new Process(world, this.host, skewMs);
+    this.#process = process;
+    const store = new Store();
+    const consensus = this.#startConsensus(process, store, start);
+    world.watch(this.host, this.#serve({ process, store, consensus }));
+  }
+
+  crash(): void {
+    this.#process?.kill();
+    this.serving = undefined;
+    this.#disk.crash(this.#deps.world.random);
+  }
+
+  #startConsensus(clock: Process, store: Store, start: NodeStart): ConsensusClient {
+    const { world, applied } = this.#deps;
+    let heardMs = Number.NEGATIVE_INFINITY;
+    const pulse: Pulse = {
+      heard: (silentMs) => {
+        heardMs = clock.monotonicMs() - silentMs;
+      },
+      silentMs: () => clock.monotonicMs() - heardMs,
+    };
+    const common = { clock, pulse, defer: (fn: () => void) => void clock.after(0, fn) };
+    const client: ConsensusClient = new ConsensusClient(
+      { post: (batch) => void clock.after(HOP_MS, () => node.take(batch)) },
+      {
+        ...common,
+        stateMachine: {
+          apply: (index, data) => {
+            applied(index, data);
+            store.apply(index, data);
+          },
+          snapshot: () => store.snapshot(),
+          restore: (index, chunks) => store.restore(index, chunks),
+        },
+        fatal: (error) => world.watch(this.host, Promise.reject(error)),
+      },
+    );
+    this.#disk.ownedBy({
+      before: () => undefined,
+      after: () => undefined,
+      later: (fn) => void clock.after(world.random.between(1, 60), fn),
+    });
+    const compaction = { snapshotEveryEntries: 300, trailingEntries: 20 };
+    const node = new RaftNode(
+      { start, clusterId: 'sim', timing: DEFAULT_TIMING, compaction },
+      {
+        ...common,
+        storage: this.#disk,
+        transport: this.#transport(clock),
+        random: world.random.fork(),
+        log: world.logOf(this.host),
+        post: (batch) => void clock.after(HOP_MS, () => client.take(batch)),
+      },
+    );
+    node.start();
+    return client;
+  }
+
+  async #serve(replica: Replica): Promise<void> {
+    const { world, loops } = this.#deps;
+    const { process: clock, store, consensus } = replica;
+    await consensus.started;
+    await within(clock, READY_WITHIN_MS, consensus.readBarrier());
+    const [random, log] = [world.random.fork(), world.logOf(this.host)];
+    const writer = new StoreWriter({ consensus, store, clock, random });
+    const deps = { store, writer, consensus, clock, random, log };
+    const liveness = new LeaderLiveness(deps);
+    const side: LeaderSide = leaderSide(writer, liveness, { report: () => undefined }, (ids) =>
+      dispatcher.followers(ids),
+    );
+    const leader = leaderLink(consensus, side, this.#calls(clock));
+    const dispatcher = new Dispatcher({ ...deps, nodeId: this.host, leader });
+    const control = new Control({ ...deps, rootDigest: (pem) => pem, roots: localRoots });
+    this.serving = { ...replica, control, dispatcher, side };
+    const reign = (signal: AbortSignal) => {
+      world.note(`! ${this.host} leads`);
+      world.count('leaders');
+      return liveness.run(signal);
+    };
+    const all = Object.entries(loops).map(([name, run]) => ({
+      name,
+      run: (signal: AbortSignal) => run(deps, signal),
+    }));
+    const { signal: never } = new AbortController();
+    await Promise.all([
+      dispatcher.run(never),
+      superviseLeadership(consensus, [{ name: 'liveness', run: reign }, ...all], clock, log, never),
+    ]);
+  }
+
+  /** With the deadlines of `manager-channels.ts`. */
+  #calls(process: Process): ReportCalls {
+    const { world, managers } = this.#deps;
+    const at = async <T>(
+      address: string,
+      withinMs: number,
+      ask: (side: LeaderSide) => T | Promise<T>,
+    ) => {
+      const other = managers.find(({ member }) => member.address === address)?.serving;
+      if (other === undefined) throw new ShoalError('unavailable', `${address} is down`);
+      return call(world, [process, other.process], withinMs, async () => await ask(other.side));
+    };
+    return {
+      reportTaskStatuses: (to, batch, signal) =>
+        at(to, 5_000, (side) => side.takeStatuses(batch, signal)),
+      reportLiveness: (to, digest) => at(to, 1_000, (side) => side.takeDigest(digest)),
+      reportSamples: (to, batch) => at(to, 1_000, (side) => side.takeSamples(batch)),
+      awaitApplied: (to, request, signal) =>
+        at(to, request.withinMs + 500, (side) => side.awaitApplied(request, signal)),
+    };
+  }
+
+  #transport(process: Process): PeerTransport {
+    const { world, managers } = this.#deps;
+    let events: TransportEvents | undefined;
+    const send = (to: RaftId, parcel: Parcel) => {
+      const other = managers.find(({ member }) => member.raftId === to);
+      if (other !== undefined) world.network.send(this.host, other.host, parcel);
+    };
+    const receive = (parcel: Parcel) => {
+      if (parcel.kind === 'message') events?.message(parcel.message);
+      if (parcel.kind === 'snapshot-sent') events?.snapshotSent(parcel.to, parcel.ok);
+      if (parcel.kind !== 'snapshot') return;
+      const { message, chunks } = parcel;
+      const sink = events?.receiveSnapshot(message);
+      for (const chunk of chunks) sink?.write(chunk);
+      void sink?.commit().then(() => {
+        events?.message(message);
+        send(message.from, { kind: 'snapshot-sent', to: message.to, ok: true });
+      });
+    };
+    world.network.attach(this.host, (_from, parcel) => process.after(0, () => receive(parcel)));
+    return {
+      start: (_self, given) => {
+        events = given;
+      },
+      send: (message) => send(message.to, { kind: 'message', message }),
+      sendSnapshot: (message, body) => {
+        send(message.to, { kind: 'snapshot', message, chunks: [...body] });
+        process.after(800, () => events?.snapshotSent(message.to, false));
+      },
+      flush: () => undefined,
+      setPeers: () => undefined,
+      tellRemoved: () => undefined,
+      close: () => Promise.resolve(),
+    };
+  }
+}
+
+/** A manager that believes that it leads. */
+export function leaderOf(managers: readonly Manager[]): Manager | undefined {
+  return managers.find(({ serving }) => serving?.consensus.status().isLeader);
+}

@@ -1,0 +1,90 @@
+import type { Edit } from '../mutant-list.ts';
+import { loadEdited } from '../mutants.ts';
+import { LOOPS, type Loops } from './manager.ts';
+
+/** `entry`: the file of the room that exports the loop; `runner.ts` without it. */
+type ClusterMutant = Edit & Readonly<{ name: string; room: string; entry?: string }>;
+
+/** Bugs in the leader's loops, which the checks have to notice. */
+export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
+  {
+    name: 'a new leader forgets what tasks reserve',
+    room: 'scheduler',
+    file: 'mirror.ts',
+    find: 'if (isOnNode(task)) this.#usageOf(task.nodeId).add(claimOf(task));',
+    replace: 'if (isOnNode(task)) continue;',
+  },
+  {
+    name: 'a new leader repeats the last cron run',
+    room: 'orchestrator',
+    entry: 'cron-runner.ts',
+    file: 'cron-runner.ts',
+    find: 'const decision = decideCron(service, nowMs);',
+    replace: `const back = { ...service.cron, followedUntilMs: service.cron.followedUntilMs - 1 };
+      const decision = decideCron(this.isOld ? service : { ...service, cron: back }, nowMs);
+      this.isOld = true;`,
+  },
+  {
+    name: 'a cron run that was due without a leader is dropped',
+    room: 'orchestrator',
+    entry: 'cron-runner.ts',
+    file: 'cron.ts',
+    find: 'nowMs - dueMs > settings.catchUpMs',
+    replace: 'nowMs - dueMs > 500',
+  },
+  {
+    name: 'a job forgets its completed tasks',
+    room: 'orchestrator',
+    file: 'jobs.ts',
+    find: 'draft.want(entry, TaskState.COMPLETE)',
+    replace: 'draft.remove(entry)',
+  },
+  {
+    name: 'a job counts a failed task as completed',
+    room: 'orchestrator',
+    file: 'jobs.ts',
+    find: 'observed(entry) === TaskState.COMPLETE',
+    replace: 'endedItself(entry.task)',
+  },
+  {
+    name: 'managers do not wait for a host to stop its tasks',
+    room: 'orchestrator',
+    file: 'partition.ts',
+    find: 'context.nowMs + waitMs -',
+    replace: 'context.nowMs -',
+  },
+  {
+    name: 'start-first stops the old task at once',
+    room: 'orchestrator',
+    file: 'update.ts',
+    find: "policy.order === 'start-first' &&",
+    replace: 'false &&',
+  },
+  {
+    name: 'a task is not told why it waits',
+    room: 'scheduler',
+    file: 'runner.ts',
+    find: '{ ...status, atMs, err, message }',
+    replace: '{ ...status, atMs, message }',
+  },
+  {
+    name: 'refused tasks are not tried again',
+    room: 'scheduler',
+    file: 'runner.ts',
+    find: 'if (!this.#roomMayHaveGrown) return undefined;',
+    replace: 'if (nowMs > 0) return undefined;',
+  },
+  {
+    name: 'a service is never scaled down',
+    room: 'orchestrator',
+    file: 'scale.ts',
+    find: '.slice(0, surplus)',
+    replace: '.slice(0, 0)',
+  },
+];
+
+export async function loadLoops(mutant: ClusterMutant): Promise<Loops> {
+  const { name, room, entry = 'runner.ts' } = mutant;
+  const root = new URL(`../../../manager/${room}/`, import.meta.url).href;
+  return { ...LOOPS, ...((await loadEdited(name, [mutant], entry, root)) as Partial<Loops>) };
+}

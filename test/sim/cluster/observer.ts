@@ -1,0 +1,251 @@
+import { Store } from '../../../manager/store/store.ts';
+import type { Change } from '../../../manager/store/types.ts';
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { slotName } from '../../../shared/model/task-name.ts';
+import { taskStateName } from '../../../shared/model/task-state.ts';
+import type { Witness } from './containers.ts';
+import { holdsRoom, isOpen, lackOf, meets, placeOf, shallRun, stateOf } from './room.ts';
+import { DEADLINE_MS } from './specs.ts';
+import type { World } from './world.ts';
+
+/** Every schedule of the simulation is `* * * * *`. */
+const PERIOD_MS = 60_000;
+/** More than the longest time without a leader. */
+const CRON_LATE_MS = 45_000;
+/** Faults bring a slot back to a node now and then. More often it moves in a circle. */
+const MOST_MOVES = 4;
+/** From a decision to its commit, and the skew of clocks. */
+const RACE_MS = 2_000;
+
+/** Checks each committed entry, and each start and exit of a container, as it happens. */
+export class Observer implements Witness {
+  /** All that is committed. */
+  readonly store = new Store();
+  readonly #world: World;
+  readonly #tasks = new Map<string, Task>();
+  readonly #started = new Set<string>();
+  /** Running tasks of `stop-after` services, by slot. */
+  readonly #alone = new Map<string, Task>();
+  /** Ids of tasks whose process did the work of a job, by run and slot. */
+  readonly #completions = new Map<string, string[]>();
+  /** Tasks that the managers stopped without knowing their end. */
+  readonly #givenUp = new Set<string>();
+  /** How often a slot was moved off a node. */
+  readonly #moves = new Map<string, number>();
+  /** The next time of each schedule. */
+  readonly #dueMs = new Map<string, number>();
+
+  constructor(world: World) {
+    this.#world = world;
+    this.store.onCommit(({ changes }) => {
+      for (const change of changes) this.#note(change);
+      for (const change of changes) {
+        if (change.action === 'remove') continue;
+        if (change.table === 'task') this.#checkTask(change.object, change.previous);
+        if (change.table === 'service') this.#checkService(change.object, change.previous);
+      }
+    });
+  }
+
+  applied(index: number, data: Uint8Array): void {
+    if (index > this.store.index) this.store.apply(index, data);
+  }
+
+  task(id: string): Task {
+    const task = this.#tasks.get(id);
+    if (task === undefined) throw new Error(`task ${id} was never committed`);
+    return task;
+  }
+
+  started(task: Task): void {
+    this.#world.note(`${nameOf(task)} starts`);
+    this.#world.count('containers');
+    if (this.#started.has(task.id)) this.#fail('one container a task', task, 'starts again');
+    this.#started.add(task.id);
+    if (!task.serviceLabels['shoal.partition']?.startsWith('stop-after')) return;
+    const other = this.#alone.get(exclusiveKey(task));
+    if (other !== undefined) this.#fail('stop-after', task, `runs beside ${nameOf(other)}`);
+    this.#alone.set(exclusiveKey(task), task);
+  }
+
+  exited(task: Task, exitCode: number): void {
+    this.#world.note(`${nameOf(task)} exits with ${exitCode}`);
+    this.#alone.delete(exclusiveKey(task));
+    if (exitCode !== 0) return;
+    const key = workKey(task.serviceId, task.jobIteration, placeOf(task));
+    const done = [...(this.#completions.get(key) ?? []), task.id];
+    this.#completions.set(key, done);
+    this.#world.count(done.length === 1 ? 'completions' : 'completions after a task was given up');
+    if (done.filter((id) => !this.#givenUp.has(id)).length > 1) {
+      this.#fail('job completions', task, 'does work that was done');
+    }
+  }
+
+  /** `place`: a slot, or the node of a global job. */
+  isDone(service: Service, run: number, place: number | string): boolean {
+    return this.#completions.has(workKey(service.id, run, place));
+  }
+
+  /** Slots of a replicated job's run that no process has completed. */
+  slotsLeft(service: Service, run: number): number[] {
+    const mode = service.spec?.mode;
+    const length = mode?.$case === 'replicatedJob' ? (mode.value.totalCompletions ?? 0) : 0;
+    const slots = Array.from({ length }, (_, i) => i + 1);
+    return slots.filter((slot) => !this.isDone(service, run, slot));
+  }
+
+  #checkTask(task: Task, before: Task | undefined): void {
+    this.#tasks.set(task.id, task);
+    if (before === undefined) {
+      this.#checkJobSize(task);
+      return;
+    }
+    if (!shallRun(task) && holdsRoom(task)) this.#givenUp.add(task.id);
+    if (shallRun(before) && task.desiredState === TaskState.SHUTDOWN)
+      this.#checkCause(task, before);
+    if (stateOf(task) === TaskState.ORPHANED) this.#givenUp.add(task.id);
+    if (task.stopReason !== before.stopReason) this.#checkStop(task);
+    const node = this.store.get('node', task.nodeId);
+    if (node === undefined || holdsRoom(before) || !holdsRoom(task)) return;
+    const lack = lackOf(this.store, node, task);
+    if (lack !== undefined) this.#fail('over-booked', task, `exceeds ${lack}`);
+    this.#checkAddresses(task);
+  }
+
+  /** A task that works on a sound node stops only for a successor that ran (start-first), or for a more urgent task (jobs). */
+  #checkCause(task: Task, before: Task): void {
+    const node = this.store.get('node', task.nodeId);
+    const spec = this.store.get('service', task.serviceId)?.spec;
+    if (stateOf(task) !== TaskState.RUNNING || node === undefined || spec === undefined) return;
+    if (!isOpen(node) || !meets(node, task.spec) || !meets(node, spec.task)) return;
+    // The decision may be older than the last change of either.
+    const changedMs = Math.max(node.meta?.updatedAtMs ?? 0, before.meta?.updatedAtMs ?? 0);
+    if ((task.meta?.updatedAtMs ?? 0) - changedMs < RACE_MS) return;
+    const isRelieved = [...this.store.tasksOfService(task.serviceId)].some(
+      (other) =>
+        other !== task &&
+        placeOf(other) === placeOf(task) &&
+        stateOf(other) >= TaskState.RUNNING &&
+        (shallRun(other) || other.jobIteration !== undefined),
+    );
+    if (isRelieved) return;
+    if (task.jobIteration !== undefined && task.stopReason === undefined) {
+      this.#fail('job completions', task, 'is stopped without a cause');
+    } else if ([spec.update, spec.rollback].every((config) => config?.order === 'start-first')) {
+      this.#fail('start-first', task, 'stops before its successor runs');
+    }
+  }
+
+  #checkStop(task: Task): void {
+    const [why = ''] = task.stopReason?.split(/\W/) ?? [];
+    this.#world.count(why);
+    if (!holdsRoom(task)) this.#fail('stop reason', task, `ended by itself, and is called ${why}`);
+    if (why !== 'rebalanced') return;
+    const key = `${slotName(task)}/${task.specVersion}/${task.nodeId}`;
+    const times = (this.#moves.get(key) ?? 0) + 1;
+    this.#moves.set(key, times);
+    if (times > MOST_MOVES) this.#fail('rebalancing', task, `leaves this node ${times} times`);
+  }
+
+  #checkAddresses(task: Task): void {
+    const own = task.networks.flatMap(({ addresses }) => addresses);
+    if (own.length === 0) return;
+    for (const other of this.store.all('task')) {
+      const isShared =
+        holdsRoom(other) &&
+        other.networks.some(({ addresses }) => addresses.some((one) => own.includes(one)));
+      if (other !== task && isShared) this.#fail('addresses', task, `shares ${nameOf(other)}'s`);
+    }
+  }
+
+  #checkJobSize(task: Task): void {
+    const mode = this.store.get('service', task.serviceId)?.spec?.mode;
+    if (mode?.$case !== 'replicatedJob') return;
+    const { maxConcurrent = 0, totalCompletions = 0 } = mode.value;
+    const { length } = [...this.store.tasksOfService(task.serviceId)].filter(
+      (other) => other.jobIteration === task.jobIteration && shallRun(other),
+    );
+    if (length > maxConcurrent) this.#fail('job completions', task, `is one of ${length} at once`);
+    if (task.slot > totalCompletions) this.#fail('job completions', task, 'was not asked for');
+  }
+
+  #checkService(service: Service, before: Service | undefined): void {
+    const { id, spec, cron, updateStatus, meta } = service;
+    const { state, startedAtMs = 0 } = before?.updateStatus ?? {};
+    const isGivenUp =
+      updateStatus?.state !== state && updateStatus?.message.includes('no progress');
+    if (isGivenUp && (meta?.updatedAtMs ?? 0) < startedAtMs + DEADLINE_MS) {
+      this.#world.fail('deadline', spec?.name ?? id, `too early: ${updateStatus?.message}`);
+    }
+    if (spec === undefined || cron === undefined) return;
+    const fault = before && this.#cronFault(service, before);
+    if (fault !== undefined) this.#world.fail('cron', spec.name, fault);
+    const nextMs = (Math.floor(cron.followedUntilMs / PERIOD_MS) + 1) * PERIOD_MS;
+    this.#dueMs.set(id, 'cron.suspend' in spec.labels ? Number.POSITIVE_INFINITY : nextMs);
+  }
+
+  #cronFault(service: Service, before: Service): string | undefined {
+    const { id, spec, cron, specVersion } = service;
+    const dueMs = this.#dueMs.get(id) ?? 0;
+    if (this.#world.clock.now() > dueMs + CRON_LATE_MS) return 'a run is overdue';
+    const wereOpen = before.cron?.openRuns ?? [];
+    const concurrency = spec?.labels['cron.concurrency'];
+    const isDue = spec === before.spec && cron?.followedUntilMs !== before.cron?.followedUntilMs;
+    if (isDue && cron?.followedUntilMs !== dueMs) return 'a time was lost or taken twice';
+    const isSkipped = concurrency === 'forbid' && wereOpen.length > 0;
+    const isForced = spec?.task?.forceUpdate !== before.spec?.task?.forceUpdate;
+    const expected = Number((isDue || isForced) && !isSkipped);
+    const begun = specVersion - before.specVersion;
+    if (begun !== expected) return `${begun} runs began, not ${expected}`;
+    if (isDue) this.#world.count(isSkipped ? 'cron skips' : 'cron runs');
+    if (begun > 0 && concurrency === 'replace') return undefined;
+    const lost = wereOpen.find(
+      (run) => !cron?.openRuns.includes(run) && this.slotsLeft(service, run).length > 0,
+    );
+    return lost === undefined ? undefined : `run ${lost} is closed with work left`;
+  }
+
+  #fail(rule: string, task: Task, detail: string): void {
+    this.#world.fail(rule, task.serviceName, `${nameOf(task)} ${detail}`);
+  }
+
+  #note(change: Change): void {
+    const text = textOf(change);
+    if (change.action === 'remove') this.#world.note(`${text}: removed`);
+    else this.#world.note(text);
+  }
+}
+
+export function nameOf(task: Task): string {
+  return `${slotName(task)} (${task.id.slice(-4)} v${task.specVersion} on ${task.nodeId || 'no node'})`;
+}
+
+function workKey(serviceId: string, run: number | undefined, place: number | string): string {
+  return `${serviceId}/${run}/${place}`;
+}
+
+function exclusiveKey(task: Task): string {
+  const mayOverlap = task.serviceLabels['cron.concurrency'] === 'allow';
+  return workKey(task.serviceId, mayOverlap ? task.jobIteration : 0, placeOf(task));
+}
+
+function textOf({ table, object, previous }: Change): string {
+  if (table === 'task') {
+    const states = `${taskStateName(stateOf(object))}, wanted ${taskStateName(object.desiredState)}`;
+    return `${nameOf(object)} ${states} ${object.stopReason ?? object.status?.err}`;
+  }
+  if (table === 'node') {
+    return `${object.id} state ${object.status?.state}, availability ${object.spec?.availability}`;
+  }
+  if (table !== 'service') return `${table} ${object.id}`;
+  const { spec, specVersion, updateStatus, cron, moves } = object;
+  const facts = {
+    status: updateStatus?.message,
+    cron,
+    moves: moves?.taskIds.length,
+    ...(spec !== previous?.spec && spec),
+  };
+  const unlessEmpty = (_key: string, value: unknown) =>
+    String(value) === '' ? undefined : value || undefined;
+  return `${spec?.name} v${specVersion} ${JSON.stringify(facts, unlessEmpty)}`;
+}

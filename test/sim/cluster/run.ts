@@ -1,0 +1,137 @@
+import { createAction } from '../../../manager/store/tables.ts';
+import { StoreTransaction } from '../../../shared/gen/shoal/v1/store.ts';
+import { newId } from '../../../shared/ids.ts';
+import { clusterFixture, networkFixture } from '../../support/objects.ts';
+import { Agent } from './agent.ts';
+import { differences } from './at-rest.ts';
+import { LOOPS, type Loops, leaderOf, Manager } from './manager.ts';
+import { type Cluster, Nemesis } from './nemesis.ts';
+import { Observer } from './observer.ts';
+import { Operator } from './operator.ts';
+import { hostName, KINDS, NETWORK, randomNode } from './specs.ts';
+import { type Breach, World } from './world.ts';
+
+const MANAGERS = 3;
+const AGENTS = 100;
+const TROUBLE_MS = 190_000;
+const LOOK_MS = 5_000;
+/** Without a change for so long the cluster is at rest: longer than any restart delay. */
+const REST_MS = 35_000;
+/** A move that finds no room is given up after ten minutes. */
+const REST_WITHIN_MS = 900_000;
+
+export type ClusterResult = Readonly<{
+  seed: number;
+  agents: number;
+  breach: Breach | undefined;
+  counts: Readonly<Record<string, number>>;
+  journal: readonly string[];
+}>;
+
+export type ClusterOptions = Readonly<{ agents?: number; loops?: Loops }>;
+
+/** One run: three minutes of requests and faults, then quiet until the cluster is at rest. */
+export async function runCluster(
+  seed: number,
+  options: ClusterOptions = {},
+): Promise<ClusterResult> {
+  const world = new World(seed);
+  const observer = new Observer(world);
+  const cluster = await found(world, observer, options);
+  await trouble(cluster);
+  await comeToRest(cluster, observer);
+  const { breach, counts, journal } = world;
+  return { seed, agents: cluster.agents.length, breach, counts, journal };
+}
+
+/** The breach, the last `lines` about its subject and the faults, and the command that repeats the run. */
+export function report({ seed, agents, breach, journal }: ClusterResult, lines = 40): string {
+  if (breach === undefined) return `seed ${seed} passed`;
+  const concerns = new RegExp(`\\b${breach.subject}\\b| ! `);
+  return [
+    `seed ${seed} FAILED: ${breach.rule}: ${breach.subject}: ${breach.detail}`,
+    ...journal.filter((line) => concerns.test(line)).slice(-lines),
+    `again: npm run sim -- --cluster --agents ${agents} --from ${seed} --seeds 1`,
+  ].join('\n');
+}
+
+async function found(world: World, observer: Observer, options: ClusterOptions): Promise<Cluster> {
+  const { agents: length = AGENTS, loops = LOOPS } = options;
+  if (length < 10 || length > 250)
+    throw new RangeError(`Cannot simulate ${length} agents: use 10 to 250`);
+  const { random, clock } = world;
+  const members = Array.from({ length: MANAGERS }, (_, i) => {
+    const nodeId = hostName(i);
+    return {
+      raftId: newId(random),
+      nodeId,
+      address: `${nodeId}:2377`,
+      raftAddress: `${nodeId}:7946`,
+    };
+  });
+  const nodes = Array.from({ length }, (_, i) => randomNode(random, i, length, members[i]));
+  const settings = { ...clusterFixture().spec, taskHistoryLimit: random.pick([1, 2, 5]) };
+  const actions = [
+    createAction('cluster', clusterFixture({ id: 'sim', spec: settings })),
+    ...nodes.map((node) => createAction('node', node)),
+    ...['ingress', NETWORK].map((name) => {
+      const spec = { name, driver: 'overlay', ingress: name === 'ingress' };
+      return createAction('network', networkFixture({ id: newId(random), spec }));
+    }),
+  ];
+  observer.applied(1, StoreTransaction.encode({ id: '', atMs: clock.now(), actions }).finish());
+  const state = [...observer.store.snapshot()];
+  const managers: Manager[] = [];
+  const deps = { world, loops, managers, applied: observer.applied.bind(observer) };
+  const agents = nodes.flatMap(({ description }) =>
+    description === undefined ? [] : new Agent(description, { world, managers, witness: observer }),
+  );
+  for (const [i, member] of members.entries()) {
+    const manager = new Manager(member, deps);
+    managers.push(manager);
+    const leader = leaderOf(managers)?.serving;
+    if (leader === undefined) manager.start({ kind: 'bootstrap', member, state });
+    else {
+      manager.start({ kind: 'join', member, members: members.slice(0, i) });
+      world.watch(manager.host, leader.consensus.addMember(member));
+    }
+    await world.run(4_000);
+  }
+  for (const agent of agents) clock.later(random.between(0, 1_000), () => agent.start());
+  await world.run(3_000);
+  return { world, managers, agents, operator: new Operator(world, managers, observer.store) };
+}
+
+async function trouble(cluster: Cluster): Promise<void> {
+  const { world, operator } = cluster;
+  for (const _ of KINDS) {
+    operator.create();
+    await world.run(300);
+  }
+  let isOver = false;
+  const faults = new Nemesis(cluster).run(TROUBLE_MS).then(() => {
+    isOver = true;
+  });
+  world.watch('nemesis', faults);
+  while (!isOver && world.breach === undefined) {
+    if (world.clock.monotonicMs() < TROUBLE_MS) operator.act();
+    await world.run(world.random.between(0, 4_000));
+  }
+}
+
+async function comeToRest(cluster: Cluster, observer: Observer): Promise<void> {
+  const { world, operator } = cluster;
+  if (world.breach === undefined) world.note('! quiet');
+  let stillMs = 0;
+  for (let waitedMs = 0; world.breach === undefined; waitedMs += LOOK_MS) {
+    const { length } = world.journal;
+    operator.tidy();
+    await world.run(LOOK_MS);
+    stillMs = world.journal.length === length ? stillMs + LOOK_MS : 0;
+    const isLate = waitedMs >= REST_WITHIN_MS;
+    if (stillMs < REST_MS && !isLate) continue;
+    const [first] = differences(cluster, observer);
+    if (first === undefined && stillMs >= REST_MS) return;
+    if (isLate) world.breach ??= first ?? { rule: 'rest', subject: '', detail: 'changes go on' };
+  }
+}
