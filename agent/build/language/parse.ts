@@ -247,7 +247,8 @@ function healthTimes(given: readonly string[]): HealthTimes {
     const value = flags[flag as keyof typeof TIMES];
     if (value === undefined || value === '' || value === '0') continue;
     const ms = parseDuration(value);
-    if (ms === undefined) throw refusal(`time: invalid duration "${value}" for --${flag}`);
+    if (ms === undefined)
+      throw refusal(`time: invalid duration "${value}" for --${flag}: use a unit, as in 30s`);
     if (ms > 0 && ms < 1) throw refusal(`Interval "${flag}" cannot be less than 1ms`);
     if (ms > 0) times[name] = Math.round(ms * NS_PER_MS);
   }

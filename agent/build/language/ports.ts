@@ -13,6 +13,6 @@ export function exposedPorts(text: string): readonly string[] {
   const [, first = '', last = first] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(container) ?? [];
   const [from, to] = [Number(first), Number(last)];
   if (first === '' || to < from || to > HIGHEST)
-    throw refusal(`invalid containerPort: ${container}`);
+    throw refusal(`invalid containerPort: ${container}: use a number up to 65535, or a range`);
   return Array.from({ length: to - from + 1 }, (_, at) => `${from + at}/${protocol.toLowerCase()}`);
 }

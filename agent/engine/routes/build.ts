@@ -1,6 +1,7 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { StatusResponse } from '../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../build/context/types.ts';
+import { BuildError } from '../../build/errors.ts';
 import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../build/types.ts';
 import { OutputLines } from '../build/output-lines.ts';
 import { parsePruneQuery } from '../build/prune-query.ts';
@@ -115,7 +116,7 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
   const { builder, query, signal } = job;
   const { request, close } = await inputsOf(deps, job, onEvent);
   try {
-    const built = await builder.build(request, onEvent, signal);
+    const built = await builder.build(request, onEvent, signal).catch(throwWithLine);
     try {
       const { imageId } = await built.store(query.names, onEvent, signal);
       for (const name of query.names) {
@@ -132,6 +133,13 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
       deps.log.warn('files of a build stay until the next start', { error: messageOf(error) });
     });
   }
+}
+
+/** These clients draw no excerpt. A failed command keeps Docker's words, which scripts look for. */
+function throwWithLine(error: unknown): never {
+  if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;
+  const { name, firstLine } = error.source;
+  throw new ShoalError(error.code, `${error.message} (${name}:${firstLine})`, { cause: error });
 }
 
 async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<Inputs> {

@@ -116,6 +116,13 @@ test.serial('docker build ends with the code of the command that failed', async 
   t.deepEqual(await contextsLeft(), []);
 });
 
+test.serial('docker build names the file and the line of a mistake', async (t) => {
+  host.builder.work = async () => {
+    throw new BuildError('invalid-argument', '"/x": not found', { source: failed(1).source });
+  };
+  t.regex((await host.docker(['build', folder])).stderr, /"\/x": not found \(Dockerfile:2\)/);
+});
+
 test.serial('errors before the first step have a status of their own', async (t) => {
   const post = (query: string, body: Uint8Array) =>
     http(host.socketPath, 'POST', `/build?${query}`, { body });

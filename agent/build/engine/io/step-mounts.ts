@@ -130,7 +130,11 @@ async function secret(
 ): Promise<void> {
   const value = await orMissing(request.client.secret(id, signal));
   if (value === undefined) {
-    if (isRequired) throw new ShoalError('invalid-argument', `secret ${id}: not found`);
+    if (isRequired)
+      throw new ShoalError(
+        'invalid-argument',
+        `secret ${id}: not found: build with buildx and --secret id=${id},src=FILE`,
+      );
     return;
   }
   if (env !== undefined) made.env.push(`${env}=${Buffer.from(value)}`);
@@ -149,7 +153,10 @@ async function ssh(
   const path = await orMissing(request.client.sshSocket(id, signal));
   if (path === undefined) {
     if (isRequired)
-      throw new ShoalError('invalid-argument', `no SSH key "${id}" forwarded from the client`);
+      throw new ShoalError(
+        'invalid-argument',
+        `no SSH key "${id}" forwarded from the client: build with buildx and --ssh ${id}`,
+      );
     return;
   }
   chownSync(path, uid, gid);

@@ -45,7 +45,7 @@ test('a change that cannot be made is refused', (t) => {
     'EXPOS 80': /^expos is not a valid change command$/,
     ENV: /ENV requires at least one argument$/,
     'ENV A': /ENV must have two arguments$/,
-    'EXPOSE web': /invalid containerPort: web$/,
+    'EXPOSE web': /invalid containerPort: web: use a number/,
     'LABEL a=1 b': /can't find = in "b"/,
     'ONBUILD FROM x': /isn't allowed as an ONBUILD trigger$/,
     'STOPSIGNAL SIGNONE': /invalid signal: SIGNONE$/,

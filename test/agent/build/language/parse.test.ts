@@ -120,7 +120,10 @@ const ERRORS: readonly [text: string, message: string][] = [
   ['HEALTHCHECK NONE x', 'HEALTHCHECK NONE takes no arguments'],
   ['HEALTHCHECK TCP 1', 'Unknown type "TCP" in HEALTHCHECK (try CMD)'],
   ['HEALTHCHECK CMD', 'Missing command after HEALTHCHECK CMD'],
-  ['HEALTHCHECK --interval=x CMD y', 'time: invalid duration "x" for --interval'],
+  [
+    'HEALTHCHECK --interval=x CMD y',
+    'time: invalid duration "x" for --interval: use a unit, as in 30s',
+  ],
   ['HEALTHCHECK --retries=-1 CMD y', '--retries cannot be negative (-1)'],
   ['ONBUILD ONBUILD RUN x', "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed"],
   ['ONBUILD FROM x', "FROM isn't allowed as an ONBUILD trigger"],

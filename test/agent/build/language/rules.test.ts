@@ -342,7 +342,7 @@ const REFUSED: readonly [text: string, message: string | RegExp][] = [
   ['COPY --from=$X a b', /^variable expansion is not supported for --from/],
   ['STOPSIGNAL NO', 'invalid signal: NO'],
   ['EXPOSE 80/icmp', 'invalid port: "80/icmp": invalid proto: icmp'],
-  ['EXPOSE 70000', 'invalid containerPort: 70000'],
+  ['EXPOSE 70000', 'invalid containerPort: 70000: use a number up to 65535, or a range'],
   ['RUN --mount=type=cash,target=/x y', 'unsupported mount type "cash" (did you mean cache?)'],
   ['RUN --mount=targt=/x y', "unexpected key 'targt' in 'targt=/x' (did you mean target?)"],
   ['RUN --mount=target=/ y', 'invalid mount target "/"'],
