@@ -118,7 +118,10 @@ export function choosePlatform(index: Index, wanted: Platform): Descriptor {
 /** What an image's configuration document says, as far as we look into it. */
 export type ConfigDocument = Readonly<{
   diffIds: readonly string[];
-  image: Pick<Image, 'architecture' | 'os' | 'createdAt' | 'author' | 'history' | 'config'>;
+  image: Pick<
+    Image,
+    'architecture' | 'variant' | 'os' | 'createdAt' | 'author' | 'history' | 'config'
+  >;
   /** The image that it was committed over; empty where nothing says so. */
   parent: string;
 }>;
@@ -135,6 +138,7 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
     parent: text(raw.parent),
     image: {
       architecture: text(raw.architecture),
+      ...(text(raw.variant) !== '' && { variant: text(raw.variant) }),
       os: text(raw.os),
       createdAt: text(raw.created),
       author: text(raw.author),

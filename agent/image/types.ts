@@ -30,6 +30,8 @@ export type Image = Readonly<{
   /** Built, loaded, imported or committed here under one of its names, or without a name: no registry need have it. */
   isMadeHere: boolean;
   architecture: string;
+  /** Of the architecture, as `v7`. */
+  variant?: string;
   os: string;
   createdAt: string;
   author: string;

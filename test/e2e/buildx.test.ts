@@ -135,6 +135,8 @@ test.serial('one build makes an image for several platforms', (t) =>
     amd64
     $ tar xf both.tar -C out; grep -l '"architecture":"arm64"' out/blobs/sha256/* | wc -l
     2
+    $ docker image inspect -f '{{.Variant}}' $(docker build -q --platform linux/arm/v6 both)
+    v6
     $ docker build -q --platform linux/arm64,linux/amd64 -o type=tar,dest=files.tar both && tar xOf files.tar linux_amd64/out linux_arm64/out
     for amd64
     for arm64

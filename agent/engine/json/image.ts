@@ -32,6 +32,7 @@ export function imageJson(image: Image, api: number) {
     Author: image.author,
     Config: config,
     Architecture: image.architecture,
+    ...(image.variant !== undefined && { Variant: image.variant }),
     Os: image.os,
     Size: image.sizeBytes,
     ...(api < 44 && { VirtualSize: image.sizeBytes }),
