@@ -89,6 +89,8 @@ export type BuildRequest = Readonly<{
   isCheck?: boolean;
   /** Only files are wanted (`-o DIR`): layers are not made ahead. */
   isForFiles?: boolean;
+  /** `rewrite-timestamp`: no file of the image's own layers is newer than `SOURCE_DATE_EPOCH`. */
+  rewritesTimes?: boolean;
   /** Documents that are stored beside the image; undefined for none. */
   attest?: AttestRequest | undefined;
   client: ClientSecrets;

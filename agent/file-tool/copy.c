@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <sys/xattr.h>
 
-enum { NONE = -1, MOST_LINKS = 40 };
+enum { NONE = -1 };
 
 static int source_root, target_root;
 /* `is_layer`: the attributes of the overlay itself are copied, too. */
@@ -80,35 +80,9 @@ static int make_folder(const char *path) {
 
 /* Where a path of the target leads, also by links to what is not there yet. A slash at its end stays. */
 static const char *resolve_target(const char *path) {
-  static char done[PATH_LIMIT], left[PATH_LIMIT], link[PATH_MAX];
-  size_t length = 0;
-  int links = 0;
-  if (strlen(path) >= PATH_MAX) fail(REFUSED, "%.100s...: file name too long", path);
-  strcpy(left, path);
-  for (char *rest = left; *(rest += strspn(rest, "/")) != 0;) {
-    const char *part = rest;
-    size_t bytes = strcspn(rest, "/");
-    rest += bytes;
-    if (bytes == 1 && *part == '.') continue;
-    if (bytes == 2 && strncmp(part, "..", 2) == 0) {
-      while (length > 0 && done[--length] != '/') {}
-      continue;
-    }
-    if (length + strlen(part) >= PATH_MAX) fail(REFUSED, "%.100s...: file name too long", path);
-    sprintf(done + length, "/%.*s", (int)bytes, part);
-    int file = open_in(target_root, done, O_PATH | O_NOFOLLOW);
-    ssize_t size = file < 0 ? NONE : readlinkat(file, "", link, sizeof link);
-    if (file >= 0) close(file);
-    if (size <= 0) {
-      length += bytes + 1;
-      continue;
-    }
-    if (++links > MOST_LINKS) fail(REFUSED, "%s: too many levels of symbolic links", path);
-    if (*link == '/') length = 0;
-    memmove(left + size, rest, strlen(rest) + 1);
-    rest = memcpy(left, link, (size_t)size);
-  }
-  strcpy(done + length, length == 0 || path[strlen(path) - 1] == '/' ? "/" : "");
+  static char done[PATH_LIMIT + 1];
+  follow(target_root, path, done);
+  if (done[1] != 0 && path[strlen(path) - 1] == '/') strcat(done, "/");
   return done;
 }
 

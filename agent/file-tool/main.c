@@ -13,7 +13,7 @@
  *   in COUNT MOUNT... WORK         one of these, or `run PROGRAM ARGUMENT...`, with mounts that nobody else sees (mounts.c)
  *   copy FROM TO TARGET OWNER MODE copies what stdin lists (copy.c); without TO a stream that stands for it
  *   folder ROOT PATH OWNER         makes a folder where it is missing
- *   layer UPPER                    a tar stream of a layer, with what it deletes as OCI images have it
+ *   layer UPPER [SECONDS]          a tar stream of a layer, with what it deletes as OCI images have it; no time in it is after SECONDS
  *   whiteouts UPPER                prints `deletes` when there are such
  *   clone FROM TO                  fills an empty layer of an overlay with a copy of another */
 #include "tool.h"
@@ -201,8 +201,8 @@ int main(int argc, char **argv) {
     copy_files(argv[2], argv[3], argv[4], argv[5], argv[6]);
   } else if (strcmp(what, "folder") == 0 && argc == 5) {
     make_folders(argv[2], argv[3], argv[4]);
-  } else if (strcmp(what, "layer") == 0 && argc == 3) {
-    pack_layer(argv[2]);
+  } else if (strcmp(what, "layer") == 0 && (argc == 3 || argc == 4)) {
+    pack_layer(argv[2], argv[3]);
   } else if (strcmp(what, "whiteouts") == 0 && argc == 3) {
     look_for_whiteouts(argv[2]);
   } else if (strcmp(what, "clone") == 0 && argc == 4) {

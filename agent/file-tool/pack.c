@@ -1,5 +1,6 @@
 /* From files to a tar stream (POSIX pax). */
 #include "tool.h"
+#include <limits.h>
 #include <sched.h>
 #include <search.h>
 #include <linux/limits.h>
@@ -16,6 +17,8 @@ static size_t extra_used, extra_size;
 static struct stat devices;
 /* What is packed is a layer of an overlay, which also says what is deleted. */
 static bool is_layer;
+/* Newer files get this time. */
+static long long latest = LLONG_MAX;
 
 /* Files with several names: the first one, by number. */
 struct linked { dev_t device; ino_t number; char *name; };
@@ -99,7 +102,7 @@ static void put_entry(const struct stat *s, char type, const char *link, unsigne
   number(h.uid, sizeof h.uid, "uid", s->st_uid);
   number(h.gid, sizeof h.gid, "gid", s->st_gid);
   number(h.size, sizeof h.size, "size", size);
-  number(h.mtime, sizeof h.mtime, "mtime", s->st_mtime < 0 ? 0 : (unsigned long long)s->st_mtime);
+  number(h.mtime, sizeof h.mtime, "mtime", s->st_mtime < 0 ? 0 : (unsigned long long)(s->st_mtime < latest ? s->st_mtime : latest));
   number(h.major, sizeof h.major, "SCHILY.devmajor", type == '3' || type == '4' ? major(s->st_rdev) : 0);
   number(h.minor, sizeof h.minor, "SCHILY.devminor", type == '3' || type == '4' ? minor(s->st_rdev) : 0);
   if (extra_used > 0) {
@@ -283,12 +286,13 @@ void look_for_whiteouts(const char *upper) {
   if (has_whiteouts(folder)) put("deletes", 7);
 }
 
-void pack_layer(const char *upper) {
+void pack_layer(const char *upper, const char *seconds) {
   struct dirent **names;
   struct stat s;
   int folder = open(upper, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (folder < 0 || fstat(folder, &s) != 0) fail_at(upper);
   is_layer = true;
+  if (seconds != NULL) latest = atoll(seconds);
   int count = list_folder(folder, &names);
   for (int i = 0; i < count; i++) {
     strcpy(path, names[i]->d_name);
@@ -298,8 +302,8 @@ void pack_layer(const char *upper) {
   end_archive();
 }
 
-/* Where a path leads to with all links followed. What is missing at its end stays as it is written. */
-static void follow(const char *from, char *to) {
+/* Where a path leads to inside of `root` with all links followed. What is missing at its end stays as it is written. */
+void follow(int root, const char *from, char *to) {
   static char left[PATH_LIMIT], rest[PATH_LIMIT], target[PATH_MAX + 1];
   size_t length = 0;
   int links = 0;
@@ -321,7 +325,7 @@ static void follow(const char *from, char *to) {
     to[length] = '/';
     memcpy(to + length + 1, at, part);
     to[length + 1 + part] = 0;
-    ssize_t bytes = readlink(to, target, PATH_MAX);
+    ssize_t bytes = readlinkat(root, to + 1, target, PATH_MAX);
     if (bytes < 0) {
       length += part + 1;
       at = next;
@@ -351,7 +355,7 @@ void write_stat(const char *of) {
   }
   close(real);
   close(parent);
-  if (S_ISLNK(s.st_mode)) follow(of, target);
+  if (S_ISLNK(s.st_mode)) follow(open("/", O_PATH | O_CLOEXEC), of, target);
   int length = snprintf(line, sizeof line, "%o %lld %lld %ld %s", s.st_mode, (long long)s.st_size,
                         (long long)s.st_mtim.tv_sec, s.st_mtim.tv_nsec, target);
   put(line, (size_t)length + 1);

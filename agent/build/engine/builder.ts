@@ -100,7 +100,7 @@ export class EngineBuilder implements Builder {
         },
         context: (name: string) => builtFiles(request, name),
         onEvent,
-        beforeRun: () => images.hold((digest) => cache.needImage(digest)),
+        beforeRun: () => images.hold((digest) => cache.needBlob(digest)),
         onFiles: (files: Files) => cache.need(build, files.id),
       };
       const { steps, result } = await this.#solver.solve(job, signal);

@@ -17,7 +17,7 @@ import { type Attestation, type ImageUsed, provenance } from './attestations.ts'
 import type { BuildImages } from './build-images.ts';
 import type { KeptResult } from './cache-table.ts';
 import { type ShowPart, showExport } from './export-progress.ts';
-import { chainOf } from './graph.ts';
+import { chainOf, needs } from './graph.ts';
 import { imageConfig, type MadeLayer, squashedConfig } from './image-config.ts';
 import type { ImageLayers } from './io/image-layers.ts';
 import { type BuildSnapshots, viewOf } from './io/snapshots.ts';
@@ -234,6 +234,7 @@ export class BuiltImage implements Built {
       const { layer, createdMs, inputs } = result;
       return layer === undefined ? [] : [{ step, createdMs, inputs, ...layerOf(layer) }];
     });
+    if (this.#latestMs !== undefined) return undefined;
     if (this.request.squash || baseContext || own.length < this.#results().length) return undefined;
     const parent = await this.#parent(signal);
     const document = imageConfig(this.#plan, parent?.document, own, platform);
@@ -271,10 +272,36 @@ export class BuiltImage implements Built {
     );
     let below = base;
     for (const { result } of made) below = await layers.chain(result, below, signal);
+    const latestMs = this.#latestMs;
+    if (latestMs !== undefined)
+      return { layers: await this.#dated(latestMs, signal), chainId: below };
     const own = made.map(({ step, result: { createdMs, inputs, layer } }) => {
       return { step, createdMs, inputs, ...layerOf(layer) };
     });
     return { layers: own, chainId: below };
+  }
+
+  get #latestMs(): number | undefined {
+    return this.request.rewritesTimes ? this.#plan.result.createdMs : undefined;
+  }
+
+  /** Layers that are the same whenever their steps ran. Their snapshots are made with the image. */
+  async #dated(latestMs: number, signal: AbortSignal): Promise<readonly ImageLayer[]> {
+    const dated: ImageLayer[] = [];
+    for (const { step, result } of this.#results()) {
+      const layer = await this.#deps.layers.dated(result, latestMs, signal);
+      const planned = this.#plan.steps[step];
+      // A mounted stage counts by an id that differs from run to run.
+      const varies =
+        planned?.work.kind === 'run' && needs(planned).some(({ kind }) => kind === 'step');
+      dated.push({
+        step,
+        createdMs: latestMs,
+        inputs: varies ? '' : result.inputs,
+        ...layerOf(layer),
+      });
+    }
+    return dated;
   }
 }
 

@@ -37,8 +37,8 @@ export class StepCache {
   readonly #table = new CacheTable();
   /** Ids that builds need, by build. */
   readonly #needed = new Map<object, Set<string>>();
-  /** Manifests of images that builds take files from. */
-  readonly #images = new Set<string>();
+  /** Manifests of images that builds take files from, and layers that belong to no step. */
+  readonly #blobs = new Set<string>();
   /** Keys whose last use is not on disk yet. */
   readonly #used = new Set<string>();
   #usesWrittenMs = 0;
@@ -125,12 +125,12 @@ export class StepCache {
     });
   }
 
-  /** Keeps an image, also without a name, for as long as builds go on. */
-  async needImage(manifestDigest: string): Promise<void> {
+  /** Keeps a blob, and all that it refers to, for as long as builds go on. */
+  async needBlob(digest: string): Promise<void> {
     await this.#releasing?.catch(() => undefined); // it is told to whoever began it
-    if (this.#images.has(manifestDigest)) return;
-    this.#images.add(manifestDigest);
-    await this.#snapshots.holdBlob(manifestDigest);
+    if (this.#blobs.has(digest)) return;
+    this.#blobs.add(digest);
+    await this.#snapshots.holdBlob(digest);
   }
 
   /** Keeps files for as long as a build goes on. */
@@ -148,10 +148,10 @@ export class StepCache {
   /** Gives back what only builds have needed, unless one goes on. */
   async releaseUnneeded(): Promise<void> {
     if (this.#needed.size > 0) return;
-    const images = [...this.#images];
-    this.#images.clear();
+    const blobs = [...this.#blobs];
+    this.#blobs.clear();
     this.#releasing = (async () => {
-      for (const digest of images) await this.#snapshots.releaseBlob(digest);
+      for (const digest of blobs) await this.#releaseBlob(digest);
       for (const result of this.#replaced.splice(0)) await this.#release(result);
     })();
     await this.#releasing;
@@ -192,8 +192,11 @@ export class StepCache {
     if (snapshot !== '' && !others.some((other) => other.snapshot === snapshot)) {
       await this.#snapshots.release(snapshot);
     }
-    if (layer !== undefined && !others.some((other) => other.layer?.digest === layer.digest)) {
-      await this.#snapshots.releaseBlob(layer.digest);
-    }
+    if (layer !== undefined) await this.#releaseBlob(layer.digest);
+  }
+
+  async #releaseBlob(digest: string): Promise<void> {
+    if (this.#table.all.some(({ layer }) => layer?.digest === digest)) return;
+    await this.#snapshots.releaseBlob(digest);
   }
 }

@@ -238,7 +238,10 @@ export class Builds {
     const outputs = build.request.exporters.map(({ type }) => type);
     const isForFiles =
       outputs.length > 0 && outputs.every((type) => type === 'local' || type === 'tar');
-    const asked = { ...inputs.request, client, isForFiles };
+    const rewritesTimes = build.request.exporters.some(({ attrs }) =>
+      /^(1|t|true)$/i.test(attrs['rewrite-timestamp'] ?? ''),
+    );
+    const asked = { ...inputs.request, client, isForFiles, rewritesTimes };
     try {
       if (options.call !== undefined) {
         const plan = (each: BuildRequest) => builder.plan(each, onEvent, signal);

@@ -71,10 +71,22 @@ export class ImageLayers {
       const { digest, size } = await this.#diff([], [all], signal);
       return plainLayer(digest, size);
     }
+    return this.#packed(folder, signal);
+  }
+
+  /** The step's layer with no file newer than `latestMs`. It stays as long as builds go on, or an image has it. */
+  async dated({ snapshot }: KeptResult, latestMs: number, signal: AbortSignal): Promise<Layer> {
+    const [folder = ''] = await this.#snapshots.folders(snapshot);
+    const layer = await this.#packed(folder, signal, latestMs);
+    await this.#cache.needBlob(layer.digest);
+    return layer;
+  }
+
+  async #packed(folder: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
     const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
     const { digest, sizeBytes } = await this.#content.write(upload, async () => ({
       from: 0,
-      data: this.#files.layer(folder, signal),
+      data: this.#files.layer(folder, signal, latestMs),
     }));
     return plainLayer(digest, sizeBytes);
   }
@@ -85,7 +97,13 @@ export class ImageLayers {
       await this.#snapshots.folders(below),
       await this.#snapshots.folders(top),
     ];
-    return this.#diff(left.length === 0 ? [] : [viewOf(left)], [viewOf(right)], signal);
+    const layer = await this.#diff(
+      left.length === 0 ? [] : [viewOf(left)],
+      [viewOf(right)],
+      signal,
+    );
+    await this.#cache.needBlob(layer.digest);
+    return layer;
   }
 
   async #diff(left: Mount[], right: Mount[], signal: AbortSignal): Promise<Descriptor> {

@@ -89,9 +89,14 @@ export class LayerFiles {
     return (await this.#tool.read(['whiteouts', folder], signal)).length > 0;
   }
 
-  /** The layer that a folder is in an overlay, as images have it. */
-  layer(folder: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void, void> {
-    return inLargeParts(this.#tool.start(['layer', folder], signal).output);
+  /** The layer that a folder is in an overlay, as images have it. Newer files than `latestMs` get that time. */
+  layer(
+    folder: string,
+    signal: AbortSignal,
+    latestMs?: number,
+  ): AsyncGenerator<Uint8Array, void, void> {
+    const latest = latestMs === undefined ? [] : [`${Math.floor(latestMs / 1000)}`];
+    return inLargeParts(this.#tool.start(['layer', folder, ...latest], signal).output);
   }
 
   /** Fills an empty layer with a copy of another. */

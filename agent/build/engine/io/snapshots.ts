@@ -145,7 +145,8 @@ export class BuildSnapshots {
     const { mounts } = await this.#client.call(SnapshotsService.view, view, { lease: LEASE });
     await this.#discard(key);
     const folders = layerFolders(mounts);
-    this.#know(name, folders);
+    // That of an image may be removed, and come back in other folders.
+    if (!isChain(name)) this.#know(name, folders);
     return folders;
   }
 

@@ -20,6 +20,7 @@ import anyTest, { type TestFn } from 'ava';
 import type { EngineBuilder } from '../../../../agent/build/engine/builder.ts';
 import { openBuilder } from '../../../../agent/build/engine/io/open-builder.ts';
 import type { BuildEvent, BuildRequest } from '../../../../agent/build/types.ts';
+import { ContentStore } from '../../../../agent/image/io/content.ts';
 import { NO_PROXIES } from '../../../../agent/image/proxy.ts';
 import { commandLine, processIds } from '../../../../agent/runtime/io/processes.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
@@ -229,7 +230,7 @@ const COPIES: readonly (readonly [string, string | RegExp])[] = [
   ['COPY p.json /dangling', 'new:0'],
   ['COPY --link --chmod=644 p.json /dangling/', 'new/p.json:0'],
   ['WORKDIR /dangling/in\nADD pack.tgz .', 'new/in/home.md:7'],
-  ['COPY p.json /loop/', /too many levels of symbolic links/],
+  ['COPY p.json /loop/', /too many links/],
 ];
 for (const [lines, expected] of COPIES) {
   test.serial(`${JSON.stringify(lines)} gives ${expected}`, async (t) => {
@@ -273,6 +274,22 @@ test.serial('files of an image have no more names than its steps gave them', asy
       '1/gon*',
     ]);
   }
+});
+
+test.serial('with rewritten times, steps that run again give the same image', async (t) => {
+  const steps = (year: number) => `FROM box:1 AS other
+    RUN touch -t ${year}01010000 /new
+    FROM box:1
+    RUN --mount=from=other,target=/other cp -p /other/new /; touch -t 197001020000 /old; rm -r /home`;
+  const request = { args: { SOURCE_DATE_EPOCH: '1000000000' }, rewritesTimes: true };
+  const { imageId } = await build(steps(2020), request);
+  t.is((await build(steps(2021), request)).imageId, imageId);
+  const { chainId } = await host.images.get(imageId);
+  t.deepEqual(await host.outputOf('stat -c %Y /new /old; echo /hom*', { imageId, chainId }), [
+    '11000000000',
+    '186400',
+    '1/hom*',
+  ]);
 });
 
 test.serial('a pushed image goes with compressed layers, and runs on another host', async (t) => {
@@ -587,6 +604,9 @@ test.serial(
       chainId: image.chainId,
     });
     t.deepEqual(seen, ['1b', '1b bin dev etc proc sys tmp ']);
+    await host.images.remove('flat:1', { force: false, inUse: () => undefined });
+    await builder.prune({ all: true, filters: {} });
+    t.is(await new ContentStore(host.daemon.client()).sizeOf(image.diffIds[1] ?? ''), undefined);
 
     const content = Buffer.from('FROM box:1\nRUN echo below > /below\nENV FROM_BELOW=yes');
     const request = buildRequest({ dockerfile: { name: 'Dockerfile', content } });
@@ -632,3 +652,15 @@ test.serial(
     ]);
   },
 );
+
+test.serial('an image that was removed and loaded again is copied from', async (t) => {
+  await build('FROM box:1\nRUN echo back > /back', {}, ['back:1']);
+  const archive = await Array.fromAsync(host.images.save(['back:1'], soon()));
+  for (let round = 0; round < 2; round += 1) {
+    await host.images.remove('back:1', { force: true, inUse: () => undefined });
+    await builder.prune({ all: true, filters: {} });
+    await host.images.load(Readable.from(archive), soon());
+    const { output } = await build('FROM box:1\nCOPY --from=back:1 /back /copy\nRUN cat /copy');
+    t.is(output, 'back\n');
+  }
+});
