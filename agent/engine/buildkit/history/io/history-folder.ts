@@ -20,10 +20,11 @@ export class HistoryFolder implements HistoryFiles {
   async load(): Promise<readonly BuildHistoryRecord[]> {
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     const records: BuildHistoryRecord[] = [];
-    for (const name of await readdir(this.#path)) {
-      const file = join(this.#path, name);
-      const record = name.endsWith(HALF_DONE) ? undefined : wholeRecord(await readFile(file));
-      if (record === undefined) await rm(file);
+    for (const entry of await readdir(this.#path, { withFileTypes: true })) {
+      const file = join(this.#path, entry.name);
+      const isRecord = entry.isFile() && !entry.name.endsWith(HALF_DONE);
+      const record = isRecord ? wholeRecord(await readFile(file)) : undefined;
+      if (record === undefined) await rm(file, { recursive: true });
       else records.push(record);
     }
     return records;

@@ -1,4 +1,12 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -121,6 +129,13 @@ test('a pinned build keeps its log, and a file that a crash has cut off is remov
     t.deepEqual(await parts.refs(), []);
     t.deepEqual(readdirSync(folder), []);
   }
+});
+
+test('a folder among the records does not stop builds', async (t) => {
+  const parts = new Parts(t);
+  mkdirSync(join(parts.folder, 'history/earlier/build'), { recursive: true });
+  parts.open();
+  t.deepEqual(await parts.refs(), []);
 });
 
 test('secrets of a build are not kept', async (t) => {
