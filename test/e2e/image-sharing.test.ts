@@ -36,33 +36,55 @@ function archive(): string {
   return tar;
 }
 
-test('an image of one worker runs on all hosts, though that one restarts while it sends', async (t) => {
-  const [manager, sender] = [cluster.host(1), cluster.host(3)];
-  await cluster.ok(sender, 'import -c', 'CMD ["sleep","600"]', archive(), IMAGE);
-  // Slow enough to be caught in the middle.
-  await cluster.exec(
-    sender,
-    ...'tc qdisc add dev eth0 root tbf rate 60mbit burst 256k latency 200ms'.split(' '),
-  );
-  const before = await sentBytes(sender);
-  await cluster.ok(manager, 'service create -d --name web --mode global', IMAGE);
-  await until('half of the image to be sent', async () =>
-    (await sentBytes(sender)) - before > IMAGE_BYTES ? true : undefined,
-  );
-  await cluster.local('kill', '--host', sender.name, '--only', 'agent');
-  await cluster.local('start', '--host', sender.name);
-  await cluster.running(manager, 'web', 3);
-  const sent = (await sentBytes(sender)) - before;
-  t.true(sent < 2.6 * IMAGE_BYTES, `${sent} bytes were sent: what had arrived was sent again`);
+test.serial(
+  'an image of one worker runs on all hosts, though that one restarts while it sends',
+  async (t) => {
+    const [manager, sender] = [cluster.host(1), cluster.host(3)];
+    await cluster.ok(sender, 'import -c', 'CMD ["sleep","600"]', archive(), IMAGE);
+    // Slow enough to be caught in the middle.
+    await cluster.exec(
+      sender,
+      ...'tc qdisc add dev eth0 root tbf rate 60mbit burst 256k latency 200ms'.split(' '),
+    );
+    const before = await sentBytes(sender);
+    await cluster.ok(
+      manager,
+      'service create -d --name web --mode global --stop-grace-period 0s',
+      IMAGE,
+    );
+    await until('half of the image to be sent', async () =>
+      (await sentBytes(sender)) - before > IMAGE_BYTES ? true : undefined,
+    );
+    await cluster.local('kill', '--host', sender.name, '--only', 'agent');
+    await cluster.local('start', '--host', sender.name);
+    await cluster.running(manager, 'web', 3);
+    const sent = (await sentBytes(sender)) - before;
+    t.true(sent < 2.6 * IMAGE_BYTES, `${sent} bytes were sent: what had arrived was sent again`);
 
-  const missing = `127.0.0.1:9/own/web@sha256:${'0'.repeat(64)}`;
-  await cluster.ok(manager, 'service create -d --name none --no-resolve-image', missing);
-  const why = await until('a task to say why it cannot run', async () => {
-    const tasks = await cluster.tasks(manager, 'none', []);
-    return tasks.find(({ Status }) => Status.State === 'rejected')?.Status.Err;
-  });
-  t.regex(
-    why,
-    /^No such image: 127\.0\.0\.1:9\/own\/web@sha256:0+ \(no node of the cluster has it/,
-  );
+    const missing = `127.0.0.1:9/own/web@sha256:${'0'.repeat(64)}`;
+    await cluster.ok(manager, 'service create -d --name none --no-resolve-image', missing);
+    const why = await until('a task to say why it cannot run', async () => {
+      const tasks = await cluster.tasks(manager, 'none', []);
+      return tasks.find(({ Status }) => Status.State === 'rejected')?.Status.Err;
+    });
+    t.regex(
+      why,
+      /^No such image: 127\.0\.0\.1:9\/own\/web@sha256:0+ \(no node of the cluster has it/,
+    );
+  },
+);
+
+test.serial('service update --build builds once, and every host runs the result', async (t) => {
+  const root = join(folder, 'root');
+  writeFileSync(join(root, '.dockerignore'), 'data');
+  writeFileSync(join(root, 'Dockerfile'), 'FROM scratch\nCOPY bin /bin\nCMD ["sleep", "601"]');
+  await cluster.shoal(cluster.host(1), 'service', 'update', 'web', '--build', root);
+  const haveBuilt: boolean[] = [];
+  for (const host of cluster.hosts) {
+    await until(`the new image to run on ${host.name}`, async () =>
+      (await cluster.ok(host, 'ps')).includes('sleep 601'),
+    );
+    haveBuilt.push(/Build Cache +[1-9]/.test(await cluster.ok(host, 'system df')));
+  }
+  t.deepEqual(haveBuilt, [true, false, false]);
 });
