@@ -89,7 +89,12 @@ export class SessionClient implements ClientSecrets {
 
   async #openAgent(id: string, signal: AbortSignal): Promise<string | undefined> {
     const request = CheckAgentRequest.encode({ id }).finish();
-    if ((await this.#ask(CHECK_AGENT, request, signal)) === undefined) return undefined;
+    const answer = await this.#ask(CHECK_AGENT, request, signal).catch((error: unknown) => {
+      // buildx refuses an unknown agent with no code of its own.
+      if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
+      return undefined;
+    });
+    if (answer === undefined) return undefined;
     await mkdir(this.#folder, { recursive: true, mode: 0o711 });
     const folder = await mkdtemp(join(this.#folder, 'ssh-'));
     const path = join(folder, 'agent');
