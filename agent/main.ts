@@ -292,6 +292,7 @@ async function main(): Promise<void> {
   const sessions = new Sessions(systemClock);
   const builder = container.resolve(BUILDER);
   const keptFolders = new KeptFolders(join(flags.stateDir, 'build', 'kept-contexts'), systemClock);
+  inBackground(keptFolders.sweep(), 'contexts of earlier builds cannot be removed');
   cleanup.defer(() => builder.close());
   inBackground(builder.begin(), 'commands of earlier builds may still run');
   const volumeArchives = new VolumeArchives({

@@ -33,6 +33,7 @@ CMD ["cat", "/name", "/runs"]
   'slow/Dockerfile': `FROM base AS files
 RUN head -c 150000000 /dev/zero > /zeros
 FROM base AS run
+COPY Dockerfile /
 RUN echo begun; sleep 98765
 FROM base AS copy
 COPY --from=files /zeros /copied
@@ -42,7 +43,7 @@ RUN --mount=type=ssh ssh-add -l > /keys
 FROM base AS second
 RUN cat /proc/sys/kernel/random/uuid > /second
 FROM base
-RUN readlink /proc/self/ns/net > /net
+RUN --mount=type=ssh,id=not-given readlink /proc/self/ns/net > /net
 COPY --from=first /keys /
 COPY --from=second /second /
 `,
@@ -241,6 +242,7 @@ async function traces(): Promise<string> {
     '-c',
     `${ctr} snapshots ls | grep -o 'shoal-build-work-[^ ]*'; ${ctr} leases ls | awk '{print $1}'; ${ctr} content active;
     ${ctr} images ls -q; ls -R /run/netns /run/shoal/build; ps -e -o args | grep -E '^(sleep|[^ ]*(crun|runc|shoal-files)) ';
+    ls ${dirname(host.socket)}/state/build/kept-contexts | grep -F .0.;
     awk '{print $5}' /proc/[0-9]*/mountinfo | grep -v '^/proc/' | sort -u;
     find /sys/fs/cgroup -type d -path '*/shoal-${cluster.name}/*/ctr/*'`,
   );
@@ -255,6 +257,8 @@ test.serial(
       const first = await traces();
       return first === (await traces()) && first;
     });
+    // Without this an export has next to nothing left to do.
+    const dated = ['--build-arg=SOURCE_DATE_EPOCH=1', '--output=type=image,rewrite-timestamp=true'];
     for (const [target, moment] of [
       ['run', /begun\n/],
       ['copy', /COPY --from=files/],
@@ -276,6 +280,7 @@ test.serial(
         target,
         '-t',
         'half',
+        ...dated,
         'slow',
       ];
       const client = spawn('docker', args, { cwd: folder, env });

@@ -11,7 +11,7 @@ import { killProcess, textOf } from './processes.ts';
 /** Containers whose files are kept open; about ten descriptors each. */
 const MAX_OPEN = 256;
 const NET_DEV = 'netDev';
-const REMOVE_TRIES = 50;
+const REMOVE_MS = 500;
 const REMOVE_DELAY_MS = 10;
 
 export function cgroupMounts(): CgroupMounts {
@@ -78,9 +78,9 @@ export class CgroupFiles {
    * Removes a cgroup from every hierarchy, and ends what is still in it: an OCI runtime that is killed in the
    * middle of a creation leaves a process that nobody else knows.
    */
-  async remove(path: string): Promise<void> {
+  async remove(path: string, withinMs = REMOVE_MS): Promise<void> {
     let left = this.#roots();
-    for (let turn = 0; turn < REMOVE_TRIES; turn += 1) {
+    for (let waitedMs = 0; waitedMs < withinMs; waitedMs += REMOVE_DELAY_MS) {
       left = left.filter((root) => !removeOrEnd(join(root, path)));
       if (left.length === 0) return;
       await delay(REMOVE_DELAY_MS);

@@ -67,6 +67,8 @@ const MOST_OUTPUT_BYTES = 16 << 20;
 const CLIPPED = `\n[output clipped, log limit ${MOST_OUTPUT_BYTES >> 20}MiB reached]\n`;
 const LEARN_MS = 4;
 const KILLED = 137;
+/** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
+const EXIT_MS = 60_000;
 /** Last words of crun, and of runc, where the kernel cannot run a program. */
 const FOREIGN = /^exec (container process `.*`|\S+): exec format error\s*$/i;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
@@ -277,7 +279,7 @@ export class StepRuntime {
     return new Promise((resolve, reject) => {
       const kill = () => {
         child.kill('SIGKILL');
-        void this.#cgroups.remove(this.#cgroupOf(id));
+        void this.#removeCgroup(id);
       };
       signal.addEventListener('abort', kill, { once: true });
       child.once('error', reject);
@@ -297,9 +299,13 @@ export class StepRuntime {
     throw new ShoalError('invalid-argument', message.replace(/: unknown$/, ''));
   }
 
-  async #remove(id: string): Promise<void> {
+  async #removeCgroup(id: string): Promise<void> {
     const cgroup = this.#cgroupOf(id);
-    if (cgroup !== '') await this.#cgroups.remove(cgroup);
+    if (cgroup !== '') await this.#cgroups.remove(cgroup, EXIT_MS);
+  }
+
+  async #remove(id: string): Promise<void> {
+    await this.#removeCgroup(id);
     await this.#options.networks.detach(id);
     rmSync(join(this.#roots, id), { recursive: true, force: true });
     rmSync(join(this.#bundles, id), { recursive: true, force: true });

@@ -33,6 +33,11 @@ export class KeptFolders {
     this.#clock = clock;
   }
 
+  /** Removes the contexts of builds that a crash ended. */
+  async sweep(): Promise<void> {
+    await this.#open();
+  }
+
   /** The folder that had this key last, or an empty one. */
   async take(key: string): Promise<string> {
     const idle = await this.#open();

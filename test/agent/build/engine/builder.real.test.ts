@@ -5,7 +5,9 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
+  rmdirSync,
   statSync,
   symlinkSync,
   utimesSync,
@@ -22,6 +24,7 @@ import { openBuilder } from '../../../../agent/build/engine/io/open-builder.ts';
 import type { BuildEvent, BuildRequest } from '../../../../agent/build/types.ts';
 import { ContentStore } from '../../../../agent/image/io/content.ts';
 import { NO_PROXIES } from '../../../../agent/image/proxy.ts';
+import { cgroupMounts } from '../../../../agent/runtime/io/cgroup-files.ts';
 import { commandLine, processIds } from '../../../../agent/runtime/io/processes.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -549,8 +552,17 @@ test.serial(
     };
     const cancelled = t.throwsAsync(begin(stop.signal), { message: 'left' });
     while (sleepers() === '') await delay(20);
+    const mounts = cgroupMounts();
+    const root = mounts.version === 2 ? mounts.root : (mounts.roots.pids ?? '');
+    const [id = ''] = readdirSync(`/dev/shm/shoal-test-${host.daemon.name}/build/steps`);
+    const cgroup = join(root, host.daemon.cgroupParent, id);
+    // Keeps the cgroup busy, as a process does that is slow to exit.
+    mkdirSync(join(cgroup, 'busy'));
     stop.abort(new Error('left'));
+    await delay(2_000);
+    rmdirSync(join(cgroup, 'busy'));
     await cancelled;
+    t.false(existsSync(cgroup));
     t.is(sleepers(), '');
 
     const kept = await build('FROM box:1\nRUN echo kept > /kept');
