@@ -42,7 +42,8 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
     const task = crowded && movable.get(crowded.node.id)?.pop();
     if (crowded === undefined || task === undefined) break;
     if (!startFirst) overlay.remove(task);
-    const [decision] = plan(overlay, [one]);
+    const relievedNodeIds = startFirst ? [task.nodeId] : [];
+    const [decision] = plan(overlay, [{ ...one, relievedNodeIds }]);
     const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
     const target = places.find(({ node }) => node.id === to);
     const gap = target && !avoids(target.node) ? gapBetween(crowded, target, places) : undefined;
@@ -142,17 +143,25 @@ function fullest(places: readonly Place[], depth: number): Place | undefined {
 
 type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
 
-/** Where the ways to both part; undefined: a move would not make it more even there. */
+/**
+ * The highest level that a move from `a` to `b` makes more even; undefined: there is none, or a higher one gets less even.
+ * Branches that differ by one task only swap their counts: then the level below decides.
+ */
 function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
-  const depth = a.path.findIndex((value, i) => value !== b.path[i]);
-  if (depth < 0) return undefined;
-  const siblings = places.filter(({ path }) =>
-    path.slice(0, depth).every((value, i) => value === a.path[i]),
-  );
-  const branches = branchesOf(siblings, depth);
-  const at = ({ path }: Place) => branches.find(({ value }) => value === path[depth]);
-  const [from, to] = [at(a), at(b)];
-  return from && to && from.count - to.count >= 2 ? { depth, from, to } : undefined;
+  const parting = a.path.findIndex((value, i) => value !== b.path[i]);
+  if (parting < 0) return undefined;
+  for (let depth = parting; depth < a.path.length; depth++) {
+    const [from, to] = [branchOf(a, depth, places), branchOf(b, depth, places)];
+    if (from.count - to.count >= 2) return { depth, from, to };
+    if (from.count <= to.count) return undefined;
+  }
+  return undefined;
+}
+
+function branchOf({ path }: Place, depth: number, places: readonly Place[]): Branch {
+  const way = path.slice(0, depth + 1);
+  const members = places.filter((other) => way.every((value, i) => value === other.path[i]));
+  return { value: path[depth] ?? '', places: members, count: sum(members) };
 }
 
 function reasonOf(

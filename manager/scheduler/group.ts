@@ -28,8 +28,20 @@ export function groupOf(
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
+    relievedNodeIds: relievedNodes(store, tasks),
     tasks,
   };
+}
+
+/** A start-first move places the new task while the old one of its slot is still wanted. */
+function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): string[] {
+  const moves = store.get('service', tasks[0].serviceId)?.moves;
+  if (moves === undefined) return [];
+  const slots = new Set(tasks.map(({ slot }) => slot));
+  return moves.taskIds
+    .flatMap((id) => store.get('task', id) ?? [])
+    .filter((old) => slots.has(old.slot) && isOnNode(old) && isWanted(old.desiredState))
+    .map(({ nodeId }) => nodeId);
 }
 
 function isHeld(store: ReadView, { volumeNodeId, serviceId, slot }: Task): boolean {

@@ -38,6 +38,8 @@ export type Group = Readonly<{
   hasDriverSecrets?: boolean;
   /** Ids of tasks whose volumes are on a node where the task before them has yet to stop. */
   heldAtVolume?: ReadonlySet<string>;
+  /** Nodes of the tasks that move away once these run, one entry a task. Preferences count them as gone. */
+  relievedNodeIds?: readonly string[];
   /** Tasks with their volumes there wait until these are copied. */
   volumeMove?: VolumeMove | undefined;
 }>;
@@ -119,6 +121,10 @@ function placeAnywhere(
     } else {
       others.push({ node, tasksOfService: usage.tasksOfService.get(serviceId) ?? 0 });
     }
+  }
+  for (const id of group.relievedNodeIds ?? []) {
+    const node = round.cluster.node(id);
+    if (node !== undefined) others.push({ node, tasksOfService: -1 });
   }
   const subjects = spreadSubjects(first.spec?.placement?.spreadOver ?? []);
   const tree = buildTree(candidates, others, subjects, group.rules?.order);

@@ -90,6 +90,18 @@ for (const [what, cluster, budget, expected, reason] of [
     10,
     [2, 1, 3],
   ],
+  [
+    'start-first within the larger zone',
+    { zones: ['a', 'a', 'b'], on: [4, 0, 3], spreadOver: [ZONE], order: 'start-first' },
+    10,
+    [2, 2, 3],
+  ],
+  [
+    'zones that differ by one',
+    { zones: ['b', 'b', 'a', 'a'], on: [0, 1, 2, 0], spreadOver: [ZONE] },
+    10,
+    [1, 1, 1, 0],
+  ],
   ['a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [1] }, 10, [4, 0]],
   ['tasks of a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [0] }, 10, [4, 0]],
   ['no room', { zones: ['a', 'a'], on: [2, 0], memoryGib: 9 }, 10, [2, 0]],

@@ -169,6 +169,29 @@ test('two services do not stop tasks for the same free room', async (t) => {
   t.is([...cluster.fixture.store.all('task')].filter(({ stopReason }) => stopReason).length, 1);
 });
 
+test('start-first evens out the nodes of a zone that has one task more than another', async (t) => {
+  const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
+  t.teardown(() => cluster.stopLeading());
+  const [late = '', , other = ''] = cluster.nodes.map((node) => node.id);
+  await cluster.changeNode(other, (node) => ({
+    ...node,
+    spec: node.spec && { ...node.spec, labels: { zone: 'b' } },
+  }));
+  await cluster.down(late);
+  const spec = {
+    labels: AFTER,
+    mode: { $case: 'replicated' as const, value: { replicas: 7 } },
+    task: taskSpecFixture({ placement: { spreadOver: ['node.labels.zone'] } }),
+    update: { parallelism: 1, order: 'start-first' },
+  };
+  const id = await cluster.create(serviceFixture({ spec }));
+  await cluster.run(1_000);
+  await cluster.up(late);
+  await cluster.run(12_000);
+  t.is(cluster.serving(id).filter(({ nodeId }) => nodeId === late).length, 2);
+  t.is(cluster.tasks(id).length, 9);
+});
+
 for (let seed = 1; seed <= 12; seed++) {
   test(`whatever happened, tasks get even and then stay, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
