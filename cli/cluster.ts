@@ -1,4 +1,5 @@
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../shared/backup.ts';
+import { BackupMessage } from '../shared/gen/shoal/v1/control.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Engine } from './io/engine.ts';
 import type { Passphrase } from './passphrase-readings.ts';
@@ -20,7 +21,8 @@ export async function clusterBackup(
   }
 }
 
-export type RestoreOptions = Readonly<{ advertiseAddress: string }>;
+/** `caKeyPem`: for a cluster with an external authority, whose backups have no key. */
+export type RestoreOptions = Readonly<{ advertiseAddress: string; caKeyPem?: string }>;
 
 /** Starts the cluster of the file again, with the daemon's host as its first manager. */
 export async function clusterRestore(
@@ -39,7 +41,7 @@ export async function clusterRestore(
     const first = await messages.next();
     async function* body(): AsyncGenerator<Uint8Array> {
       for (let next = first; !next.done; next = await messages.next())
-        yield backupFrame(next.value);
+        yield backupFrame(next === first ? withRootKey(next.value, options.caKeyPem) : next.value);
     }
     const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
     const answer = await engine.send(`/cluster/restore?${query}`, body(), BACKUP_CONTENT_TYPE);
@@ -49,4 +51,13 @@ Others join with the tokens of "shoal swarm join-token"; nodes of before that ar
   } finally {
     await backup.close();
   }
+}
+
+/** Only the header gets the key: the restored state stays without it. */
+function withRootKey(encoded: Uint8Array, keyPem: string | undefined): Uint8Array {
+  const { message } = BackupMessage.decode(encoded);
+  if (!keyPem || message?.$case !== 'header' || message.value.rootKeyPem !== '') return encoded;
+  return BackupMessage.encode({
+    message: { ...message, value: { ...message.value, rootKeyPem: keyPem } },
+  }).finish();
 }

@@ -52,6 +52,7 @@ import { runHostPool } from './host-pool/runner.ts';
 import { superviseLeadership } from './leadership.ts';
 import { LogLock } from './log-lock.ts';
 import { announceAddresses } from './members/announce.ts';
+import type { ExternalSigner } from './model/external-signer.ts';
 import type { LeaderDeps } from './model/loop.ts';
 import { runCron } from './orchestrator/cron-runner.ts';
 import { runOrchestrator } from './orchestrator/runner.ts';
@@ -105,6 +106,13 @@ container.register(WRITER, {
       }),
   ),
 });
+let cfssl: Promise<ExternalSigner> | undefined;
+function external(): Promise<ExternalSigner> {
+  cfssl ??= import('./ca/io/cfssl-signer.ts').then(
+    ({ CfsslSigner }) => new CfsslSigner(container.resolve(IDENTITY), systemClock),
+  );
+  return cfssl;
+}
 container.register(CONTROL, {
   useFactory: once(
     (c) =>
@@ -117,6 +125,7 @@ container.register(CONTROL, {
         log: c.resolve(LOG),
         rootDigest,
         roots: localRoots,
+        external,
       }),
   ),
 });
@@ -305,6 +314,7 @@ async function main(): Promise<void> {
     kek,
   );
   const services = createManagerServices({
+    external,
     callPlugin: async (...call) => {
       const { DOCKERS_FOLDERS, PluginClient } = await import(
         '../shared/plugins/io/plugin-client.ts'

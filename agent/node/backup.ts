@@ -47,8 +47,14 @@ function checkedHeader(header: BackupHeader): BackupHeader {
       `this backup has format ${format}, this version of Shoal reads ${BACKUP_FORMAT}: restore it with the version that made it`,
     );
   }
-  if (clusterId === '' || index < 1 || rootCertificatePem === '' || rootKeyPem === '') {
+  if (clusterId === '' || index < 1 || rootCertificatePem === '') {
     throw invalid('its header is not complete');
+  }
+  if (rootKeyPem === '') {
+    throw new ShoalError(
+      'invalid-argument',
+      'an external CA has the root key of this cluster: give it by --ca-key; it signs one certificate and is not stored',
+    );
   }
   return header;
 }

@@ -40,6 +40,10 @@ const restore = command({
       value: 'ADDRESS',
       about: 'Address at which the other nodes reach this one',
     },
+    'ca-key': {
+      value: 'FILE',
+      about: 'Key of the root, if an external CA has it; it is not stored',
+    },
   },
   examples: ['shoal cluster restore monday.backup --advertise-addr 10.0.0.1'],
   async run({ engine, flags, rest }) {
@@ -49,7 +53,10 @@ const restore = command({
         engine,
         one(rest, 'a file'),
         () => passphrase(flags['passphrase-file'], false),
-        { advertiseAddress: flags['advertise-addr'] ?? '' },
+        {
+          advertiseAddress: flags['advertise-addr'] ?? '',
+          ...(flags['ca-key'] && { caKeyPem: (await inputFile(flags['ca-key'])).text }),
+        },
         showProgress('read'),
       ),
     );

@@ -16,6 +16,7 @@ import type { ServerSignRequest, SignRequest } from '../../shared/pki/io/x509.ts
 import { parseJoinToken, sameSecret } from '../../shared/pki/join-token.ts';
 import type { CertificateHolder, CertificateRole } from '../../shared/pki/roles.ts';
 import type { Random } from '../../shared/random.ts';
+import { type ExternalDeps, externalSigner } from '../model/external-signer.ts';
 import { factsOf } from '../model/facts.ts';
 import { admitted, poolHostOf } from '../model/host-pool.ts';
 import {
@@ -49,7 +50,8 @@ export type CertificateAuthorityDeps = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
-}>;
+}> &
+  ExternalDeps;
 
 /** Browsers refuse those that live for years. A new one is made whenever a server starts. */
 const SERVER_VALIDITY_MS = 90 * 24 * 3_600_000;
@@ -100,7 +102,7 @@ export class CertificateAuthority {
     const { role, host } = this.#entryByToken(request.token, cluster, root);
     const nodeId = newId(this.#deps.random);
     // Signed before the node is written: a request that is not a proper one leaves no node behind.
-    const certificatePem = this.#sign(request.csrPem, nodeId, role, cluster, root);
+    const certificatePem = await this.#sign(request.csrPem, nodeId, role, cluster, root);
     const node = Node.fromPartial({
       id: nodeId,
       meta: {},
@@ -126,10 +128,18 @@ export class CertificateAuthority {
   }
 
   /** For a server that people use, which no node takes for one of the cluster; `names` are host names and IP addresses. */
-  issueServer(request: Readonly<{ csrPem: string; names: readonly string[] }>): string {
+  async issueServer(
+    request: Readonly<{ csrPem: string; names: readonly string[] }>,
+  ): Promise<string> {
     const { cluster, root } = this.#root();
     const nowMs = this.#deps.clock.now();
     const { certificatePem, keyPem } = signingRoot(root);
+    const servers = cluster.spec?.externalCas ?? [];
+    if (servers.length > 0) {
+      const external = await externalSigner(this.#deps);
+      const signed = await external.signServer(servers, request.csrPem, request.names, cluster.id);
+      return signed + chainPem(root, nowMs);
+    }
     const signed = this.#deps.signer.signServer({
       ...request,
       caCertificatePem: certificatePem,
@@ -151,7 +161,7 @@ export class CertificateAuthority {
       const node = this.#deps.store.get('node', nodeId);
       if (node === undefined) throw new NodeRemovedError(nodeId);
       const role = roleNow(node);
-      const certificatePem = this.#sign(csrPem, nodeId, role, cluster, root);
+      const certificatePem = await this.#sign(csrPem, nodeId, role, cluster, root);
       const certificateKeyDigest = this.#deps.signer.keyDigest(certificatePem);
       const next = { ...node, certificateRole: role, certificateKeyDigest };
       try {
@@ -255,16 +265,26 @@ export class CertificateAuthority {
     );
   }
 
-  #sign(csrPem: string, nodeId: string, role: NodeRole, cluster: Cluster, root: RootCa): string {
+  async #sign(
+    csrPem: string,
+    nodeId: string,
+    role: NodeRole,
+    cluster: Cluster,
+    root: RootCa,
+  ): Promise<string> {
     const nowMs = this.#deps.clock.now();
     const { certificatePem, keyPem } = signingRoot(root);
+    const holder = { nodeId, role: roleName(role), clusterId: cluster.id };
+    const servers = cluster.spec?.externalCas ?? [];
+    if (servers.length > 0) {
+      const external = await externalSigner(this.#deps);
+      return (await external.signNode(servers, csrPem, holder)) + chainPem(root, nowMs);
+    }
     const signed = this.#deps.signer.sign({
       csrPem,
       caCertificatePem: certificatePem,
       caKeyPem: keyPem,
-      nodeId,
-      role: roleName(role),
-      clusterId: cluster.id,
+      ...holder,
       validityMs: validityMsOf(cluster.spec?.nodeCertExpiryNs),
       nowMs,
     });

@@ -11,16 +11,19 @@ import {
   completeClusterSpec,
   DEFAULT_CLUSTER_SPEC,
 } from '../../shared/model/cluster-spec.ts';
+import { EXTERNAL_CA_FEATURE } from '../../shared/model/features.ts';
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';
-import { invalid, outOfSequence } from '../model/refuse.ts';
-import { beginRotation, type SigningRoot, signingRoot } from '../model/trust.ts';
-import { updateAction } from '../store/tables.ts';
+import { requireManagers } from '../model/features.ts';
+import { outOfSequence } from '../model/refuse.ts';
+import { signingRoot } from '../model/trust.ts';
+import { requireAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupStatusOf } from './backup-schedule.ts';
-import type { ControlDeps, RootMaker } from './deps.ts';
+import type { ControlDeps } from './deps.ts';
 import { redactCluster } from './redact.ts';
+import { nextSigning } from './signing.ts';
 
 /** The cluster without its secrets, and the tokens: for administrators only. */
 export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): ClusterInfo {
@@ -45,23 +48,32 @@ export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): Clus
 
 /** Without a spec only the tokens asked for are rotated. Nodes that joined before stay. */
 export async function updateCluster(
-  { store, writer, random, clock, roots }: ControlDeps,
+  deps: ControlDeps,
   request: UpdateClusterRequest,
   signal?: AbortSignal,
 ): Promise<void> {
+  const { store, writer, random, clock } = deps;
   const stored = requireCluster(store);
   if (stored.meta?.version !== request.version) throw outOfSequence();
   const before = stored.spec ?? DEFAULT_CLUSTER_SPEC;
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
-  const next = nextRoot(roots, request, spec.forceRotate !== before.forceRotate, clock.now());
-  const rootCa = withRotation(withNewSecrets(rootOf(stored), request, random), next, (root) =>
-    roots.crossSign(root.certificatePem, rootOf(stored), clock.now()),
-  );
+  const features = spec.externalCas.length > 0 ? [EXTERNAL_CA_FEATURE] : [];
+  if (before.externalCas.length === 0) {
+    for (const feature of features) requireManagers(store, feature);
+  }
+  const root = withNewSecrets(rootOf(stored), request, random);
+  const { rootCa, externalCas } = await nextSigning(deps, root, { request, before, spec });
   const unlockKey = unlockKeyOf(spec, stored.unlockKey, request.rotateUnlockKey, random);
-  const cluster = { ...stored, spec, rootCa, unlockKey, ...(backupStatus && { backupStatus }) };
-  await writer.write([updateAction('cluster', cluster)], signal);
+  const cluster = {
+    ...stored,
+    spec: { ...spec, externalCas },
+    rootCa,
+    unlockKey,
+    ...(backupStatus && { backupStatus }),
+  };
+  await writer.write([...features.map(requireAction), updateAction('cluster', cluster)], signal);
 }
 
 /** Managers that lock themselves have one key in common, and those that do not have none. */
@@ -82,40 +94,6 @@ function withNewSecrets(root: RootCa, request: UpdateClusterRequest, random: Ran
     ...(request.rotateWorkerToken && { workerSecret: newJoinSecret(random) }),
     ...(request.rotateManagerToken && { managerSecret: newJoinSecret(random) }),
   };
-}
-
-/** The root that a request changes to, if it does: the one it brings, or a new one. */
-function nextRoot(
-  roots: RootMaker,
-  { rootCertificatePem, rootKeyPem }: UpdateClusterRequest,
-  isForced: boolean,
-  nowMs: number,
-): SigningRoot | undefined {
-  if (rootCertificatePem === '' && rootKeyPem === '') {
-    return isForced ? roots.create(nowMs) : undefined;
-  }
-  if (rootCertificatePem === '' || rootKeyPem === '') {
-    throw invalid(
-      'a CA certificate and its key go together: external certificate authorities are not supported',
-    );
-  }
-  roots.check(rootCertificatePem, rootKeyPem, nowMs);
-  return { certificatePem: rootCertificatePem, keyPem: rootKeyPem };
-}
-
-function withRotation(
-  root: RootCa,
-  next: SigningRoot | undefined,
-  crossSign: (next: SigningRoot) => string,
-): RootCa {
-  if (next === undefined || next.certificatePem === root.certificatePem) return root;
-  if (root.rotation !== undefined) {
-    throw new ShoalError(
-      'failed-precondition',
-      'the root certificate is being rotated already: wait for its end, or remove the nodes that `docker node ls` shows as ready and in need of rotation',
-    );
-  }
-  return beginRotation(root, next, crossSign(next));
 }
 
 function requireCluster(view: ReadView): Cluster {

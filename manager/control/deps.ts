@@ -1,6 +1,7 @@
 import type { Clock } from '../../shared/clock.ts';
 import type { Log } from '../../shared/log.ts';
 import type { Random } from '../../shared/random.ts';
+import type { ExternalDeps } from '../model/external-signer.ts';
 import type { SigningRoot } from '../model/trust.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../store/types.ts';
@@ -15,7 +16,8 @@ export type ControlDeps = Readonly<{
   /** The digest part of join tokens, of a root certificate in PEM (`shared/pki/io/x509.ts`). */
   rootDigest(certificatePem: string): string;
   roots: RootMaker;
-}>;
+}> &
+  ExternalDeps;
 
 /** What a rotation of the root needs done with keys (`shared/pki/io`). */
 export interface RootMaker {

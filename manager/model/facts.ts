@@ -36,7 +36,10 @@ export function factsOf(view: ReadView): ClusterFacts {
     managers,
     rootCaPem: root === undefined ? '' : trustedRootsPem(root),
     signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
-    certificateValidityMs: validityMsOf(cluster?.spec?.nodeCertExpiryNs),
+    // An external authority sets the life itself: nodes must not ask again for a shorter one.
+    certificateValidityMs: cluster?.spec?.externalCas.length
+      ? 0
+      : validityMsOf(cluster?.spec?.nodeCertExpiryNs),
     renewWithinMs: renewWithinMs(view.count('node')),
     dataPathPort: cluster?.dataPathPort ?? 0,
     heartbeatPeriodMs: heartbeatPeriodMs(view, managers.length),

@@ -4,6 +4,7 @@ import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
   BRIDGED_FEATURE,
   ENCRYPTION_FEATURE,
+  EXTERNAL_CA_FEATURE,
   IPV6_FEATURE,
   PARTITION_FEATURE,
   POLICIES_FEATURE,
@@ -18,6 +19,7 @@ import { precondition } from './refuse.ts';
 /** In words for people, after "knows no". */
 const NAMES: Readonly<Record<string, string>> = {
   [USERS_FEATURE]: 'users',
+  [EXTERNAL_CA_FEATURE]: 'external certificate authorities',
   [SECRET_DRIVERS_FEATURE]: 'secrets of drivers',
   [IPV6_FEATURE]: 'networks with IPv6',
   [ENCRYPTION_FEATURE]: 'encrypted networks',
@@ -73,6 +75,7 @@ export function unknownFeature(view: ReadView, features: readonly string[]): str
     for (const feature of featuresOfService(spec)) used.add(feature);
   }
   for (const { spec } of view.all('secret')) if (spec?.driver) used.add(SECRET_DRIVERS_FEATURE);
+  if (view.cluster()?.spec?.externalCas.length) used.add(EXTERNAL_CA_FEATURE);
   const unknown = [...used].find((feature) => !features.includes(feature));
   return unknown && NAMES[unknown];
 }

@@ -9,6 +9,7 @@ const MAX_FORMER = 4;
 const DEFAULT_VALIDITY_MS = 90 * 24 * 3_600_000;
 const MIN_VALIDITY_MS = 3_600_000;
 
+/** The key is empty where only an external authority has it. */
 export type SigningRoot = Readonly<{ certificatePem: string; keyPem: string }>;
 
 /** The root that certificates are issued by: during a rotation the next one. */

@@ -14,6 +14,7 @@ const MIN_HEARTBEAT_NS = 100 * NS_PER_MS;
 const DATA_PATH_PORTS = [1024, 49_151] as const;
 /** At least a few addresses beside the network's own. */
 const MAX_SUBNET_SIZE = 29;
+const MAX_EXTERNAL_CAS = 4;
 const MAX_POLICY_ITEMS = 64;
 
 /** Where overlay subnets are cut from when nothing is said, and how long their prefixes are. Docker's. */
@@ -81,6 +82,19 @@ export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
   checkLogDriver('TaskDefaults', spec.defaultLogDriver);
   checkImagePolicy(spec.imagePolicy);
   checkHostPool(spec.hostPool);
+  checkExternalCas(spec);
+}
+
+function checkExternalCas({ externalCas }: ClusterSpec): void {
+  if (externalCas.length > MAX_EXTERNAL_CAS)
+    throw invalid(`up to ${MAX_EXTERNAL_CAS} external CAs are possible`);
+  for (const { protocol, url } of externalCas) {
+    if (protocol.toLowerCase() !== 'cfssl')
+      throw invalid(`external CA: unknown protocol "${protocol}": use cfssl`);
+    // The URL is not repeated: it may have a password.
+    if (!/^https:\/\/[^@]+$/.test(url) || !URL.canParse(url))
+      throw invalid('external CA: the URL is not valid: use https://HOST:PORT/api/v1/cfssl/sign');
+  }
 }
 
 const isSeverity = (word: string) => ['low', 'medium', 'high', 'critical'].includes(word);
@@ -119,6 +133,11 @@ export type AddressPools = Readonly<{ defaultAddressPools: readonly string[]; su
  * `invalid-argument` or `unimplemented` for what a cluster cannot begin with.
  */
 export function newClusterSpec(given: ClusterSpec): ClusterSpec {
+  if (given.externalCas.length > 0) {
+    throw invalid(
+      'no external CA has the key of a new root: start without one, then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
+    );
+  }
   const spec = completeClusterSpec(given, DEFAULT_CLUSTER_SPEC);
   checkClusterSpec(spec, DEFAULT_CLUSTER_SPEC);
   return spec;

@@ -3,6 +3,7 @@
  * manager that does not refuses the entries, and so does not lose them in silence.
  */
 export const USERS_FEATURE = 'users';
+export const EXTERNAL_CA_FEATURE = 'external-ca';
 export const IPV6_FEATURE = 'ipv6-networks';
 export const ENCRYPTION_FEATURE = 'encrypted-networks';
 export const POLICIES_FEATURE = 'network-policies';
@@ -16,6 +17,7 @@ export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
   USERS_FEATURE,
+  EXTERNAL_CA_FEATURE,
   SECRET_DRIVERS_FEATURE,
   IPV6_FEATURE,
   ENCRYPTION_FEATURE,

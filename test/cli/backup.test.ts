@@ -2,9 +2,13 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { readBackup } from '../../agent/node/backup.ts';
+import { clusterRestore } from '../../cli/cluster.ts';
 import { openBackup, writeBackup } from '../../cli/io/backup-file.ts';
+import type { Engine } from '../../cli/io/engine.ts';
 import { passphrase } from '../../cli/io/passphrase.ts';
 import { passphraseOf } from '../../cli/passphrase-readings.ts';
+import { backupFrames } from '../../shared/backup.ts';
 import { BackupFileError, encodePreamble, MAGIC } from '../../shared/backup-format.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 
@@ -149,4 +153,28 @@ test('a passphrase in the environment is read as its words, and other words open
   const { words, earlier } = passphraseOf('battery staple');
   t.true(earlier.length < 12, 'each one costs some tenths of a second');
   await t.throwsAsync(read(path, words, ...earlier), { message: /passphrase is wrong/ });
+});
+
+test('a restore sends the key of an external CA in the header, and the state as it is', async (t) => {
+  const path = join(await folder(t), 'backup');
+  const value = { format: 1, clusterId: 'c1', index: 1, rootCertificatePem: 'root' };
+  const messages = [
+    { $case: 'header', value } as const,
+    { $case: 'chunk', value: Buffer.from('state') } as const,
+  ].map((message) => BackupMessage.encode(BackupMessage.fromPartial({ message })).finish());
+  await writeBackup(path, 'pass', all(messages), NO_PROGRESS);
+  const send = async (_path: string, body: AsyncIterable<Uint8Array>) => {
+    const { header, chunks } = await readBackup(backupFrames(body));
+    return JSON.stringify({ NodeID: `${header.rootKeyPem} ${Buffer.concat(chunks)}` });
+  };
+  const restore = (caKeyPem: string) =>
+    clusterRestore(
+      { send } as unknown as Engine,
+      path,
+      async () => ({ words: 'pass', earlier: [] }),
+      { advertiseAddress: '', caKeyPem },
+      NO_PROGRESS,
+    );
+  await t.throwsAsync(restore(''), { message: /give it by --ca-key/ });
+  t.regex(await restore('KEY'), /KEY state/);
 });

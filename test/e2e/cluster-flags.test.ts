@@ -52,7 +52,7 @@ const CLUSTER = (): readonly Row[] => [
     SPEC,
     /"TaskHistoryRetentionLimit":4.*"HeartbeatPeriod":5000000000.*"NodeCertExpiry":259200000000000/,
   ],
-  ['swarm update --external-ca protocol=cfssl,url=https://ca.example', /external/i],
+  ['swarm update --external-ca protocol=cfssl,url=http://127.0.0.1:1', /external/i],
   ['swarm unlock-key --quiet', /no unlock key is set/],
   ['swarm join-token worker', /docker swarm join --token SWMTKN-1-/],
   ['swarm join-token --quiet worker', /^SWMTKN-1-\S+$/],

@@ -81,9 +81,9 @@ test.serial('docker swarm ca --rotate waits for all nodes and prints the new roo
   t.deepEqual(await tlsStatus(h2), ['h1 Ready', 'h2 Ready', 'h3 Ready']);
   const external = await cluster.docker(
     h2,
-    'swarm update --external-ca protocol=cfssl,url=https://ca.example',
+    'swarm update --external-ca protocol=cfssl,url=http://127.0.0.1:1',
   );
-  t.regex(external.stderr, /not supported yet: CAConfig\.ExternalCAs/);
+  t.regex(external.stderr, /external CA: the URL is not valid: use https/);
 });
 
 test.serial('a token that was rotated lets nobody in', async (t) => {

@@ -2,6 +2,7 @@ import {
   type Codec,
   flag,
   int64,
+  list,
   maybe,
   sparse,
   struct,
@@ -11,7 +12,12 @@ import {
   via,
 } from '../../../shared/codec.ts';
 import type { ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
-import type { Cluster, ClusterSpec, LogDriver } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Cluster,
+  ClusterSpec,
+  ExternalCa,
+  LogDriver,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { asciiText } from '../../../shared/text.ts';
 import { driverConfig } from '../../container/docker-json.ts';
 import { metaFields } from './meta.ts';
@@ -32,13 +38,20 @@ type WireSpec = {
   orchestration: { taskHistoryLimit: number | undefined };
   raft: WireRaft;
   dispatcher: { heartbeatNs: number };
-  ca: { expiryNs: number; forceRotate: number };
+  ca: { expiryNs: number; forceRotate: number; servers: ExternalCa[] };
   tasks: { logDriver: LogDriver | undefined };
   encryption: { autolock: boolean };
 };
 
 /** Tasks kept per slot when nothing is said, as in Swarm. */
 const DEFAULT_TASK_HISTORY = 5;
+
+const externalCa = struct<ExternalCa>({
+  protocol: ['Protocol', text],
+  url: ['URL', text],
+  options: ['Options', sparse(textMap)],
+  certificatePem: ['CACert', via(text, asciiText, (pem) => pem)],
+});
 
 export const clusterSpec: Codec<ClusterSpec> = via(
   struct<WireSpec>({
@@ -66,13 +79,11 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     ],
     ca: [
       'CAConfig',
-      struct<WireSpec['ca']>(
-        {
-          expiryNs: ['NodeCertExpiry', sparse(int64)],
-          forceRotate: ['ForceRotate', sparse(int64)],
-        },
-        ['ExternalCAs'],
-      ),
+      struct<WireSpec['ca']>({
+        expiryNs: ['NodeCertExpiry', sparse(int64)],
+        forceRotate: ['ForceRotate', sparse(int64)],
+        servers: ['ExternalCAs', sparse(list(externalCa))],
+      }),
     ],
     tasks: [
       'TaskDefaults',
@@ -91,6 +102,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     dispatcherHeartbeatNs: dispatcher.heartbeatNs,
     nodeCertExpiryNs: ca.expiryNs,
     forceRotate: ca.forceRotate,
+    externalCas: ca.servers,
     autolockManagers: encryption.autolock,
     defaultLogDriver: tasks.logDriver,
   }),
@@ -100,7 +112,11 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     orchestration: { taskHistoryLimit: spec.taskHistoryLimit },
     raft: spec,
     dispatcher: { heartbeatNs: spec.dispatcherHeartbeatNs },
-    ca: { expiryNs: spec.nodeCertExpiryNs, forceRotate: spec.forceRotate },
+    ca: {
+      expiryNs: spec.nodeCertExpiryNs,
+      forceRotate: spec.forceRotate,
+      servers: spec.externalCas,
+    },
     tasks: { logDriver: spec.defaultLogDriver },
     encryption: { autolock: spec.autolockManagers },
   }),

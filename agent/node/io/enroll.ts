@@ -6,6 +6,7 @@ import {
 import { type NodeAvailability, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
+import { checkRoot } from '../../../shared/pki/io/trust.ts';
 import {
   createIdentity,
   createKeyAndCsr,
@@ -34,6 +35,7 @@ export function refoundCluster(
   nowMs: number,
   validityMs: number,
 ): Founding {
+  checkRoot(root.certificatePem, root.keyPem, 0); // the key may be one that a person gave; any expiry will do
   const nodeId = newId(random);
   const { clusterId } = root;
   const { keyPem, csrPem } = createKeyAndCsr();

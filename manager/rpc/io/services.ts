@@ -41,6 +41,7 @@ import { LogBroker } from '../../logs/broker.ts';
 import { toMessages } from '../../logs/wire.ts';
 import { runMembers } from '../../members/loop.ts';
 import { Members } from '../../members/members.ts';
+import type { ExternalDeps } from '../../model/external-signer.ts';
 import { factsOf, touchesFacts } from '../../model/facts.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
@@ -64,7 +65,8 @@ export type ManagerServicesDeps = Readonly<{
   isAgentAlive: () => boolean;
   /** What locks the TLS key of this host, and what takes its place; undefined for nothing. */
   tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
-}>;
+}> &
+  ExternalDeps;
 
 /** On the wire. */
 const NO_KEY = new Uint8Array(0);
@@ -110,6 +112,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     store,
     writer,
     signer: localSigner,
+    external: deps.external,
     clock,
     random,
     log: log.with({ part: 'ca' }),
@@ -340,8 +343,8 @@ function controlHandlers(
       methods.onLeader(ControlService.getNodeLoads, async () => ({ loads: liveness.loads() })),
     ),
     issueServerCertificate: handleUnary(
-      methods.here(ControlService.issueServerCertificate.path, (request) => ({
-        certificatePem: authority.issueServer(request),
+      methods.here(ControlService.issueServerCertificate.path, async (request) => ({
+        certificatePem: await authority.issueServer(request),
       })),
     ),
     // On this manager, also without a leader: people look into containers when something is wrong.

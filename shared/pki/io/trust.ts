@@ -57,7 +57,7 @@ export function isRecoverySigned(
 }
 
 /**
- * A certificate and key given as the cluster's root. Throws ShoalError `invalid-argument` when they do not belong
+ * A certificate and its key, if any, given as the cluster's root. Throws ShoalError `invalid-argument` when they do not belong
  * together, the certificate is not a self-signed authority's of the kind nodes use, or it expires within a year.
  */
 export function checkRoot(certificatePem: string, keyPem: string, nowMs: number): void {
@@ -66,7 +66,7 @@ export function checkRoot(certificatePem: string, keyPem: string, nowMs: number)
   let certificate: X509Certificate;
   try {
     certificate = new X509Certificate(certificatePem);
-    if (!certificate.checkPrivateKey(createPrivateKey(keyPem))) {
+    if (keyPem !== '' && !certificate.checkPrivateKey(createPrivateKey(keyPem))) {
       throw new RangeError('the key is not the one of the certificate');
     }
   } catch (error) {

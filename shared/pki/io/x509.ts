@@ -94,6 +94,12 @@ export function createKeyAndCsr(): { keyPem: string; csrPem: string } {
   return { keyPem: keyToPem(privateKey), csrPem: signWith(privateKey, body, REQUEST) };
 }
 
+/** A request with the name and the key of a root, for another authority to cross-sign. */
+export function csrOfRoot({ certificatePem, keyPem }: KeyAndCertificate): string {
+  const { subjectDer, publicKeyDer } = parseCertificate(certificatePem);
+  return signWith(createPrivateKey(keyPem), requestBody(subjectDer, publicKeyDer), REQUEST);
+}
+
 export type SignRequest = Readonly<{
   csrPem: string;
   caCertificatePem: string;
@@ -242,7 +248,8 @@ export function rootDigest(rootPem: string): string {
   return digestToken(createHash('sha256').update(derOf(rootPem)).digest());
 }
 
-function verifiedKeyOf(csrPem: string): Uint8Array {
+/** The key of a request, in DER. Throws as `signCsr` does. */
+export function verifiedKeyOf(csrPem: string): Uint8Array {
   try {
     const [bytes] = fromPem(REQUEST, csrPem);
     if (bytes === undefined) throw new RangeError('there is no CERTIFICATE REQUEST block');

@@ -258,7 +258,7 @@ test('a root rotates when it is asked for: a new one or one that is given, and o
   await asked({ taskHistoryLimit: 7 });
   t.is(stored().rootCa?.rotation, undefined, 'nobody asked for it');
   await t.throwsAsync(() => asked({}, { rootCertificatePem: createRootCa().certificatePem }), {
-    message: /external certificate authorities are not supported/,
+    message: /needs its key or a server/,
   });
   await asked({ forceRotate: 1 });
   t.is(stored().rootCa?.certificatePem, root.certificatePem, 'trusted until all have followed');

@@ -788,10 +788,29 @@ export interface ClusterSpec {
     | BackupSchedule
     | undefined;
   /** Absent in a request: as before. */
-  hostPool?: HostPoolSpec | undefined;
+  hostPool?:
+    | HostPoolSpec
+    | undefined;
+  /** Where there are any, they sign certificates in place of the managers. */
+  externalCas: ExternalCa[];
 }
 
 export interface ClusterSpec_LabelsEntry {
+  key: string;
+  value: string;
+}
+
+/** A server that has the key of the signing root. */
+export interface ExternalCa {
+  /** cfssl. */
+  protocol: string;
+  url: string;
+  options: { [key: string]: string };
+  /** Of the root. */
+  certificatePem: string;
+}
+
+export interface ExternalCa_OptionsEntry {
   key: string;
   value: string;
 }
@@ -8631,6 +8650,7 @@ function createBaseClusterSpec(): ClusterSpec {
     imagePolicy: undefined,
     backupSchedule: undefined,
     hostPool: undefined,
+    externalCas: [],
   };
 }
 
@@ -8683,6 +8703,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.hostPool !== undefined) {
       HostPoolSpec.encode(message.hostPool, writer.uint32(130).fork()).join();
+    }
+    for (const v of message.externalCas) {
+      ExternalCa.encode(v!, writer.uint32(138).fork()).join();
     }
     return writer;
   },
@@ -8831,6 +8854,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.hostPool = HostPoolSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.externalCas.push(ExternalCa.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8880,6 +8911,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.hostPool = (object.hostPool !== undefined && object.hostPool !== null)
       ? HostPoolSpec.fromPartial(object.hostPool)
       : undefined;
+    message.externalCas = object.externalCas?.map((e) => ExternalCa.fromPartial(e)) || [];
     return message;
   },
 };
@@ -8945,6 +8977,175 @@ export const ClusterSpec_LabelsEntry: MessageFns<ClusterSpec_LabelsEntry> = {
   },
   fromPartial(object: DeepPartial<ClusterSpec_LabelsEntry>): ClusterSpec_LabelsEntry {
     const message = createBaseClusterSpec_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseExternalCa(): ExternalCa {
+  return { protocol: "", url: "", options: {}, certificatePem: "" };
+}
+
+export const ExternalCa: MessageFns<ExternalCa> = {
+  encode(message: ExternalCa, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.protocol !== "") {
+      writer.uint32(10).string(message.protocol);
+    }
+    if (message.url !== "") {
+      writer.uint32(18).string(message.url);
+    }
+    globalThis.Object.entries(message.options).forEach(([key, value]: [string, string]) => {
+      ExternalCa_OptionsEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    if (message.certificatePem !== "") {
+      writer.uint32(34).string(message.certificatePem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExternalCa {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExternalCa();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.protocol = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = ExternalCa_OptionsEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.options[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.certificatePem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExternalCa>): ExternalCa {
+    return ExternalCa.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExternalCa>): ExternalCa {
+    const message = createBaseExternalCa();
+    message.protocol = object.protocol ?? "";
+    message.url = object.url ?? "";
+    message.options = (globalThis.Object.entries(object.options ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.certificatePem = object.certificatePem ?? "";
+    return message;
+  },
+};
+
+function createBaseExternalCa_OptionsEntry(): ExternalCa_OptionsEntry {
+  return { key: "", value: "" };
+}
+
+export const ExternalCa_OptionsEntry: MessageFns<ExternalCa_OptionsEntry> = {
+  encode(message: ExternalCa_OptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExternalCa_OptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExternalCa_OptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExternalCa_OptionsEntry>): ExternalCa_OptionsEntry {
+    return ExternalCa_OptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExternalCa_OptionsEntry>): ExternalCa_OptionsEntry {
+    const message = createBaseExternalCa_OptionsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

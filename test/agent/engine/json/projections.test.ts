@@ -49,6 +49,7 @@ test('a cluster spec survives the way to a client and back whole', (t) => {
     heartbeatTick: size,
     dispatcherHeartbeatNs: size,
     nodeCertExpiryNs: size,
+    externalCas: fc.constant<never[]>([]),
     forceRotate: size,
     autolockManagers: fc.boolean(),
     defaultLogDriver: fc.option(fc.record({ name: fc.string(), options: fc.constant({}) }), {
@@ -66,12 +67,6 @@ test('a cluster spec without a history limit has Swarm’s, and 0 stays 0', (t) 
   t.is(clusterSpec.decode({}, '').taskHistoryLimit, 5);
   const none = { Orchestration: { TaskHistoryRetentionLimit: 0 } };
   t.is(clusterSpec.decode(none, '').taskHistoryLimit, 0);
-});
-
-test('an external CA is refused, not dropped', (t) => {
-  t.throws(() => clusterSpec.decode({ CAConfig: { ExternalCAs: [{ URL: 'x' }] } }, ''), {
-    message: 'this field is not supported yet: CAConfig.ExternalCAs',
-  });
 });
 
 test('a node shows its standing as a manager, and its certificate when it is the cluster’s', (t) => {
@@ -470,4 +465,11 @@ test('tlsInfo() has the subject and public key of the root as base64 of DER', (t
 test('tlsInfo() of what is no certificate is empty', (t) => {
   t.is(tlsInfo('CERT').TrustRoot, '');
   t.is(tlsInfo('').CertIssuerPublicKey, '');
+});
+
+test('external authorities come back as a client gave them', (t) => {
+  const CAConfig = {
+    ExternalCAs: [{ Protocol: 'cfssl', URL: 'x', Options: { profile: 'a' }, CACert: 'pem' }],
+  };
+  t.like(clusterSpec.encode(clusterSpec.decode({ CAConfig }, '')), { CAConfig });
 });

@@ -1,0 +1,103 @@
+import type { UpdateClusterRequest } from '../../shared/gen/shoal/v1/control.ts';
+import type { ClusterSpec, ExternalCa, RootCa } from '../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import { externalSigner } from '../model/external-signer.ts';
+import { invalid, precondition } from '../model/refuse.ts';
+import { beginRotation, type SigningRoot, signingRoot } from '../model/trust.ts';
+import type { ControlDeps } from './deps.ts';
+
+/** Who signs certificates. The servers are all of the signing root; where there are any, they sign. */
+type Signing = Readonly<{ rootCa: RootCa; externalCas: ExternalCa[] }>;
+type Change = Readonly<{ request: UpdateClusterRequest; before: ClusterSpec; spec: ClusterSpec }>;
+
+/** Who signs after an update. A server that is new, or takes the place of the key, must sign a trial first. */
+export async function nextSigning(
+  deps: ControlDeps,
+  root: RootCa,
+  change: Change,
+): Promise<Signing> {
+  const { before, spec } = change;
+  const present = signingRoot(root);
+  const next = nextRoot(deps, root, change);
+  const isSame = next === undefined || isSamePem(next.certificatePem, present.certificatePem);
+  const { certificatePem } = isSame ? present : next;
+  const { keyPem } = next ?? present;
+  const isNew = (server: ExternalCa) => !before.externalCas.some((each) => sameValue(each, server));
+  // Clients send the stored servers back and cannot remove them: another root or a key does.
+  const staysExternal = isSame && !next?.keyPem;
+  const externalCas = spec.externalCas
+    .filter((server) => staysExternal || isNew(server))
+    .map((server) => ofRoot(server, certificatePem));
+  if (
+    keyPem === '' &&
+    externalCas.length === 0 &&
+    (next !== undefined || before.externalCas.length > 0)
+  ) {
+    throw invalid(
+      'a CA certificate needs its key or a server that has it: use --ca-key or --external-ca',
+    );
+  }
+  const rootCa = isSame
+    ? withKey(root, keyPem)
+    : beginRotation(root, next, await crossSigned(deps, root, before, next));
+  for (const server of externalCas.filter((each) => next !== undefined || isNew(each))) {
+    await (await externalSigner(deps)).check(
+      server,
+      rootCa.rotation?.crossSignedPem ?? certificatePem,
+    );
+  }
+  return { rootCa, externalCas };
+}
+
+/** The root that a request changes to, if it does: the one it brings, or a new one. */
+function nextRoot(
+  { roots, clock }: ControlDeps,
+  root: RootCa,
+  { request, before, spec }: Change,
+): SigningRoot | undefined {
+  const { rootCertificatePem: certificatePem, rootKeyPem: keyPem } = request;
+  if (certificatePem === '' && keyPem !== '')
+    throw invalid('a CA key needs its certificate: use --ca-cert');
+  if (certificatePem === '')
+    return spec.forceRotate === before.forceRotate ? undefined : roots.create(clock.now());
+  // The signing root is taken however soon it expires: its key may be the only way to leave it.
+  const isSigning = isSamePem(certificatePem, signingRoot(root).certificatePem);
+  roots.check(certificatePem, keyPem, isSigning ? 0 : clock.now());
+  return !isSigning && isSamePem(certificatePem, root.certificatePem)
+    ? undefined
+    : { certificatePem, keyPem };
+}
+
+async function crossSigned(
+  deps: ControlDeps,
+  root: RootCa,
+  { externalCas }: ClusterSpec,
+  next: SigningRoot,
+): Promise<string> {
+  if (root.rotation !== undefined) {
+    throw precondition(
+      'the root certificate is being rotated already: wait for its end, or remove the nodes that `docker node ls` shows as ready and in need of rotation',
+    );
+  }
+  if (root.keyPem !== '') return deps.roots.crossSign(next.certificatePem, root, deps.clock.now());
+  if (next.keyPem !== '') return (await externalSigner(deps)).crossSign(externalCas, next);
+  throw precondition(
+    'cannot rotate from one external root to another: run "docker swarm ca --rotate" in between',
+  );
+}
+
+function ofRoot(server: ExternalCa, certificatePem: string): ExternalCa {
+  if (server.certificatePem === '' || isSamePem(server.certificatePem, certificatePem))
+    return { ...server, certificatePem };
+  throw invalid(
+    `external CA ${server.url} is not for the root that signs: use "docker swarm ca --rotate --ca-cert FILE --external-ca ..."`,
+  );
+}
+
+function withKey(root: RootCa, keyPem: string): RootCa {
+  return root.rotation ? { ...root, rotation: { ...root.rotation, keyPem } } : { ...root, keyPem };
+}
+
+function isSamePem(a: string, b: string): boolean {
+  return a.replaceAll(/\s/g, '') === b.replaceAll(/\s/g, '');
+}
