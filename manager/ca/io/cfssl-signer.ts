@@ -1,9 +1,9 @@
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { request } from 'node:https';
+import { Agent, request } from 'node:https';
 import { isIP } from 'node:net';
-import { getCACertificates } from 'node:tls';
+import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Clock } from '../../../shared/clock.ts';
 import { isObject } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -46,6 +46,7 @@ export class CfsslSigner implements ExternalSigner {
   readonly #clock: Clock;
   /** Asked first: a dead server must not use up the deadline of each renewal. */
   #lastGoodUrl = '';
+  #tls: Readonly<{ cert: string; rootPem: string; agent: Agent }> | undefined;
 
   constructor(identity: IdentitySource, clock: Clock) {
     this.#identity = identity;
@@ -146,24 +147,38 @@ export class CfsslSigner implements ExternalSigner {
       : undefined;
   }
 
+  /** Kept: parsing the host's roots for each request would block the manager while all nodes renew. */
+  #agentFor(rootPem: string): Agent {
+    const { certificatePem: cert, keyPem: key } = this.#identity.current();
+    if (this.#tls?.cert !== cert || this.#tls.rootPem !== rootPem) {
+      const ca = [...new Set([rootPem, ...getCACertificates('system')])];
+      this.#tls = {
+        cert,
+        rootPem,
+        agent: new Agent({ secureContext: createSecureContext({ cert, key, ca }) }),
+      };
+    }
+    return this.#tls.agent;
+  }
+
   async #post({ url, certificatePem }: ExternalCa, body: object): Promise<X509Certificate> {
-    const own = this.#identity.current();
-    const signal = AbortSignal.timeout(ANSWER_MS);
+    const late = new AbortController();
+    const { signal } = late;
     const sent = request(url, {
       method: 'POST',
-      agent: false,
+      agent: this.#agentFor(certificatePem),
       signal,
       headers: { 'content-type': 'application/json' },
-      cert: own.certificatePem,
-      key: own.keyPem,
-      ca: [certificatePem, ...getCACertificates('system')],
     });
+    const timer = this.#clock.after(ANSWER_MS, () => late.abort());
     sent.on('error', () => undefined); // the waits below fail with it
     try {
       const [answer] = await once(sent.end(JSON.stringify(body)), 'response');
       return await certificateIn(answer);
     } catch (error) {
       throw signal.aborted ? precondition(`no answer within ${ANSWER_MS / 1_000} s`) : error;
+    } finally {
+      timer.cancel();
     }
   }
 }

@@ -1,4 +1,5 @@
 // A cluster whose root's key is on a server with CFSSL's API; the server is this test's, on loopback.
+
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -30,6 +31,7 @@ import {
   signCsr,
   signServerCsr,
 } from '../../../shared/pki/io/x509.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { clusterFixture, nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
@@ -95,7 +97,7 @@ async function setUp(t: ExecutionContext) {
     cluster: [clusterFixture({ spec: DEFAULT_CLUSTER_SPEC, rootCa: { certificatePem, keyPem } })],
     node: [node],
   });
-  const cfssl = new CfsslSigner(new IdentityHolder(identity), systemClock);
+  const cfssl = new CfsslSigner(new IdentityHolder(identity), new ManualClock(Date.now()));
   const deps = {
     ...the,
     clock: systemClock,

@@ -1,3 +1,4 @@
+import type { Clock } from '../../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { type JsonFields, jsonFields } from '../../../../../shared/json-fields.ts';
 import { redact } from '../../../../../shared/redact.ts';
@@ -14,10 +15,12 @@ export type Exchange = (url: string, request?: Omit<HttpRequest, 'signal'>) => P
 
 const ANSWER_MAX_BYTES = 1 << 20;
 
-export function exchangeBy(options: HttpOptions, withinMs = 30_000): Exchange {
+export function exchangeBy(clock: Clock, options: HttpOptions, withinMs = 30_000): Exchange {
   const client = new HttpClient(options);
   return async (url, request) => {
-    const signal = AbortSignal.timeout(withinMs);
+    const late = new AbortController();
+    const { signal } = late;
+    const timer = clock.after(withinMs, () => late.abort());
     try {
       const response = await client.fetch(url, { ...request, signal, redirect: 'manual' });
       const text = (await readBody(response, ANSWER_MAX_BYTES)).toString();
@@ -30,6 +33,8 @@ export function exchangeBy(options: HttpOptions, withinMs = 30_000): Exchange {
         : messageOf(cause ?? '') || messageOf(error);
       const { origin, pathname } = new URL(url);
       throw new ShoalError('unavailable', `${origin}: ${redact(why, [pathname])}`, { cause });
+    } finally {
+      timer.cancel();
     }
   };
 }

@@ -21,8 +21,8 @@ const GATHER_MS = 1_000;
 export function httpDestinations(given: HttpLogHost): HttpDestinations {
   const shared: CloudHost = {
     ...given,
-    remote: exchangeBy({ proxies: given.proxies }),
-    metadata: exchangeBy({}, METADATA_MS),
+    remote: exchangeBy(given.clock, { proxies: given.proxies }),
+    metadata: exchangeBy(given.clock, {}, METADATA_MS),
   };
   const [aws, google] = [awsAccount(shared), googleAccount(shared)];
   return (driver, config) => {

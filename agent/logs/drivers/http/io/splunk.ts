@@ -15,7 +15,7 @@ const BAD_EVENT_CODES: readonly unknown[] = [6, 12, 13];
 export function splunk(
   origin: Origin,
   options: Options,
-  { proxies, random, log }: CloudHost,
+  { proxies, clock, random, log }: CloudHost,
 ): Destination {
   const url = below(options['splunk-url'] ?? '', 'services/collector/event/1.0');
   const token = options['splunk-token'] ?? '';
@@ -25,7 +25,7 @@ export function splunk(
     [4, 2, 2, 2, 6].map((count) => Buffer.from(random.bytes(count)).toString('hex')).join('-');
   let kept: Exchange | undefined;
   const post = async (events: Buffer): Promise<void> => {
-    const exchange = kept ?? exchangeBy({ proxies, tls: await tlsOf(options) });
+    const exchange = kept ?? exchangeBy(clock, { proxies, tls: await tlsOf(options) });
     kept = undefined; // after a failure the file of the authority is read again
     const answer = await exchange(url, {
       method: 'POST',

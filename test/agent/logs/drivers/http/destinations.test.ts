@@ -279,3 +279,14 @@ test('gcplogs signs in by a file outside of the cloud', async (t) => {
   await send('a');
   t.is(grant().get('refresh_token'), 'r');
 });
+
+test('a receiver that stays silent is given up', async (t) => {
+  const { sender, clock } = await setUp(t);
+  const silent = createServer(() => void clock.advance(30_000));
+  await once(silent.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => silent.close());
+  const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  await t.throwsAsync(sender('splunk', { 'splunk-url': url })('a'), {
+    message: /no answer within 30 s/,
+  });
+});
