@@ -96,6 +96,7 @@ import { type AgentFlags, agentFlags } from './settings/flags.ts';
 import type { HostConfig } from './settings/host-config.ts';
 import { readHostConfig } from './settings/io/host-config-file.ts';
 import type { RawFlags } from './settings/raw-flags.ts';
+import { nodeLocalAttachment } from './task/wiring.ts';
 import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from './usage.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 
@@ -251,7 +252,7 @@ async function main(): Promise<void> {
   // They are mended within a minute; a host without its daemon is worse off.
   await container
     .resolve(CONNECTIONS)
-    .adopt()
+    .adopt(nodeLocalAttachment)
     .catch((error: unknown) => {
       log.error('networks of this host are not as they should be', { error: messageOf(error) });
     });

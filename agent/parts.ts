@@ -500,6 +500,7 @@ function hostParts(): HostParts {
     volumeClaims: container.resolve(VOLUME_CLAIMS),
     events: container.resolve(EVENTS),
     health: container.resolve(HEALTH),
+    networks: container.resolve(HOST_NETWORKS),
     guests: container.resolve(CLUSTER_LINKS),
     ports: container.resolve(HOST_PORTS),
     rules: container.resolve(RULE_WATCH),

@@ -51,6 +51,8 @@ export type Wiring = Readonly<{
     gateway6?: string | undefined;
     macAddress: string;
     name: string;
+    /** Of a task's interface on a node-local network. */
+    endpointId?: string;
     /** It carries what comes by published ports, and what leaves the cluster: peers cannot reach the task there. */
     isIngress: boolean;
   }>[];

@@ -87,7 +87,13 @@ export type ContainerNetwork =
   | Readonly<{ mode: 'none' }>
   | Readonly<{ mode: 'host' }>
   /** A namespace wired in advance; `endpoints` is what inspect shows. */
-  | Readonly<{ mode: 'netns'; path: string; endpoints: readonly ContainerEndpoint[] }>;
+  | Readonly<{
+      mode: 'netns';
+      path: string;
+      endpoints: readonly ContainerEndpoint[];
+      /** Of a task: asked for names that are not containers'; absent: the host's own. */
+      nameservers?: readonly string[];
+    }>;
 
 export type ContainerEndpoint = Readonly<{
   networkId: string;
@@ -96,7 +102,7 @@ export type ContainerEndpoint = Readonly<{
   gateway: string;
   macAddress: string;
   aliases: readonly string[];
-  /** Absent on networks of the cluster. */
+  /** Absent where the data plane has wired a task. */
   endpointId?: string;
   /** CIDR; empty or absent without IPv6. */
   address6?: string;

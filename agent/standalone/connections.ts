@@ -38,12 +38,13 @@ export class HostConnections {
     this.#deps = deps;
   }
 
-  /** At start: containers that run keep their wiring, and all else goes. */
-  async adopt(): Promise<void> {
+  /** At start: containers that run keep their wiring, and all else goes. `ofTask` reads that of a service's container. */
+  async adopt(ofTask: (config: ContainerConfig) => HostAttachment | undefined): Promise<void> {
     const { runtime, networks } = this.#deps;
     const running = (await runtime.list()).filter(({ state }) => state.pid > 0);
     await networks.adopt(
       running.flatMap(({ config }) => {
+        if (config.standalone === undefined) return ofTask(config) ?? [];
         const attachment = attachmentFor(config);
         if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
         // As `wiredBy` put them there.

@@ -87,8 +87,8 @@ export class AssignmentSet {
     return new Map(this.#all('sampling'));
   }
 
-  networkName(id: string): string {
-    return this.#get('network', `network/${id}`)?.spec?.name ?? id;
+  network(id: string): Network | undefined {
+    return this.#get('network', `network/${id}`);
   }
 
   /** Those of the cluster that concern this host. */

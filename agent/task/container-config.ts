@@ -29,6 +29,7 @@ import { type FileContent, type HostFacts, templateData } from './template.ts';
 const LABEL_PREFIX = 'com.docker.swarm';
 export const TASK_ID_LABEL = `${LABEL_PREFIX}.task.id`;
 export const SERVICE_ID_LABEL = `${LABEL_PREFIX}.service.id`;
+export const SERVICE_NAME_LABEL = `${LABEL_PREFIX}.service.name`;
 const DEFAULT_STOP_GRACE_NS = 10_000_000_000; // Docker's --stop-grace-period
 
 /** A volume of this host, made on demand. */
@@ -116,6 +117,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       `no command specified: the image ${spec.image} has none either`,
     );
   }
+  const { viaHost, direct } = ownNameservers(task);
   const limits = task.spec?.resources?.limits;
   const reservations = task.spec?.resources?.reservations;
   return {
@@ -155,6 +157,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
         : {
             mode: 'netns',
             path: wiring.netnsPath,
+            ...(viaHost && { nameservers: viaHost }),
             endpoints: wiring.interfaces.map((link) => ({
               networkId: link.networkId,
               networkName: inputs.networkName(link.networkId),
@@ -164,6 +167,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
               macAddress: link.macAddress,
               aliases:
                 task.networks.find(({ networkId }) => networkId === link.networkId)?.aliases ?? [],
+              ...(link.endpointId && { endpointId: link.endpointId }),
             })),
           },
     ports: (wiring?.hostPorts ?? []).map(({ protocol, targetPort, publishedPort }) => ({
@@ -171,7 +175,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       target: targetPort,
       published: publishedPort,
     })),
-    resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names, ownNameservers(task).direct),
+    resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names, direct),
     hosts: hostsFile(
       spec.hosts,
       hostname,
@@ -201,7 +205,7 @@ function swarmLabels(task: Task, nodeId: string): Record<string, string> {
   return {
     [`${LABEL_PREFIX}.node.id`]: nodeId,
     [SERVICE_ID_LABEL]: task.serviceId,
-    [`${LABEL_PREFIX}.service.name`]: task.serviceName,
+    [SERVICE_NAME_LABEL]: task.serviceName,
     [`${LABEL_PREFIX}.task`]: '',
     [TASK_ID_LABEL]: task.id,
     [`${LABEL_PREFIX}.task.name`]: taskName(task),

@@ -6,17 +6,16 @@ import type { Log } from '../../shared/log.ts';
 import { isAttachment } from '../../shared/model/attachment.ts';
 import { isTerminal } from '../../shared/model/task-state.ts';
 import { removeWithVolumes } from '../container/remove-container.ts';
-import { EGRESS_NETWORK } from '../network/names.ts';
-import type { LocalTask } from '../network/types.ts';
 import type { Container } from '../runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { AssignmentSet } from './assignment-set.ts';
-import { localTask, SERVICE_ID_LABEL, TASK_ID_LABEL } from './container-config.ts';
+import { localTask, TASK_ID_LABEL } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { OwnTables } from './own-tables.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults, withTaskDefaults } from './task-defaults.ts';
+import { isOnNodeLocalAlone, unwireTask, wiredTask } from './wiring.ts';
 
 /** Keeps the last assignments over a restart; without secrets. */
 export interface AssignmentFile {
@@ -25,7 +24,7 @@ export interface AssignmentFile {
 }
 
 export type TaskManagerDeps = Readonly<
-  Omit<RunnerDeps, 'secret' | 'config' | 'networkName' | 'ownTables' | 'driverSecrets'> & {
+  Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'ownTables' | 'driverSecrets'> & {
     /** Left out: no manager can be asked. */
     fetchSecret?: FetchSecret;
     /** Of the host; left out: none. */
@@ -97,10 +96,10 @@ export class TaskManager {
     dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
     await dataPlane.adopt(
       [...this.#orphans].flatMap(([id, container]) => {
-        if (!isRunning(container)) return [];
+        if (!isOnDataPlane(container)) return [];
         const task = named.get(id);
         return task === undefined
-          ? wiredTask(id, container)
+          ? wiredTask(id, container.config)
           : localTask(task, host, container.config.id);
       }),
     );
@@ -208,7 +207,7 @@ export class TaskManager {
     const { dataPlane, host, log } = this.#deps;
     const wired = tasks.flatMap((task) => {
       const container = this.#orphans.get(task.id);
-      return container !== undefined && isRunning(container)
+      return container !== undefined && isOnDataPlane(container)
         ? localTask(task, host, container.config.id)
         : [];
     });
@@ -230,7 +229,7 @@ export class TaskManager {
         driverSecrets: this.#driverSecrets,
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
-        networkName: (id) => this.#set.networkName(id),
+        network: (id) => this.#set.network(id),
         report: (id, status) => {
           if (isTerminal(status.state)) this.#driverSecrets.release(id);
           this.#deps.report(id, status);
@@ -253,13 +252,13 @@ export class TaskManager {
 
   async #dropOrphans(): Promise<void> {
     if (!this.#synchronized) return;
-    const { dataPlane, log } = this.#deps;
+    const { log } = this.#deps;
     const orphans = [...this.#orphans];
     this.#orphans.clear();
     const removals = orphans.map(([taskId, container]) =>
       Promise.all([
         removeWithVolumes(this.#deps, container.config.id),
-        dataPlane.detach(taskId),
+        unwireTask(this.#deps, taskId, container.config.id),
       ]).catch((error) =>
         log.warn('cannot remove a left-over container', {
           container: container.config.id,
@@ -282,28 +281,6 @@ export class TaskManager {
   }
 }
 
-/**
- * What its container tells of a task's wiring. The saved assignments may lack it: they are written half a second after
- * a change, and may be unreadable. Its network would go while it runs.
- */
-function wiredTask(taskId: string, { config }: Container): LocalTask | [] {
-  const { network, hostname, labels } = config;
-  if (network.mode !== 'netns') return [];
-  const { endpoints } = network;
-  const attachments = endpoints
-    .filter(({ networkId }) => networkId !== EGRESS_NETWORK)
-    .map(({ networkId, address }) => ({ networkId, address }));
-  const isBridged = attachments.length > 0 && attachments.length < endpoints.length;
-  return {
-    taskId,
-    serviceId: labels[SERVICE_ID_LABEL] ?? '',
-    hostname,
-    attachments,
-    hostPorts: [],
-    ...(isBridged && { isBridged }),
-  };
-}
-
-function isRunning(container: Container | undefined): boolean {
-  return container?.state.status === 'running' || container?.state.status === 'created';
+function isOnDataPlane({ state, config }: Container): boolean {
+  return ['running', 'created'].includes(state.status) && !isOnNodeLocalAlone(config);
 }

@@ -26,7 +26,6 @@ import type { ImageGate } from '../trust/types.ts';
 import {
   containerConfig,
   containerSpec,
-  localTask,
   type VolumeMount,
   type VolumeRequest,
   volumeRequests,
@@ -38,6 +37,7 @@ import type { OwnTables } from './own-tables.ts';
 import { runPreStop } from './pre-stop.ts';
 import { type Note, Preparation } from './preparation.ts';
 import { type FileContent, fileContents, type HostFacts, specOf } from './template.ts';
+import { unwireTask, type WiredContainer, type WiringDeps, wireTask } from './wiring.ts';
 
 /** How the runner sees the rest of the agent. */
 export type RunnerDeps = Readonly<{
@@ -45,6 +45,7 @@ export type RunnerDeps = Readonly<{
   images: Images;
   gate: ImageGate;
   dataPlane: DataPlane;
+  hostNetworks: WiringDeps['hostNetworks'];
   volumes: VolumeSource;
   volumeClaims: VolumeClaims;
   health: HealthBook;
@@ -56,7 +57,7 @@ export type RunnerDeps = Readonly<{
   secret(id: string): Secret | undefined;
   config(id: string): Config | undefined;
   driverSecrets: Pick<DriverSecrets, 'get'>;
-  networkName(networkId: string): string;
+  network: WiringDeps['network'];
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
   /** Other hosts that may have the task's image; left out: there are none. */
@@ -89,7 +90,9 @@ export class TaskRunner {
   #containerId: string | undefined;
   #hostname: string | undefined;
   #ports: readonly PortConfig[] = [];
-  #attached = false;
+  /** The container whose networks are wired, or being wired. */
+  #attached: string | undefined;
+  readonly #detached = new AbortController();
   #last: TaskState = TaskState.ASSIGNED;
   #isSilent = false;
   #wake: () => void = () => undefined;
@@ -166,9 +169,9 @@ export class TaskRunner {
       await this.#prepare();
     } else if (existing.state.status === 'created') {
       // The former process of this agent had not come to the start: its namespace may be half made.
-      await this.#patiently(() => this.#attach(existing.config.id));
-    } else {
-      this.#attached = existing.config.network.mode === 'netns';
+      await this.#patiently(() => this.#attach(existing.config));
+    } else if (existing.config.network.mode === 'netns') {
+      this.#attached = existing.config.id;
     }
     const id = this.#containerId;
     if (id === undefined) throw new ShoalError('internal', 'prepared without a container');
@@ -204,7 +207,7 @@ export class TaskRunner {
           return pulled;
         }),
         steps.during('connecting to its networks', (note) =>
-          this.#patiently(() => this.#attach(id), note),
+          this.#patiently(() => this.#attach({ id }), note),
         ),
         steps.during('making its volumes', () =>
           Promise.all(
@@ -229,7 +232,7 @@ export class TaskRunner {
         wiring,
         volumes,
         files,
-        networkName: deps.networkName,
+        networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
         names: await deps.hostNames(),
       });
       const contents = files.map(({ data }) => data);
@@ -245,14 +248,14 @@ export class TaskRunner {
     }
   }
 
-  async #attach(containerId: string): Promise<Wiring | undefined> {
+  async #attach(container: WiredContainer): Promise<Wiring | undefined> {
     const networks = this.#task.spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
-    this.#attached = true;
-    const wiring = await this.#deps.dataPlane.attach(
-      localTask(this.#task, this.#deps.host, containerId),
-      this.#stop.signal,
-    );
+    // Another step of the preparation may fail meanwhile: nothing is wired after the task has let go.
+    const signal = AbortSignal.any([this.#stop.signal, this.#detached.signal]);
+    signal.throwIfAborted();
+    this.#attached = container.id;
+    const wiring = await wireTask(this.#deps, this.#task, container, signal);
     this.#ports = wiring.hostPorts;
     return wiring;
   }
@@ -444,10 +447,10 @@ export class TaskRunner {
   }
 
   async #detach(): Promise<void> {
-    if (!this.#attached) return;
-    this.#attached = false;
+    if (this.#attached === undefined) return;
+    this.#detached.abort(new ShoalError('cancelled', 'the task has ended'));
     try {
-      await this.#deps.dataPlane.detach(this.#task.id);
+      await unwireTask(this.#deps, this.#task.id, this.#attached);
     } catch (error) {
       // Not the task's matter any more: reconciliation takes what is left.
       this.#deps.log.warn('cannot unwire a task', { task: this.#task.id, error: messageOf(error) });
@@ -460,6 +463,8 @@ export class TaskRunner {
     for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
       try {
         await removeWithVolumes(this.#deps, id);
+        // It may have ended between the host's adoption of it and this runner's.
+        await this.#deps.hostNetworks.detach(id);
         this.#deps.health.forget(id);
         return;
       } catch (error) {

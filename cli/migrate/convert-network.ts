@@ -29,16 +29,35 @@ export function convertNetwork(
   pools: AddressPools,
   besideOld: boolean,
 ): ConvertedNetwork {
-  const { Name, Driver, Internal, Attachable, EnableIPv6, IPAM, Labels } = network;
+  const { Name, Driver, Internal, Attachable, EnableIPv6, IPAM, Labels, ConfigOnly, ConfigFrom } =
+    network;
   const problems: string[] = [];
-  if (network.ConfigOnly || network.ConfigFrom?.Network) {
-    problems.push('config-only networks are not supported');
-  }
-  if (!['overlay', 'bridge', 'macvlan', 'ipvlan'].includes(Driver)) {
+  if (!ConfigOnly && !['overlay', 'bridge', 'macvlan', 'ipvlan'].includes(Driver)) {
     problems.push(`the network driver "${Driver}" is not supported`);
   }
   if (!['', 'default'].includes(IPAM?.Driver ?? '')) {
     problems.push(`the IPAM driver "${IPAM?.Driver}" is not supported`);
+  }
+  const isNodeLocal = Driver !== 'overlay' && network.Scope === 'swarm';
+  const common = {
+    Name,
+    Driver,
+    Internal,
+    Attachable: Driver === 'overlay' && Attachable,
+    Labels: Labels ?? {},
+    ...(isNodeLocal && { Scope: 'swarm' }),
+    ...(ConfigOnly && { ConfigOnly }),
+  };
+  if (ConfigFrom?.Network) {
+    if (Driver === 'bridge' && besideOld) {
+      problems.push(
+        `Docker's bridge has the subnet of ${ConfigFrom.Network} here: create this network by hand with another one`,
+      );
+    }
+    const notes = isNodeLocal
+      ? [`each host needs its ${ConfigFrom.Network}: run this command there first`]
+      : [];
+    return { body: { ...common, ConfigFrom }, problems, notes };
   }
   const isBridge = Driver === 'bridge';
   const asked = (IPAM?.Config ?? []).filter(({ Subnet = '' }) => !isChosen(Subnet, pools));
@@ -52,13 +71,9 @@ export function convertNetwork(
   }
   return {
     body: {
-      Name,
-      Driver,
-      Internal,
-      Attachable: Driver === 'overlay' && Attachable,
+      ...common,
       EnableIPv6,
       Options: Object.fromEntries(options),
-      Labels: Labels ?? {},
       ...(Config.length > 0 && { IPAM: { Driver: 'default', Config } }),
     },
     problems,

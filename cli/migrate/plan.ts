@@ -74,12 +74,18 @@ function chosenNetworks(
   isAll: boolean,
 ): readonly Network[] {
   const seesCluster = old.role === 'manager' && now.isManager;
-  return old.networks.filter(
+  const chosen = old.networks.filter(
     (one) =>
+      !one.ConfigOnly &&
       !isBuiltIn(one) &&
       (one.Scope === 'local' || seesCluster) &&
       (isAll || members.some(({ networks }) => networks.includes(one.Name))),
   );
+  const isNeeded = (name: string) => chosen.some(({ ConfigFrom }) => ConfigFrom?.Network === name);
+  const configs = old.networks.filter(
+    ({ ConfigOnly, Name }) => ConfigOnly && (isAll || isNeeded(Name)),
+  );
+  return [...configs, ...chosen];
 }
 
 /** Those of containers, and of services those that no registry has: others are pulled where they are needed. */

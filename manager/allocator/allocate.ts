@@ -23,6 +23,7 @@ import {
 import { DEFAULT_ADDRESS_POOLS, DEFAULT_SUBNET_SIZE } from '../../shared/model/cluster-spec.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { askedVxlan } from '../../shared/model/network-options.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { chooseSubnet, defaultGateway } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
 import { FIRST_DYNAMIC_PORT, isIngress, LAST_DYNAMIC_PORT } from './ports.ts';
@@ -55,7 +56,7 @@ function isLocalNetwork(target: string): boolean {
 }
 
 export function networkNeedsAllocation(network: Network): boolean {
-  return network.ipam.length === 0 || network.vni === 0;
+  return !isNodeLocal(network.spec) && (network.ipam.length === 0 || network.vni === 0);
 }
 
 /** Gives the network a number, subnets and gateways. The ledger remembers them tentatively. */
@@ -248,6 +249,7 @@ function allocateVips(ledger: Ledger, service: Service, publishes: boolean): Vir
   const dnsrr = service.spec?.endpoint?.mode === 'dnsrr';
   const vips: VirtualIp[] = [];
   for (const networkId of targets) {
+    if (ledger.nodeLocal.has(networkId)) continue;
     if (dnsrr) {
       vips.push({ networkId, address: '' });
       continue;
@@ -339,6 +341,7 @@ function takeAddresses(
   networkId: string,
   asked: readonly string[] = [],
 ): string[] | Refusal {
+  if (ledger.nodeLocal.has(networkId)) return [];
   const known = ledger.networks.get(networkId);
   if (known === undefined) return unallocated(networkId);
   const families = familiesOf(known);

@@ -1,5 +1,6 @@
 import type { Network, PortConfig, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type Cidr, parseCidr, parseIp } from '../../shared/model/cidr.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { isTerminal } from '../../shared/model/task-state.ts';
 import type { Change, ReadView } from '../store/types.ts';
 import { AddressPool } from './ipam.ts';
@@ -31,6 +32,8 @@ type Undo = (released: Released) => void;
  */
 export class Ledger {
   readonly networks = new Map<string, NetworkPools>();
+  /** Ids of networks whose addresses each host gives out. */
+  readonly nodeLocal = new Set<string>();
   readonly ports = new PortRegistry();
   ingressId: string | undefined;
   /** What the network allocated last got. */
@@ -82,6 +85,7 @@ export class Ledger {
     this.#tentative.delete(`network/${network.id}`);
     this.#limbo.delete(`network/${network.id}`);
     if (network.spec?.ingress) this.ingressId = network.id;
+    if (isNodeLocal(network.spec)) this.nodeLocal.add(network.id);
     if (network.ipam.length === 0) return;
     const known = this.networks.get(network.id);
     if (known !== undefined) {
@@ -103,6 +107,7 @@ export class Ledger {
       this.#vnis.delete(known.network.vni);
     }
     this.networks.delete(id);
+    this.nodeLocal.delete(id);
     if (this.ingressId === id) this.ingressId = undefined;
   }
 

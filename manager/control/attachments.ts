@@ -12,6 +12,7 @@ import {
   isAttachment,
 } from '../../shared/model/attachment.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { find } from '../model/find.ts';
 import { missingFeature, networkNeeds } from '../model/network-needs.ts';
 import { invalid, precondition } from '../model/refuse.ts';
@@ -153,6 +154,12 @@ function checkRequest({ id, containerId, containerName, aliases }: AttachNetwork
 /** Throws in Docker's words. */
 function attachable(view: ReadView, reference: string): Network {
   const network = find(view, 'network', reference);
+  if (network.spec?.attachable && isNodeLocal(network.spec)) {
+    throw new ShoalError(
+      'failed-precondition',
+      `the ${network.spec.driver} network ${network.spec.name} is for services only: for containers create one without --scope swarm`,
+    );
+  }
   if (network.spec?.attachable && !network.spec.ingress) return network;
   const name = network.spec?.name ?? reference;
   throw new ShoalError('permission-denied', `network ${name} not manually attachable`);

@@ -21,6 +21,7 @@ import type {
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
 import type { ServiceSpec, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { PROVIDER_LABEL } from '../access/provider.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { SINK_LABEL } from '../events/settings.ts';
@@ -197,8 +198,10 @@ export class JudgedControl {
     if (object === undefined) return; // `control` says what is wrong
     this.#judgeChanged(object);
     if (object.kind?.$case === 'service') this.#judgeReach(object.kind.value.spec, undefined);
-    const isIngress = object.kind?.$case === 'network' && object.kind.value.spec?.ingress;
-    if (isIngress) checkRight(this.#caller, 'change', nameless('cluster'));
+    const network = object.kind?.$case === 'network' ? object.kind.value.spec : undefined;
+    // A node-local network leads onto links of the hosts.
+    if (network?.ingress || isNodeLocal(network))
+      checkRight(this.#caller, 'change', nameless('cluster'));
   }
 
   /** Both as it is and as it shall be: nothing gets into a scope by its new labels, or out of one. */

@@ -7,8 +7,10 @@ import type {
   Service,
   ServiceSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { ALLOW_FROM_LABEL } from '../../shared/model/allow-from.ts';
 import { metricName } from '../../shared/model/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { portKey } from '../../shared/model/port-key.ts';
 import { invalid, precondition, unimplemented } from '../model/refuse.ts';
 import { secretData } from '../model/secret-data.ts';
@@ -25,6 +27,7 @@ export function resolveReferences(view: ReadView, spec: ServiceSpec): ServiceSpe
   const secrets = resolveSecrets(view, task.container.secrets);
   const configs = resolveConfigs(view, task.container.configs);
   const networks = resolveNetworks(view, task.networks);
+  if (spec.labels[ALLOW_FROM_LABEL] !== undefined) checkEnforced(view, networks);
   return {
     ...spec,
     task: { ...task, networks, container: { ...task.container, secrets, configs } },
@@ -58,6 +61,15 @@ function resolveNetworks(
     }
     return { ...attachment, target };
   });
+}
+
+/** Packets of node-local networks pass no policy. */
+function checkEnforced(view: ReadView, networks: readonly NetworkAttachmentConfig[]): void {
+  const open = networks.map(({ target }) => view.get('network', target)?.spec).find(isNodeLocal);
+  if (open === undefined) return;
+  throw invalid(
+    `the ${open.driver} network ${open.name} cannot enforce ${ALLOW_FROM_LABEL}: remove the label or that network`,
+  );
 }
 
 function networkId(view: ReadView, target: string): string {

@@ -6,12 +6,14 @@ import {
   ENCRYPTION_FEATURE,
   EXTERNAL_CA_FEATURE,
   IPV6_FEATURE,
+  NODE_LOCAL_FEATURE,
   PARTITION_FEATURE,
   POLICIES_FEATURE,
   SECRET_DRIVERS_FEATURE,
   USERS_FEATURE,
 } from '../../shared/model/features.ts';
 import { isEncrypted } from '../../shared/model/network-options.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { partitionPolicyOf } from '../../shared/model/partition.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
@@ -25,6 +27,7 @@ const NAMES: Readonly<Record<string, string>> = {
   [ENCRYPTION_FEATURE]: 'encrypted networks',
   [POLICIES_FEATURE]: 'policies between services',
   [PARTITION_FEATURE]: 'shoal.partition',
+  [NODE_LOCAL_FEATURE]: 'bridge, macvlan and ipvlan networks of the cluster',
   [BRIDGED_FEATURE]: 'network bridge beside others',
 };
 
@@ -42,6 +45,7 @@ export function requireManagers(view: ReadView, feature: string): void {
 /** What managers must know to hold such a network. */
 export function featuresOf(spec: NetworkSpec | undefined): string[] {
   return [
+    ...(isNodeLocal(spec) ? [NODE_LOCAL_FEATURE] : []),
     ...(spec?.ipv6 ? [IPV6_FEATURE] : []),
     ...(isEncrypted(spec?.driverOptions) ? [ENCRYPTION_FEATURE] : []),
     ...policyFeature(spec?.labels),

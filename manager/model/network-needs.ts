@@ -3,6 +3,7 @@ import { allowedServices } from '../../shared/model/allow-from.ts';
 import { isBridgedToo } from '../../shared/model/bridged.ts';
 import { FEATURE_MISSING, type NetworkFeature } from '../../shared/model/network-features.ts';
 import { isEncrypted } from '../../shared/model/network-options.ts';
+import { isNodeLocal } from '../../shared/model/node-local.ts';
 import type { ReadView } from '../store/types.ts';
 
 type Wired = Readonly<{
@@ -19,6 +20,7 @@ export function networkNeeds(
   const needs = new Set<NetworkFeature>(isBridgedToo(task?.networks) ? ['bridge'] : []);
   for (const { networkId } of networks) {
     const spec = store.get('network', networkId)?.spec;
+    if (isNodeLocal(spec)) needs.add('node-local');
     // Clients by IPv4 reach published services on hosts without IPv6 all the same.
     if (spec?.ipv6 && !spec.ingress) needs.add('ipv6');
     if (isEncrypted(spec?.driverOptions)) needs.add('encrypted');

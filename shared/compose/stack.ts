@@ -6,6 +6,7 @@ import { type MountSpec, type ServiceSpec, STACK_LABEL, type Words } from './spe
 export type NetworkBody = Readonly<{
   Name: string;
   Driver: string;
+  Scope?: 'swarm';
   Attachable: boolean;
   Internal: boolean;
   EnableIPv6?: boolean;
@@ -193,6 +194,7 @@ function ownNetwork(file: Entry, key: string, stack: string): NetworkBody | unde
   return {
     Name: nameOf(options, key, stack),
     Driver: driver === 'bridge' ? 'overlay' : driver,
+    ...(['macvlan', 'ipvlan'].includes(driver) && { Scope: 'swarm' }),
     Attachable: at('attachable').isGiven && at('attachable').flag,
     Internal: at('internal').isGiven && at('internal').flag,
     ...(at('enable_ipv6').isGiven && at('enable_ipv6').flag && { EnableIPv6: true }),

@@ -13,6 +13,8 @@ export const PARTITION_FEATURE = 'partition-policies';
 export const BRIDGED_FEATURE = 'bridge-beside-networks';
 /** Hosts need it, too: one that does not know it would mount an empty secret. */
 export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
+/** Networks of the cluster with the drivers bridge, macvlan and ipvlan. */
+export const NODE_LOCAL_FEATURE = 'node-local-networks';
 
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
@@ -24,4 +26,5 @@ export const FEATURES: readonly string[] = [
   POLICIES_FEATURE,
   PARTITION_FEATURE,
   BRIDGED_FEATURE,
+  NODE_LOCAL_FEATURE,
 ];

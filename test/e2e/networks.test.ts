@@ -1,10 +1,10 @@
-// Networks of a cluster with all that can be asked of them: a manager and a worker.
+// Networks of a cluster with all that can be asked of them: a manager and two workers.
 import test from 'ava';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-net');
 
-test.before(() => cluster.up(2, 1));
+test.before(() => cluster.up(3, 1));
 test.after.always(() => cluster.down());
 
 const hosts = () => [cluster.host(1), cluster.host(2)] as [Host, Host];
@@ -13,6 +13,22 @@ const inspect = async (host: Host, what: string, format: string) =>
 /** What a container is told by whoever has a name or an address. */
 const asks = (host: Host, container: string, name: string) =>
   cluster.ok(host, `exec ${container} timeout 5 wget -qO- http://${name}${PAGE}`);
+/** The container of a global service on a host. */
+const inside = (name: string, host = cluster.host(2)) =>
+  until(
+    `${name} to run`,
+    async () =>
+      (await cluster.ok(host, `ps -q --filter label=com.docker.swarm.service.name=${name}`)) ||
+      false,
+  );
+
+async function allAnswer(host: Host, container: string, name: string): Promise<void> {
+  const answers = new Set<string>();
+  await until(
+    `the task of each host to answer at ${name}`,
+    async () => answers.add(await asks(host, container, name)).size >= cluster.hosts.length,
+  );
+}
 
 test.serial('services and containers have addresses of IPv6 beside those of IPv4', async (t) => {
   const [manager, worker] = hosts();
@@ -36,12 +52,7 @@ test.serial('services and containers have addresses of IPv6 beside those of IPv4
   t.is(vips.length, 2);
   const address = vips[1].Addr.split('/')[0];
   t.regex(address, /^fd00:77::/);
-  await until('each task to answer by IPv6', async () => {
-    const answers = new Set<string>();
-    for (let i = 0; i < 20; i++) answers.add(await asks(worker, 'app', `[${address}]`));
-    if (answers.size < 2) throw new Error(`only ${[...answers].join()}`);
-    return true;
-  });
+  await allAnswer(worker, 'app', `[${address}]`);
   const found = await cluster.ok(worker, 'exec app nslookup -type=aaaa web 127.0.0.11');
   t.true(found.includes(address), found);
   const networks = await inspect(worker, 'inspect app', '.NetworkSettings.Networks');
@@ -71,18 +82,13 @@ test.serial('published ports answer by IPv6 once the ingress network has it', as
   t.regex(answer, /fd00:99::1/);
 });
 
-test.serial('an encrypted network carries tasks of both hosts', async (t) => {
+test.serial('an encrypted network carries tasks of all hosts', async (t) => {
   const [manager, worker] = hosts();
   await cluster.ok(manager, 'network create -d overlay --attachable --opt encrypted secret');
   const service = '-d --no-resolve-image --mode global --network secret --name hidden';
   await cluster.ok(manager, `service create ${service}`, IMAGE);
   await cluster.ok(worker, 'run -d --pull never --network secret --name spy', IMAGE);
-  await until('both tasks to answer', async () => {
-    const answers = new Set<string>();
-    for (let i = 0; i < 20; i++) answers.add(await asks(worker, 'spy', 'hidden'));
-    if (answers.size < 2) throw new Error(`only ${[...answers].join()}`);
-    return true;
-  });
+  await allAnswer(worker, 'spy', 'hidden');
   const { stdout } = await cluster.exec(worker, 'ip', '-n', 'sw-wireguard', '-o', 'link');
   t.regex(stdout, / wg-shoal: /);
 });
@@ -95,13 +101,8 @@ test.serial('a label keeps all but the named services away', async (t) => {
   for (const name of ['api', 'other']) {
     await cluster.ok(manager, `${service} --mode global --name ${name}`, IMAGE);
   }
-  const inside = async (name: string) => {
-    const found = await cluster.ok(worker, `ps -q --filter name=${name}.`);
-    if (found.trim() === '') throw new Error(`${name} does not run yet`);
-    return found.trim();
-  };
-  const api = await until('api to run', () => inside('api'));
-  const other = await until('other to run', () => inside('other'));
+  const api = await inside('api');
+  const other = await inside('other');
   await until('the database to answer api', () => asks(worker, api, 'db'));
   const refused = await cluster.docker(
     worker,
@@ -118,12 +119,6 @@ test.serial('the network bridge leads tasks of an internal network outside', asy
   const service = 'service create -d --no-resolve-image --mode global --network inner';
   await cluster.ok(manager, `${service} --name shut`, IMAGE);
   await cluster.ok(manager, `${service} --network bridge --name open`, IMAGE);
-  const inside = (name: string) =>
-    until(`${name} to run`, async () => {
-      const found = await cluster.ok(worker, `ps -q --filter name=${name}.`);
-      if (found.trim() === '') throw new Error('it does not run yet');
-      return found.trim();
-    });
   const [shut, open] = [await inside('shut'), await inside('open')];
   const networks = await inspect(worker, `inspect ${open}`, '.NetworkSettings.Networks');
   t.deepEqual(Object.keys(networks).sort(), ['bridge', 'inner']);
@@ -132,4 +127,67 @@ test.serial('the network bridge leads tasks of an internal network outside', asy
     cluster.docker(worker, `exec ${container} ping -c1 -W2 ${manager.address}`);
   t.is((await reaches(open)).code, 0);
   t.not((await reaches(shut)).code, 0);
+});
+
+test.serial('services are on macvlan and bridge networks that each host makes', async (t) => {
+  const [manager, worker] = hosts();
+  await cluster.ok(
+    manager,
+    'network create -d macvlan --scope swarm --attachable --config-from range lan',
+  );
+  await cluster.ok(manager, 'network create -d bridge --scope swarm near');
+  const flags = '-d --no-resolve-image --mode global --restart-delay 1s --stop-signal KILL';
+  await cluster.create(manager, 'alone', `${flags} --network lan`);
+  await until('a task to name the missing configuration', async () =>
+    /"range" does not exist on this host/.test(
+      await cluster.ok(manager, 'service ps --no-trunc alone'),
+    ),
+  );
+  for (const [index, host] of cluster.hosts.entries()) {
+    const addresses = `--subnet 10.88.0.0/16 --ip-range 10.88.${index + 1}.0/24`;
+    await cluster.ok(host, `network create --config-only ${addresses} -o parent=eth0 range`);
+  }
+  await cluster.create(manager, 'mixed', `${flags} --network lan --network near --network inner`);
+  await cluster.create(
+    manager,
+    'bridged',
+    `${flags} --network near -p mode=host,published=8081,target=80`,
+  );
+  const far = await inspect(
+    cluster.host(3),
+    `inspect ${await inside('mixed', cluster.host(3))}`,
+    '.NetworkSettings.Networks.lan.IPAddress',
+  );
+  t.regex(far, /^10\.88\.3\./);
+  const allIsReached = async () => {
+    for (const [from, to] of [
+      ['alone', far],
+      ['bridged', 'mixed'],
+      ['mixed', 'shut'],
+    ]) {
+      await until(`${to} to answer ${from}`, async () => asks(worker, await inside(from), to));
+    }
+    await until('the host port', () =>
+      cluster.fetchFrom(manager, `http://${worker.address}:8081${PAGE}`),
+    );
+  };
+  await allIsReached();
+  await cluster.local('kill', '--host', worker.name, '--only', 'agent');
+  await allIsReached();
+
+  for (const [command, says] of [
+    ['network rm lan', /is in use by service/],
+    ['network create --config-only --internal x', /holds addresses, options and labels only/],
+    ['network create -d macvlan --scope swarm x', /option parent/],
+    [`run --rm --pull never --network range ${IMAGE} true`, /is only a configuration/],
+    [`run --rm --pull never --network lan ${IMAGE} true`, /is for services only/],
+    [
+      'service update -d --no-resolve-image --label-add shoal.allow-from=web alone',
+      /cannot enforce/,
+    ],
+  ] as const) {
+    t.regex((await cluster.docker(manager, command)).stderr, says, command);
+  }
+  await cluster.ok(manager, 'service rm alone mixed bridged');
+  await cluster.okOnceLet(worker, [/is in use by network lan/], 'network rm range');
 });

@@ -9,7 +9,9 @@ import {
   text,
   textMap,
 } from '../../../shared/codec.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import type { IpamConfig, Network, NetworkSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { LocalDriver } from '../../../shared/model/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../network/bridge/types.ts';
 import { rfc3339, ZERO_TIME } from './meta.ts';
 
@@ -23,51 +25,52 @@ const ipamConfig: Codec<IpamConfig> = struct<IpamConfig>({
 type WireIpam = { driver: string; config: IpamConfig[] };
 
 /** The body of `POST /networks/create`, for a network of the cluster or of this host. */
-export type NetworkRequest = Omit<NetworkSpec, 'ipam'> & {
+export type NetworkRequest = Omit<NetworkSpec, 'ipam' | 'configFrom'> & {
+  configOnly: boolean;
+  configFrom: { network: string } | undefined;
   scope: string;
   ipv4: boolean | undefined;
   ipam: WireIpam | undefined;
 };
 
-export const networkRequest: Codec<NetworkRequest> = struct<NetworkRequest>(
-  {
-    name: ['Name', text],
-    labels: ['Labels', textMap],
-    driver: ['Driver', text],
-    driverOptions: ['Options', textMap],
-    scope: ['Scope', text],
-    internal: ['Internal', flag],
-    attachable: ['Attachable', flag],
-    ingress: ['Ingress', flag],
-    ipv4: ['EnableIPv4', maybe(flag)],
-    ipv6: ['EnableIPv6', flag],
-    ipam: [
-      'IPAM',
-      maybe(
-        struct<WireIpam>({ driver: ['Driver', text], config: ['Config', list(ipamConfig)] }, [
-          'Options',
-        ]),
-      ),
-    ],
-  },
-  ['ConfigOnly', 'ConfigFrom'],
-);
+export const networkRequest: Codec<NetworkRequest> = struct<NetworkRequest>({
+  name: ['Name', text],
+  labels: ['Labels', textMap],
+  driver: ['Driver', text],
+  driverOptions: ['Options', textMap],
+  scope: ['Scope', text],
+  configOnly: ['ConfigOnly', flag],
+  configFrom: ['ConfigFrom', maybe(struct<{ network: string }>({ network: ['Network', text] }))],
+  internal: ['Internal', flag],
+  attachable: ['Attachable', flag],
+  ingress: ['Ingress', flag],
+  ipv4: ['EnableIPv4', maybe(flag)],
+  ipv6: ['EnableIPv6', flag],
+  ipam: [
+    'IPAM',
+    maybe(
+      struct<WireIpam>({ driver: ['Driver', text], config: ['Config', list(ipamConfig)] }, [
+        'Options',
+      ]),
+    ),
+  ],
+});
 
-/** Of an overlay network. Throws ShoalError `unimplemented` for what it cannot have. */
-export function overlaySpec(request: NetworkRequest): NetworkSpec {
-  const { scope, ipv4: _, ipam: __, ...spec } = request;
+/** Of a network of the cluster. Throws ShoalError `unimplemented` for what it cannot have. */
+export function clusterNetworkSpec(request: NetworkRequest): NetworkSpec {
+  const { scope, ipv4: _, ipam: _ipam, configOnly: _only, configFrom: _from, ...spec } = request;
   if (scope !== '' && scope !== 'swarm') throw fieldNotSupported(`networks of scope "${scope}"`);
-  return { ...spec, ipam: addressesOf(request) };
+  return { ...spec, ipam: addressesOf(request), ...configOf(request) };
 }
 
 /** Of a network of this host alone. */
 export function hostNetworkSpec(
   request: NetworkRequest,
-  driver: 'bridge' | 'macvlan' | 'ipvlan',
+  driver: LocalDriver | 'null',
 ): HostNetworkSpec {
   const { name, labels, driverOptions: options, internal, ipv6, scope } = request;
   if (request.ingress) throw fieldNotSupported('Ingress: true for a network of one host');
-  if (scope !== '' && scope !== 'local') throw fieldNotSupported(`a bridge of scope "${scope}"`);
+  if (scope !== '' && scope !== 'local') throw fieldNotSupported(`networks of scope "${scope}"`);
   return {
     name,
     driver,
@@ -76,7 +79,32 @@ export function hostNetworkSpec(
     internal,
     ipv6,
     pools: addressesOf(request),
+    ...configOf(request),
   };
+}
+
+/** Of `--config-only`: addresses and options of this host for networks that name it. */
+export function configOnlySpec(request: NetworkRequest): HostNetworkSpec {
+  const { internal, attachable, ingress, scope, configFrom } = request;
+  if (internal || attachable || ingress || scope === 'swarm' || configFrom?.network) {
+    throw new ShoalError(
+      'invalid-argument',
+      'a configuration network holds addresses, options and labels only: leave out --internal, --attachable, --ingress, --scope and --config-from',
+    );
+  }
+  return { ...hostNetworkSpec(request, 'null'), configOnly: true };
+}
+
+function configOf(request: NetworkRequest): { configFrom?: string } {
+  const { configFrom, ipv6, driverOptions } = request;
+  if (!configFrom?.network) return {};
+  if (ipv6 || addressesOf(request).length > 0 || Object.keys(driverOptions).length > 0) {
+    throw new ShoalError(
+      'invalid-argument',
+      `addresses and options come from the configuration network "${configFrom.network}": leave out --subnet, --ipv6 and --opt`,
+    );
+  }
+  return { configFrom: configFrom.network };
 }
 
 function addressesOf({ ipv4, ipam }: NetworkRequest): IpamConfig[] {
@@ -97,7 +125,7 @@ export type NetworkMember = Readonly<{
   address6?: string;
 }>;
 
-/** An overlay network as `GET /networks/{id}` shows it, with the members on this host. */
+/** A network of the cluster as `GET /networks/{id}` shows it, with the members on this host. */
 export function networkJson(network: Network, members: readonly NetworkMember[]) {
   const spec = network.spec;
   // What was allocated; before that, what was asked for.
@@ -114,7 +142,7 @@ export function networkJson(network: Network, members: readonly NetworkMember[])
     Internal: spec?.internal ?? false,
     Attachable: spec?.attachable ?? false,
     Ingress: spec?.ingress ?? false,
-    ConfigFrom: { Network: '' },
+    ConfigFrom: { Network: spec?.configFrom ?? '' },
     ConfigOnly: false,
     Containers: Object.fromEntries(
       members.map((member) => [member.containerId, memberJson(member)]),
@@ -150,6 +178,7 @@ export function swarmNetworkSpecJson(network: Network) {
     ...(spec?.internal && { Internal: true }),
     ...(spec?.attachable && { Attachable: true }),
     ...(spec?.ingress && { Ingress: true }),
+    ...(spec?.configFrom && { ConfigFrom: { Network: spec.configFrom } }),
     IPAMOptions: {
       Driver: { Name: 'default' },
       Configs: (spec?.ipam ?? []).map((one) => ipamConfig.encode(one)),
@@ -180,8 +209,8 @@ export function hostNetworkJson(
     Internal: network.internal,
     Attachable: false,
     Ingress: false,
-    ConfigFrom: { Network: '' },
-    ConfigOnly: false,
+    ConfigFrom: { Network: network.configFrom ?? '' },
+    ConfigOnly: network.configOnly ?? false,
     Containers: Object.fromEntries(
       members.map((member) => [member.containerId, memberJson(member)]),
     ),

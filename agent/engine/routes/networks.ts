@@ -1,8 +1,9 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { Network, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { networkWarning } from '../../../shared/model/network-options.ts';
+import type { LocalDriver } from '../../../shared/model/node-local.ts';
 import { isPredefined, nameTaken } from '../../network/bridge/definitions.ts';
-import { optionsWarning } from '../../network/bridge/options.ts';
+import { bridgeOptions, optionsWarning, parentOptions } from '../../network/bridge/options.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../network/bridge/types.ts';
 import type { Container } from '../../runtime/types.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -10,13 +11,14 @@ import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../fil
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
 import { endpointsOf } from '../json/container.ts';
 import {
+  clusterNetworkSpec,
+  configOnlySpec,
   hostNetworkJson,
   hostNetworkSpec,
   type NetworkMember,
   type NetworkRequest,
   networkJson,
   networkRequest,
-  overlaySpec,
 } from '../json/network.ts';
 import { type NetworkUsers, networkServicesJson } from '../json/network-services.ts';
 import { checkHostUse, usesHosts } from '../rights.ts';
@@ -147,15 +149,17 @@ async function usersOf(
 
 async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   const request = networkRequest.decode(await call.json(), '');
-  switch (request.driver) {
+  if (request.configOnly) return createHere(deps, configOnlySpec(request), call);
+  const driver = request.driver || 'bridge';
+  switch (driver) {
     case 'overlay':
-      return createOverlay(deps, request, call);
-    case '':
+      return createInCluster(deps, request, networkWarning(request.driverOptions), call);
     case 'bridge':
-      return createHere(deps, hostNetworkSpec(request, 'bridge'), call);
     case 'macvlan':
     case 'ipvlan':
-      return createHere(deps, hostNetworkSpec(request, request.driver), call);
+      return request.scope === 'swarm'
+        ? createInCluster(deps, { ...request, driver }, nodeLocalWarning(request, driver), call)
+        : createHere(deps, hostNetworkSpec(request, driver), call);
     case 'host':
     case 'null':
       throw new HttpError(403, `only one instance of "${request.driver}" network is allowed`);
@@ -169,19 +173,35 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
 
 async function createHere(deps: EngineDeps, spec: HostNetworkSpec, call: Call): Promise<Reply> {
   checkHostUse(call.caller);
-  const warning = optionsWarning(spec);
+  const warning = spec.configOnly ? '' : optionsWarning(spec);
   const overlays = await clusterNetworks(deps, call);
   if (overlays.some((network) => network.spec?.name === spec.name)) throw nameTaken(spec.name);
   const network = await deps.networks.create(spec);
   return created(deps, network.id, spec.name, warning);
 }
 
-async function createOverlay(
+/** Throws now for options that each host would refuse later. */
+function nodeLocalWarning(request: NetworkRequest, driver: LocalDriver): string {
+  const spec = hostNetworkSpec({ ...request, scope: '', ingress: false }, driver);
+  if (spec.configFrom !== undefined) return '';
+  const idle = optionsWarning(spec);
+  if (driver === 'bridge') {
+    bridgeOptions(spec);
+    return idle;
+  }
+  parentOptions(spec);
+  const clash =
+    'tasks on different hosts get the same addresses: give each host its own range with --config-from';
+  return [idle, clash].filter(Boolean).join('; ');
+}
+
+async function createInCluster(
   deps: EngineDeps,
   request: NetworkRequest,
+  warning: string,
   call: Call,
 ): Promise<Reply> {
-  const spec = overlaySpec(request);
+  const spec = clusterNetworkSpec(request);
   const same = deps.networks.list().find((network) => network.name === spec.name);
   if (same !== undefined && isPredefined(same)) {
     throw new HttpError(403, `operation is not permitted on predefined ${spec.name} network`);
@@ -197,7 +217,6 @@ async function createOverlay(
       }
       throw error;
     });
-  const warning = networkWarning(spec.driverOptions);
   return created(deps, network.kind?.value.id ?? '', spec.name, warning);
 }
 

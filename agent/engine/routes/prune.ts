@@ -120,7 +120,8 @@ async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
   for (const network of deps.networks.list()) {
     const { id, name, labels, createdAtMs } = network;
     if (isPredefined(network) || !isWanted(labels, createdAtMs)) continue;
-    if (deps.networks.members(id).length > 0) continue;
+    // A configuration waits for tasks that may come at any time.
+    if (network.configOnly || deps.networks.members(id).length > 0) continue;
     await unlessUsed(deps, id, async () => {
       await deps.networks.remove(id);
       removed.push(name);

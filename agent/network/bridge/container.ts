@@ -7,7 +7,7 @@ import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts'
 import type { NamedContainer } from './container-names.ts';
 import { BRIDGE_ID, EXIT_NETWORK, isHidden, NAMES_NETWORK } from './definitions.ts';
 import { aliasOf, type BridgePlan, type InterfacePlan, type LinkPlan } from './links.ts';
-import { bridgeOf, containerNamespace, hostLinkOf } from './names.ts';
+import { bridgeOf, hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
 import type { PortFacts } from './table.ts';
 import type {
@@ -150,6 +150,7 @@ export function interfacesOf({ attachment, places }: Attached): InterfacePlan[] 
     name: place.endpoint.interfaceName,
     alias: isDirect(place) ? aliasOf(linkPlan(attachment.containerId, place)) : '',
     answersNames: !isDirect(place),
+    isInternal: place.network.internal,
     macAddress: place.endpoint.macAddress,
     address: place.endpoint.address,
     address6: place.endpoint.address6,
@@ -227,7 +228,7 @@ export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
   const reachable = places.length > 0;
   const shown = places.filter(({ network }) => !isHidden(network));
   return {
-    netnsPath: `/run/netns/${containerNamespace(attachment.containerId)}`,
+    netnsPath: `/run/netns/${namespaceOf(attachment)}`,
     nameservers: reachable ? [CONTAINER_NAMESERVER] : [],
     sysctls: {
       ...(reachable && { 'net.ipv4.conf.all.route_localnet': '1' }),
@@ -275,6 +276,11 @@ export function namesOf({ attachment, places }: Attached): NamedContainer {
 function checkRequest(network: HostNetwork, request: EndpointRequest): void {
   const { aliases = [], address = '', address6 = '', macAddress = '' } = request;
   const refuse = (reason: string) => new ShoalError('invalid-argument', reason);
+  if (network.configOnly) {
+    throw refuse(
+      `network ${network.name} is only a configuration: create a network with --config-from ${network.name}`,
+    );
+  }
   if (network.driver !== 'bridge' && !isOnParent(network)) {
     throw refuse(`container cannot be connected to network ${network.name}: it has no addresses`);
   }

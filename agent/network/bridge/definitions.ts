@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { isId } from '../../../shared/ids.ts';
 import {
   type Cidr,
   cidrContains,
@@ -10,7 +11,7 @@ import {
 } from '../../../shared/model/cidr.ts';
 import { DEFAULT_POOLS, firstAddress, freeSubnet, type PoolRange } from './addresses.ts';
 import { BRIDGE_PREFIX, DEFAULT_BRIDGE } from './names.ts';
-import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
+import { bridgeOptions, isOnParent, optionsWarning, parentOptions } from './options.ts';
 import type { AddressPool, HostNetwork, HostNetworkSpec } from './types.ts';
 
 /** Ids of the networks that each host has without anyone creating them: the same on all hosts. */
@@ -128,6 +129,31 @@ export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {
   return id === BRIDGE_ID || id === HOST_ID || id === NONE_ID;
 }
 
+/** This host's part of a node-local network of the cluster. */
+export function isOfCluster({ id }: Pick<HostNetwork, 'id'>): boolean {
+  return isId(id);
+}
+
+/** The spec with the addresses and options of its configuration. Throws ShoalError `not-found`. */
+export function configured(
+  spec: HostNetworkSpec,
+  networks: readonly HostNetwork[],
+): HostNetworkSpec {
+  const { configFrom } = spec;
+  if (configFrom === undefined) return spec;
+  const config = networks.find(({ name, configOnly }) => configOnly && name === configFrom);
+  if (config === undefined) {
+    throw new ShoalError(
+      'not-found',
+      `configuration network "${configFrom}" does not exist on this host: create it with --config-only`,
+    );
+  }
+  const { options, pools, ipv6, labels } = config;
+  const whole = { ...spec, options, pools, ipv6, labels: { ...labels, ...spec.labels } };
+  optionsWarning(whole); // throws for options that this driver lacks
+  return whole;
+}
+
 /** By id, name, or a unique beginning of an id. Throws ShoalError `invalid-argument` for one that several have. */
 export function findNetwork<T extends Pick<HostNetwork, 'id' | 'name'>>(
   networks: readonly T[],
@@ -177,10 +203,12 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
   if (problems.length > 0) {
     throw new ShoalError('invalid-argument', `invalid network config:\n${problems.join('\n')}`);
   }
+  if (spec.configOnly) return { ...spec, id, createdAtMs: nowMs };
   if (isOnParent(spec)) parentOptions(spec);
   const bridgeName = spec.driver === 'bridge' ? bridgeOptions(spec).bridgeName : '';
   const rival = networks.find(
-    (network) => bridgeName && bridgeOptions(network).bridgeName === bridgeName,
+    (network) =>
+      bridgeName && !network.configOnly && bridgeOptions(network).bridgeName === bridgeName,
   );
   if (rival !== undefined) {
     throw new ShoalError(
@@ -197,13 +225,15 @@ export function nameTaken(name: string): ShoalError {
 
 /** Those asked for, and one for each family that has none. */
 function choosePools(spec: HostNetworkSpec, context: DefinitionContext): AddressPool[] {
-  const own = context.networks.flatMap(({ pools }) => pools.map(({ subnet }) => subnet));
+  const subnetsOf = ({ pools }: HostNetwork) => pools.map(({ subnet }) => subnet);
+  const own = context.networks.flatMap(subnetsOf);
+  const inUse = context.networks.filter(({ configOnly }) => !configOnly).flatMap(subnetsOf);
   const chosen: AddressPool[] = [];
   const asked = spec.pools.filter(({ subnet }) => subnet !== '');
   for (const pool of asked) {
     const cidr = parseCidr(pool.subnet);
     if (cidr === undefined || (cidr.family === 6 && !spec.ipv6)) continue;
-    const taken = [...own, ...context.reserved, ...chosen.map(({ subnet }) => subnet)];
+    const taken = [...inUse, ...context.reserved, ...chosen.map(({ subnet }) => subnet)];
     if (taken.some((other) => overlap(cidr, other))) {
       throw new ShoalError(
         'permission-denied',
@@ -226,7 +256,9 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
 function rangesOf({ pools, id }: DefinitionContext, family: 4 | 6): readonly PoolRange[] {
   const ranges = pools.filter(({ base }) => base.includes(':') === (family === 6));
   if (family === 4 || ranges.length > 0) return ranges;
-  const [a, b, c] = [id.slice(0, 2), id.slice(2, 6), id.slice(6, 10)];
+  // Ids of the cluster have all letters.
+  const hex = [...id].map((digit) => (Number.parseInt(digit, 36) % 16).toString(16)).join('');
+  const [a, b, c] = [hex.slice(0, 2), hex.slice(2, 6), hex.slice(6, 10)];
   return [{ base: `fd${a}:${b}:${c}::/64`, size: 64 }];
 }
 

@@ -23,6 +23,7 @@ import {
   findNetwork,
   HIDDEN_NETWORKS,
   isHidden,
+  isOfCluster,
   isPredefined,
   NAMES_NETWORK,
   type NetworkSettings,
@@ -30,7 +31,7 @@ import {
 } from './definitions.ts';
 import type { BridgeKernel } from './kernel.ts';
 import { type HostState, SHORT_ID } from './links.ts';
-import { containerNamespace } from './names.ts';
+import { namespaceOf } from './names.ts';
 import { type DefinitionStore, NetworkTable } from './network-table.ts';
 import { isOnParent } from './options.ts';
 import type {
@@ -243,20 +244,8 @@ export class HostNetworkController implements HostNetworks {
 
   create(spec: HostNetworkSpec): Promise<HostNetwork> {
     return this.#turns.run(async () => {
-      const { kernel, clock, random } = this.#deps;
       await this.#begin();
-      const state = await kernel.read();
-      const id = newHexId(random);
-      const network = await this.#networks.add(spec, { id, nowMs: clock.now(), state });
-      try {
-        if (isOnParent(network)) await this.#wirer.makeParent(network, state);
-        else await this.#wirer.makeBridge(network, state);
-        await this.#wirer.applyTable(this.#containers.all);
-      } catch (error) {
-        await this.#networks.remove(network);
-        await this.#removeLinks(network);
-        throw error;
-      }
+      const network = await this.#make(newHexId(this.#deps.random), spec);
       this.#deps.onChange({ action: 'create', network });
       return network;
     });
@@ -280,11 +269,45 @@ export class HostNetworkController implements HostNetworks {
           `error while removing network: network ${name} has active endpoints (name:"${member.name}" id:"${member.endpoint.endpointId.slice(0, SHORT_ID)}")`,
         );
       }
-      await this.#networks.remove(network);
-      await this.#removeLinks(network);
-      await this.#wirer.applyTable(this.#containers.all);
+      const user = this.list().find(({ configFrom }) => configFrom === name);
+      if (user !== undefined) {
+        throw new ShoalError(
+          'permission-denied',
+          `configuration network "${name}" is in use by network ${user.name}`,
+        );
+      }
+      await this.#unmake(network);
       this.#deps.onChange({ action: 'destroy', network });
     });
+  }
+
+  async #make(id: string, spec: HostNetworkSpec): Promise<HostNetwork> {
+    const { kernel, clock } = this.#deps;
+    const state = await kernel.read();
+    const network = await this.#networks.add(spec, { id, nowMs: clock.now(), state });
+    if (network.configOnly) return network;
+    try {
+      if (isOnParent(network)) await this.#wirer.makeParent(network, state);
+      else await this.#wirer.makeBridge(network, state);
+      await this.#wirer.applyTable(this.#containers.all);
+    } catch (error) {
+      await this.#networks.remove(network);
+      await this.#removeLinks(network);
+      throw error;
+    }
+    return network;
+  }
+
+  async #unmake(network: HostNetwork): Promise<void> {
+    await this.#networks.remove(network);
+    if (network.configOnly) return;
+    await this.#removeLinks(network);
+    await this.#wirer.applyTable(this.#containers.all);
+  }
+
+  /** Node-local networks of the cluster that no task is on. */
+  #deserted(): HostNetwork[] {
+    return this.list().filter((one) => isOfCluster(one) && this.members(one.id).length === 0);
   }
 
   /** Of a network that is not in the table any more. */
@@ -341,13 +364,16 @@ export class HostNetworkController implements HostNetworks {
     const isInside = attachment.endpoints.some(({ network }) =>
       isOnParent(findNetwork(networks, network) ?? NAMES_NETWORK),
     );
-    const namespace = containerNamespace(attachment.containerId);
+    const namespace = namespaceOf(attachment);
     const inside = isInside ? await this.#deps.kernel.readInside(namespace) : [];
     const links = [...state.links, ...inside];
     await this.#containers.adopt(attachment, networks, links, state.table);
   }
 
   async #placeOn(request: EndpointRequest, container: Attached): Promise<Place> {
+    if (request.definition && !this.list().some(({ id }) => id === request.network)) {
+      await this.#make(request.network, request.definition);
+    }
     const { id, name } = this.get(request.network);
     if (container.places.some(({ network }) => network.id === id)) {
       throw new ShoalError(
@@ -362,6 +388,7 @@ export class HostNetworkController implements HostNetworks {
   /** For a container that would have no name server, or no way out; gives what was added. */
   async #addHidden(container: Attached): Promise<Place | undefined> {
     const { places, attachment } = container;
+    if (attachment.sharedNamespace !== undefined) return undefined;
     const network = hiddenFor(places, attachment.cluster);
     if (network === undefined || places.some((place) => place.network.id === network.id)) {
       return undefined;
@@ -412,6 +439,7 @@ export class HostNetworkController implements HostNetworks {
     try {
       await this.#settle();
       await this.#wirer.unwire(container);
+      for (const network of this.#deserted()) await this.#unmake(network);
     } catch (error) {
       // The next look at the kernel takes away what is left.
       this.#deps.log.warn('cannot take away the networks of a container', {
@@ -424,6 +452,8 @@ export class HostNetworkController implements HostNetworks {
   }
 
   async #mend(state: HostState): Promise<void> {
+    // Their links go below, as strays.
+    for (const network of this.#deserted()) await this.#networks.remove(network);
     const containers = this.#containers.all;
     const used = new Set(
       containers.flatMap(({ places }) => places.map(({ network }) => network.id)),

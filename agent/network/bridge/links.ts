@@ -6,6 +6,10 @@ import type { TableState } from '../state.ts';
 // tells which container has which address, and links of others are never touched.
 
 const MARK = 'shoal';
+/** The data plane counts its routing tables from 100. */
+const FIRST_SIDE_TABLE = 1000;
+/** Above the kernel's defaults, 0 for IPv4 and 1024 for IPv6. */
+const SIDE_METRIC = 2048;
 
 /** A network's bridge. */
 export type BridgePlan = Readonly<{
@@ -177,13 +181,17 @@ export type InterfacePlan = Readonly<{
   host: string;
   host6: string;
   answersNames: boolean;
+  isInternal: boolean;
   /** Whether all else is reached by it, with IPv4 and with IPv6. */
   isGateway: boolean;
   isGateway6: boolean;
 }>;
 
 /** Commands of `ip -batch` in a container's namespace; they may be repeated. */
-export function containerCommands(interfaces: readonly InterfacePlan[]): string[] {
+export function containerCommands(
+  interfaces: readonly InterfacePlan[],
+  isShared = false,
+): string[] {
   const lines = ['link set lo up'];
   for (const { name, alias, address, address6, macAddress, linkLocal } of interfaces) {
     // Where several links share a MAC address, the kernel alone knows how to tell them apart.
@@ -195,7 +203,23 @@ export function containerCommands(interfaces: readonly InterfacePlan[]): string[
     }
     lines.push(`link set ${name} up`);
   }
-  return [...lines, ...routeCommands(interfaces)];
+  return [...lines, ...(isShared ? interfaces.flatMap(sideRoutes) : routeCommands(interfaces))];
+}
+
+/** Routes beside those of the data plane: answers leave where the question came, all else only without another way out. */
+function sideRoutes(link: InterfacePlan, index: number): string[] {
+  const { name, address, host, host6, isInternal, isGateway, isGateway6 } = link;
+  const subnet = parseCidr(address);
+  if (isInternal || subnet === undefined) return [];
+  const table = FIRST_SIDE_TABLE + index;
+  const onward = `default${viaOf(host)} dev ${name}`;
+  return [
+    `route replace ${formatCidr(subnet)} dev ${name} table ${table}`,
+    `route replace ${onward} table ${table}`,
+    `rule add pref ${table} from ${withoutPrefix(address)} lookup ${table}`,
+    ...(isGateway ? [`route replace ${onward} metric ${SIDE_METRIC}`] : []),
+    ...(isGateway6 ? [`route replace ::/0${viaOf(host6)} dev ${name} metric ${SIDE_METRIC}`] : []),
+  ];
 }
 
 /** The part of it that depends on which other networks there are. */

@@ -1,3 +1,5 @@
+import type { HostAttachment } from './types.ts';
+
 /** The bridge of the network `bridge`, and the beginning of the others' names. */
 export const DEFAULT_BRIDGE = 'shoal0';
 export const BRIDGE_PREFIX = 'shoal-';
@@ -20,6 +22,10 @@ export function isOwnBridge(link: string): boolean {
 
 export function containerNamespace(containerId: string): string {
   return CONTAINER_NAMESPACE_PREFIX + containerId.slice(0, 12);
+}
+
+export function namespaceOf(attachment: HostAttachment): string {
+  return attachment.sharedNamespace ?? containerNamespace(attachment.containerId);
 }
 
 /** The host's end of a container's link. From the endpoint: a restarted container never meets its former link. */

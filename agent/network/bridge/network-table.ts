@@ -4,6 +4,7 @@ import { EGRESS_POOL } from '../names.ts';
 import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
 import {
   BRIDGE_ID,
+  configured,
   defineNetwork,
   findNetwork,
   isPredefined,
@@ -12,7 +13,7 @@ import {
   subnetsExhausted,
 } from './definitions.ts';
 import type { HostState } from './links.ts';
-import { parentOptions } from './options.ts';
+import { isOnParent, parentOptions } from './options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
 /** Where networks that users made are kept. */
@@ -62,12 +63,13 @@ export class NetworkTable {
   }
 
   async add(
-    spec: HostNetworkSpec,
+    given: HostNetworkSpec,
     context: Readonly<{ id: string; nowMs: number; state: HostState }>,
   ): Promise<HostNetwork> {
+    const spec = configured(given, this.#networks);
     const isBridge = spec.driver === 'bridge';
     const options = { ...(isBridge && this.#settings.defaultOptions), ...spec.options };
-    if (!isBridge && options.parent !== undefined) {
+    if (isOnParent(spec) && options.parent !== undefined) {
       const { parent, vlan } = parentOptions({ ...spec, options });
       const { devices } = context.state;
       if (!devices.has(parent) && !devices.has(vlan?.of ?? '')) {

@@ -3,7 +3,7 @@ import type { Wiring } from '../types.ts';
 /** A network that only this host has: one of Docker's three, or one that a user made. */
 export type HostNetwork = HostNetworkSpec &
   Readonly<{
-    /** 64 hex digits. */
+    /** 64 hex digits; the cluster's id for this host's part of a node-local network. */
     id: string;
     createdAtMs: number;
   }>;
@@ -18,6 +18,10 @@ export type HostNetworkSpec = Readonly<{
   ipv6: boolean;
   /** Those that are missing are chosen; `host` and `none` have none. */
   pools: readonly AddressPool[];
+  /** It only holds addresses and options for other networks; its driver is `null`. */
+  configOnly?: boolean;
+  /** Name of the config-only network that gives it addresses and options. */
+  configFrom?: string;
 }>;
 
 /** Where a network's addresses come from: IPv4 or IPv6. */
@@ -38,6 +42,8 @@ export type EndpointRequest = Readonly<{
   network: string;
   /** Further names of the container, for others on the network. */
   aliases?: readonly string[];
+  /** Of a node-local network of the cluster, whose id `network` is: the host has it while a task is on it. */
+  definition?: HostNetworkSpec;
   /** Names for this container alone -> the container (name or id) that they mean. */
   links?: Readonly<Record<string, string>>;
   address?: string;
@@ -84,6 +90,8 @@ export type HostAttachment = Readonly<{
   nameservers?: readonly string[] | undefined;
   /** It is on networks of the cluster, too, and by one of them (`open`) has a way out; absent: it is on none. */
   cluster?: 'open' | 'internal' | undefined;
+  /** Of a task that the data plane wires, too: its name under /run/netns. Its resolver and default route stay as they are. */
+  sharedNamespace?: string | undefined;
   /** Of one that runs: the places that its configuration says it has. */
   joined?: readonly HostEndpoint[] | undefined;
 }>;

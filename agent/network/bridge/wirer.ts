@@ -22,7 +22,7 @@ import {
   rejoinCommands,
   vlanCommands,
 } from './links.ts';
-import { containerNamespace, hostLinkOf } from './names.ts';
+import { hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
 import { BRIDGE_SHAPE, bridgeTable, strandedFlows } from './table.ts';
 import type { HostNetwork } from './types.ts';
@@ -88,39 +88,43 @@ export class BridgeWirer {
   /** A container's namespace with all its links. */
   async wire(container: Attached): Promise<void> {
     const { attachment, places } = container;
-    const namespace = containerNamespace(attachment.containerId);
+    const namespace = namespaceOf(attachment);
     const plans = places.map((place) => linkPlan(attachment.containerId, place));
     await this.#kernel.run([
-      `netns add ${namespace}`,
+      ...(attachment.sharedNamespace === undefined ? [`netns add ${namespace}`] : []),
       ...plans.flatMap((plan) => linkCommands(plan, namespace)),
     ]);
-    await this.#kernel.wire(namespace, containerCommands(interfacesOf(container)));
+    await this.#kernel.wire(namespace, commandsOf(container));
   }
 
   /** One link more, of a container that may run; its routes follow all of `places`. */
   async join(container: Attached, place: Place): Promise<void> {
     const { attachment } = container;
-    const namespace = containerNamespace(attachment.containerId);
+    const namespace = namespaceOf(attachment);
     await this.#kernel.run(linkCommands(linkPlan(attachment.containerId, place), namespace));
-    await this.#kernel.wire(namespace, containerCommands(interfacesOf(container)));
+    await this.#kernel.wire(namespace, commandsOf(container));
   }
 
   async part(container: Attached, place: Place): Promise<void> {
-    const namespace = containerNamespace(container.attachment.containerId);
+    const namespace = namespaceOf(container.attachment);
     if (isDirect(place)) await this.#removeInside(namespace, [place]);
     else await this.#kernel.undo([`link del ${hostLinkOf(place.endpoint.endpointId)}`]);
-    await this.#kernel.wire(namespace, containerCommands(interfacesOf(container)));
+    await this.#kernel.wire(namespace, commandsOf(container));
   }
 
   async unwire({ attachment, places }: Attached): Promise<void> {
     // The kernel ends a namespace some time later: until then it would answer in place of who gets its addresses next.
     const inside = places.filter(isDirect);
     if (inside.length > 0) {
-      await this.#removeInside(containerNamespace(attachment.containerId), inside);
+      await this.#removeInside(namespaceOf(attachment), inside);
+    }
+    if (attachment.sharedNamespace !== undefined) {
+      const links = places.map(({ endpoint }) => `link del ${hostLinkOf(endpoint.endpointId)}`);
+      return this.#kernel.undo(links);
     }
     await this.#kernel.undo([
       ...places.map(({ endpoint }) => `link set ${hostLinkOf(endpoint.endpointId)} down`),
-      `netns del ${containerNamespace(attachment.containerId)}`,
+      `netns del ${namespaceOf(attachment)}`,
     ]);
   }
 
@@ -186,7 +190,7 @@ export class BridgeWirer {
     await this.#kernel.undo(strays.map(([name]) => `link del ${name}`));
     if (networks.length > 0 || state.table !== undefined) await this.applyTable(containers);
     for (const { attachment } of containers) {
-      namespaces.delete(containerNamespace(attachment.containerId));
+      namespaces.delete(namespaceOf(attachment));
     }
     const left = [...namespaces];
     if (left.length > 0) {
@@ -211,14 +215,14 @@ export class BridgeWirer {
   ): Promise<void> {
     const found = new Map(state.links.map((link) => [link.name, link]));
     for (const container of containers) {
-      const { containerId, name } = container.attachment;
+      const { containerId, name, sharedNamespace } = container.attachment;
       for (const place of container.places) {
         if (isDirect(place)) continue; // nothing of it is on the host
         const plan = linkPlan(containerId, place);
         const link = found.get(plan.name);
         found.delete(plan.name);
         if (link?.up && link.bridge === plan.bridge) continue;
-        if (!namespaces.has(containerNamespace(containerId))) {
+        if (sharedNamespace === undefined && !namespaces.has(namespaceOf(container.attachment))) {
           this.#log.error('a container has lost its network: restart it', { container: name });
           continue;
         }
@@ -251,6 +255,11 @@ export class BridgeWirer {
     this.#told = new Set([...this.#told, ...warnings]);
     this.#warnings = warnings;
   }
+}
+
+function commandsOf(container: Attached): string[] {
+  const isShared = container.attachment.sharedNamespace !== undefined;
+  return containerCommands(interfacesOf(container), isShared);
 }
 
 /** Bridges whose subnet a network of the cluster has since, with what to do about it. */

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { isId } from '../../../shared/ids.ts';
 import { refuseLateSysctls, sysctlsOf } from '../bridge/container.ts';
-import { findNetwork } from '../bridge/definitions.ts';
+import { findNetwork, isOfCluster } from '../bridge/definitions.ts';
 import { setUpError } from '../bridge/host-networks.ts';
 import type {
   EndpointRequest,
@@ -64,7 +64,9 @@ export class ContainerNetworks implements HostNetworks {
 
   async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring> {
     const { containerId, endpoints } = attachment;
-    const asked = endpoints.filter(({ network }) => this.#isClusters(network));
+    const asked = endpoints.filter(
+      ({ network, definition }) => !definition && this.#isClusters(network),
+    );
     if (asked.length === 0) return this.#own.attach(attachment, signal);
     const known = this.wiring(containerId);
     if (known !== undefined) return known;
@@ -177,7 +179,7 @@ export class ContainerNetworks implements HostNetworks {
   }
 
   list(): readonly HostNetwork[] {
-    return this.#own.list();
+    return this.#own.list().filter((network) => !isOfCluster(network));
   }
 
   get(network: string): HostNetwork {
@@ -211,7 +213,7 @@ export class ContainerNetworks implements HostNetworks {
 
   /** Whether a name that a container gives means a network of the cluster, if it means any. */
   #isClusters(network: string): boolean {
-    return this.#links.isMember && findNetwork(this.#own.list(), network) === undefined;
+    return this.#links.isMember && findNetwork(this.list(), network) === undefined;
   }
 
   #linkOn(containerId: string, network: string): ClusterLink | undefined {

@@ -8,6 +8,7 @@ export function networkFeatures(): NetworkFeature[] {
   return [
     'allow-from',
     'bridge',
+    'node-local',
     ...(hasIpv6() ? ['ipv6' as const] : []),
     ...(canEncrypt() ? ['encrypted' as const] : []),
   ];

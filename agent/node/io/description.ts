@@ -15,6 +15,8 @@ const DEFAULT_MTU = 1500;
 const PLUGINS = [
   'Network/overlay',
   'Network/bridge',
+  'Network/macvlan',
+  'Network/ipvlan',
   'Network/host',
   'Network/null',
   'Volume/local',

@@ -11,6 +11,7 @@ import { eventedRuntime } from '../../events/evented-runtime.ts';
 import type { EventBus } from '../../events/events.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ImageNeighbours } from '../../image/peers/types.ts';
+import type { HostNetworks } from '../../network/bridge/types.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { SocketPortHolder } from '../../network/io/host-ports.ts';
 import { LinuxDataPlane } from '../../network/io/linux-data-plane.ts';
@@ -38,6 +39,7 @@ export type HostParts = Readonly<{
   health: HealthBook;
   /** Of containers that no service made, on networks of the cluster. */
   guests: ClusterLinks;
+  networks: HostNetworks;
   /** Of all that publishes ports on this host. */
   ports: SocketPortHolder;
   /** Changes of packet filters by other programs. */
@@ -72,6 +74,7 @@ export function hostWork(
     images: parts.images,
     gate: parts.gate,
     dataPlane,
+    hostNetworks: parts.networks,
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
     health: parts.health,

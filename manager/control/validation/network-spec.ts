@@ -1,5 +1,5 @@
 import type { IpamConfig, NetworkSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { checkAllowFrom } from '../../../shared/model/allow-from.ts';
+import { ALLOW_FROM_LABEL, checkAllowFrom } from '../../../shared/model/allow-from.ts';
 import {
   type Cidr,
   cidrContains,
@@ -16,6 +16,7 @@ import {
   optionEffect,
   VXLAN_OPTION,
 } from '../../../shared/model/network-options.ts';
+import { isNodeLocal } from '../../../shared/model/node-local.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkNetworkName } from './names.ts';
 
@@ -34,12 +35,16 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
   checkNetworkName(spec.name);
   checkLabels('labels', spec.labels);
   checkAllowFrom(spec.labels);
-  if (spec.driver !== 'overlay') {
+  if (isNodeLocal(spec)) checkNodeLocal(spec);
+  else if (spec.driver !== 'overlay') {
     throw unimplemented(
-      `network driver ${JSON.stringify(spec.driver)} is not supported for cluster networks: use overlay`,
+      `network driver ${JSON.stringify(spec.driver)} is not supported for cluster networks: use overlay, bridge, macvlan or ipvlan`,
     );
+  } else if (spec.configFrom) {
+    throw invalid('an overlay network cannot have --config-from: use bridge, macvlan or ipvlan');
   }
-  for (const [option, value] of Object.entries(spec.driverOptions)) {
+  // Hosts judge the options of their own drivers.
+  for (const [option, value] of Object.entries(isNodeLocal(spec) ? {} : spec.driverOptions)) {
     checkOption(option, value, spec.ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4);
   }
   if (spec.ingress && spec.attachable) throw invalid('ingress network cannot be attachable');
@@ -67,6 +72,14 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
 /** The subnets a spec asks for; those it leaves to the allocator are not among them. */
 export function subnetsOf(ipam: readonly IpamConfig[]): Cidr[] {
   return ipam.flatMap(({ subnet }) => parseCidr(subnet) ?? []);
+}
+
+function checkNodeLocal({ driver, ingress, driverOptions, labels }: NetworkSpec): void {
+  const refusal = (what: string) =>
+    invalid(`a ${driver} network cannot ${what}: use --driver overlay`);
+  if (ingress) throw refusal('be the ingress network');
+  if (isEncrypted(driverOptions)) throw refusal('be encrypted');
+  if (labels[ALLOW_FROM_LABEL] !== undefined) throw refusal(`enforce ${ALLOW_FROM_LABEL}`);
 }
 
 function checkOption(option: string, value: string, leastMtu: number): void {

@@ -1,3 +1,4 @@
+import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import test from 'ava';
 import { HealthBook } from '../../../agent/container/health-book.ts';
 import { VolumeClaims } from '../../../agent/container/volume-claims.ts';
@@ -25,6 +26,7 @@ function manager(
   const { clock = new ManualClock(), save = async () => undefined } = deps;
   const { dataPlane = new FakeDataPlane() } = deps;
   return new TaskManager({
+    hostNetworks: fakeHostNetworks(),
     runtime: runtime as unknown as Runtime,
     images: new FakeImages() as unknown as Images,
     gate: { admit: async () => undefined },

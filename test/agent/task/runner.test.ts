@@ -1,3 +1,4 @@
+import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import test from 'ava';
 import { HealthBook } from '../../../agent/container/health-book.ts';
 import { VolumeClaims } from '../../../agent/container/volume-claims.ts';
@@ -48,7 +49,8 @@ function setUp() {
     },
     secret: () => undefined,
     config: () => undefined,
-    networkName: (id) => id,
+    network: () => undefined,
+    hostNetworks: fakeHostNetworks(),
     newContainerId: () => `container${++next}`,
     registryAuth: () => undefined,
     report: (_id, status) => reports.push(status),

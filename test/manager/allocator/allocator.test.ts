@@ -401,3 +401,16 @@ test('addresses of a write whose outcome is unknown are not given to others befo
   t.deepEqual(loop.addressesOf(two.id), ['10.5.0.6/29'], 'settled by the write of the refusal');
   await loop.stop();
 });
+
+test('a node-local network has no subnet or VIP, and its tasks no address', async (t) => {
+  const lan = networkFixture({ spec: { name: 'lan', driver: 'macvlan' } });
+  const service = onNetwork(lan);
+  const task = taskOf(service, { status: { state: TaskState.NEW } });
+  const the = await allocating({ network: [lan], service: [service], task: [task] });
+  await the.rest();
+  t.is(the.network(lan.id).vni, 0);
+  t.deepEqual(the.service(service.id).endpoint?.virtualIps ?? [], []);
+  t.deepEqual(the.task(task.id).networks, [{ networkId: lan.id, addresses: [], aliases: [] }]);
+  t.is(the.task(task.id).status?.state, TaskState.PENDING);
+  await the.stop();
+});

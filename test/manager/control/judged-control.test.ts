@@ -353,3 +353,11 @@ test('a secret of a driver needs the right to use hosts', async (t) => {
   await t.throwsAsync(() => the.by(operator).create(request), { code: 'permission-denied' });
   t.is(nameOf(await the.by({ ...operator, mayUseHosts: true }).create(request)), 'shop_key');
 });
+
+test('an operator creates overlay networks, but none on links of the hosts', async (t) => {
+  const the = await setUp();
+  const create = (driver: string) =>
+    the.by(operator).create({ object: object('network', { name: `shop_${driver}`, driver }) });
+  await create('overlay');
+  t.true(isDenied(await t.throwsAsync(() => create('macvlan'))));
+});

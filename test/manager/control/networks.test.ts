@@ -25,9 +25,25 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
   ],
   [{ name: 'host' }, 'operation is not permitted on predefined host network', 'permission-denied'],
   [
-    { driver: 'macvlan' },
-    'network driver "macvlan" is not supported for cluster networks: use overlay',
+    { driver: 'weave' },
+    'network driver "weave" is not supported for cluster networks: use overlay, bridge, macvlan or ipvlan',
     'unimplemented',
+  ],
+  [
+    { configFrom: 'c' },
+    'an overlay network cannot have --config-from: use bridge, macvlan or ipvlan',
+  ],
+  [
+    { driver: 'bridge', ingress: true },
+    'a bridge network cannot be the ingress network: use --driver overlay',
+  ],
+  [
+    { driver: 'macvlan', driverOptions: { encrypted: '' } },
+    'a macvlan network cannot be encrypted: use --driver overlay',
+  ],
+  [
+    { driver: 'bridge', labels: { 'shoal.allow-from': 'web' } },
+    'a bridge network cannot enforce shoal.allow-from: use --driver overlay',
   ],
   [
     { ingress: true, driverOptions: { encrypted: '' } },
@@ -116,6 +132,9 @@ test('a network with IPv6 waits until all managers know of it', async (t) => {
   const spec = { name: 'six', ipv6: true, ipam: [{ subnet: 'fd00:9::/64' }] };
   await t.throwsAsync(createNetwork(spec), {
     message: /^manager h1 has an earlier version of Shoal, which knows no networks with IPv6/,
+  });
+  await t.throwsAsync(createNetwork({ name: 'lan', driver: 'macvlan' }), {
+    message: /knows no bridge, macvlan and ipvlan networks/,
   });
   const description = { ...old.description, features: [IPV6_FEATURE] } as NodeDescription;
   const known = store.get('node', old.id) ?? old;

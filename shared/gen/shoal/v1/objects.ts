@@ -680,7 +680,7 @@ export interface IpamConfig_AuxAddressesEntry {
 export interface NetworkSpec {
   name: string;
   labels: { [key: string]: string };
-  /** overlay (host and bridge are predefined and local). */
+  /** overlay; or bridge, macvlan or ipvlan, which each host makes for itself. */
   driver: string;
   driverOptions: { [key: string]: string };
   internal: boolean;
@@ -688,6 +688,8 @@ export interface NetworkSpec {
   ingress: boolean;
   ipv6: boolean;
   ipam: IpamConfig[];
+  /** Not for overlay: the config-only network of each host that has the addresses and options. */
+  configFrom?: string | undefined;
 }
 
 export interface NetworkSpec_LabelsEntry {
@@ -7550,6 +7552,7 @@ function createBaseNetworkSpec(): NetworkSpec {
     ingress: false,
     ipv6: false,
     ipam: [],
+    configFrom: undefined,
   };
 }
 
@@ -7581,6 +7584,9 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
     }
     for (const v of message.ipam) {
       IpamConfig.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.configFrom !== undefined) {
+      writer.uint32(82).string(message.configFrom);
     }
     return writer;
   },
@@ -7676,6 +7682,14 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
             message.ipam.push(IpamConfig.decode(reader, reader.uint32()));
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.configFrom = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7718,6 +7732,7 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
     message.ingress = object.ingress ?? false;
     message.ipv6 = object.ipv6 ?? false;
     message.ipam = object.ipam?.map((e) => IpamConfig.fromPartial(e)) || [];
+    message.configFrom = object.configFrom ?? undefined;
     return message;
   },
 };

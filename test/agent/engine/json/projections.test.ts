@@ -9,7 +9,11 @@ import {
 import { configJson, secretJson, secretSpec } from '../../../../agent/engine/json/files.ts';
 import { humanDuration, humanSize, progressBar } from '../../../../agent/engine/json/human.ts';
 import { historyJson, imageJson } from '../../../../agent/engine/json/image.ts';
-import { networkJson, networkRequest, overlaySpec } from '../../../../agent/engine/json/network.ts';
+import {
+  clusterNetworkSpec,
+  networkJson,
+  networkRequest,
+} from '../../../../agent/engine/json/network.ts';
 import { nodeJson, nodeSpec } from '../../../../agent/engine/json/node.ts';
 import { statsJson } from '../../../../agent/engine/json/stats.ts';
 import { taskJson } from '../../../../agent/engine/json/task.ts';
@@ -211,7 +215,7 @@ test('a config shows its data, a secret never', (t) => {
 });
 
 test('a network body becomes a spec; what it cannot have is refused by name', (t) => {
-  const create = (body: unknown) => overlaySpec(networkRequest.decode(body, ''));
+  const create = (body: unknown) => clusterNetworkSpec(networkRequest.decode(body, ''));
   const spec = create({
     Name: 'n',
     Driver: 'overlay',
@@ -223,8 +227,7 @@ test('a network body becomes a spec; what it cannot have is refused by name', (t
   t.like(spec, { name: 'n', driver: 'overlay', driverOptions: { encrypted: '' } });
   t.is(spec.ipam[0]?.subnet, '10.9.0.0/24');
   for (const [body, field] of [
-    [{ ConfigFrom: { Network: 'x' } }, 'ConfigFrom.Network'],
-    [{ ConfigOnly: true }, 'ConfigOnly'],
+    [{ ConfigFrom: { Network: 'x' }, EnableIPv6: true }, 'configuration network "x"'],
     [{ IPAM: { Driver: 'dhcp' } }, 'IPAM.Driver'],
     [{ EnableIPv4: false }, 'EnableIPv4'],
   ] as const) {

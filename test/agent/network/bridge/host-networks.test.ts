@@ -187,3 +187,46 @@ test('a VLAN that a network names as its parent is made, and goes with the last 
   });
   await networks.close();
 });
+
+test('a node-local network comes with its first task, and goes with its last', async (t) => {
+  const { kernel, networks } = controller();
+  const plain = { labels: {}, options: {}, internal: false, ipv6: false, pools: [] };
+  const definition = { ...plain, name: 'lan', driver: 'macvlan', configFrom: 'conf' } as const;
+  const task = (name: string) => ({
+    ...attachment(name),
+    endpoints: [{ network: 'z'.repeat(25), definition }],
+    sharedNamespace: `task-${name}`,
+  });
+  await t.throwsAsync(networks.attach(task('one'), soon()), {
+    message: /"conf" does not exist on this host/,
+  });
+  const pools = [{ subnet: '10.8.0.0/24', range: '10.8.0.16/31', gateway: '', auxAddresses: {} }];
+  await networks.create({
+    ...plain,
+    name: 'conf',
+    driver: 'null',
+    configOnly: true,
+    options: { parent: 'eth0' },
+    pools,
+  });
+  for (const [name, address] of [
+    ['one', '10.8.0.16/24'],
+    ['two', '10.8.0.17/24'],
+  ] as const) {
+    t.is((await networks.attach(task(name), soon())).endpoints[0]?.address, address);
+  }
+  await t.throwsAsync(networks.attach(task('three'), soon()), {
+    message: /no available IPv4 addresses/,
+  });
+  await networks.detach(task('one').containerId);
+  await t.throwsAsync(networks.remove('conf'), { message: /in use by network lan/ });
+  await networks.detach(task('two').containerId);
+  await networks.remove('conf');
+  t.is(networks.list().length, 3);
+  t.deepEqual(
+    kernel.commands.filter((line) => /^netns |^route replace 127/.test(line)),
+    [],
+    "namespace and resolver are the data plane's",
+  );
+  await networks.close();
+});
