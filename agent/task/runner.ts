@@ -37,7 +37,13 @@ import type { OwnTables } from './own-tables.ts';
 import { runPreStop } from './pre-stop.ts';
 import { type Note, Preparation } from './preparation.ts';
 import { type FileContent, fileContents, type HostFacts, specOf } from './template.ts';
-import { unwireTask, type WiredContainer, type WiringDeps, wireTask } from './wiring.ts';
+import {
+  boundPorts,
+  unwireTask,
+  type WiredContainer,
+  type WiringDeps,
+  wireTask,
+} from './wiring.ts';
 
 /** How the runner sees the rest of the agent. */
 export type RunnerDeps = Readonly<{
@@ -109,6 +115,7 @@ export class TaskRunner {
     this.#task = task;
     this.#containerId = existing?.config.id;
     this.#hostname = existing?.config.hostname;
+    if (existing !== undefined) this.#ports = boundPorts(existing.config);
     this.update(task, drainWaitsFor);
     this.done = this.#run(existing);
   }

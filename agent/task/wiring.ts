@@ -1,7 +1,7 @@
 // A task's networks have two makers: the data plane for overlays, the host's own networks for node-local ones.
 // The data plane owns the namespace, the resolver and the host ports, unless the task is on node-local networks alone.
 import { ShoalError } from '../../shared/errors.ts';
-import type { Network, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Network, PortConfig, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { withoutPrefix } from '../../shared/model/cidr.ts';
 import { isLocalDriver } from '../../shared/model/node-local.ts';
 import { taskName } from '../../shared/model/task-name.ts';
@@ -77,6 +77,17 @@ export async function unwireTask(
 ): Promise<void> {
   await deps.hostNetworks.detach(containerId);
   await deps.dataPlane.detach(taskId);
+}
+
+/** The host ports that a container was given, dynamic ones too. */
+export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
+  return ports.map(({ protocol, target, published }) => ({
+    name: '',
+    protocol,
+    targetPort: target,
+    publishedPort: published,
+    publishMode: 'host',
+  }));
 }
 
 /** Whether the data plane has no part in this container. */

@@ -1,4 +1,3 @@
-import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import test from 'ava';
 import { HealthBook } from '../../../agent/container/health-book.ts';
 import { VolumeClaims } from '../../../agent/container/volume-claims.ts';
@@ -11,6 +10,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { taskStateName } from '../../../shared/model/task-state.ts';
+import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../support/manual-clock.ts';
 import { taskFixture } from '../../support/objects.ts';
 import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
@@ -531,4 +531,17 @@ test('a task that is in no back-end set stops at once, whatever the drain delay'
   runner.update(stopped(task));
   await settle();
   t.is(runtime.log.at(-1), 'kill 15');
+});
+
+test('an adopted task still reports its host ports', async (t) => {
+  const { deps, reports, runtime } = setUp();
+  const { config, state } = existing('running');
+  const container = {
+    config: { ...config, ports: [{ protocol: 'tcp', target: 80, published: 39_429 }] },
+    state,
+  };
+  runtime.put(container);
+  new TaskRunner(deps, wanted(), container);
+  await settle();
+  t.like(reports.at(-1)?.ports, [{ targetPort: 80, publishedPort: 39_429, publishMode: 'host' }]);
 });
