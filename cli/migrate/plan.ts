@@ -58,13 +58,32 @@ function chosenMembers(
   const all: Member[] = [
     ...services.map((one) => serviceMember(one, old, now, options)),
     ...containers.map((one) => containerMember(one, old, now, besideOld)),
-  ];
+  ].map((one) => withLans(one, old));
   const { only } = options;
   const missing = only.filter((name) => !all.some(({ title }) => title === name));
   if (missing.length > 0) {
     throw new Error(`no service or container there is called ${missing.join(', ')}`);
   }
   return only.length === 0 ? all : all.filter(({ title }) => only.includes(title));
+}
+
+/** On macvlan and ipvlan both engines would give out the same addresses on one wire: all members of such a network move together. */
+function withLans(member: Member, { networks }: OldWorld): Member {
+  const lans = networks
+    .filter(
+      ({ Name, Driver }) =>
+        ['macvlan', 'ipvlan'].includes(Driver) && member.networks.includes(Name),
+    )
+    .map(({ Name }) => `network ${Name}`);
+  return {
+    ...member,
+    shares: [...member.shares, ...lans],
+    ports: [...member.ports, ...lans.map((lan) => `addresses on ${lan}`)],
+    notes: [
+      ...member.notes,
+      ...lans.map((lan) => `move all on ${lan} at once, or addresses clash`),
+    ],
+  };
 }
 
 function chosenNetworks(

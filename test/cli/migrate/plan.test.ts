@@ -399,3 +399,28 @@ test('a volume remembers whom it was copied from', (t) => {
 test('an unknown name is refused', (t) => {
   t.throws(() => planned({ services: [web] }, {}, { only: ['wbe'] }), { message: /wbe/ });
 });
+
+test('services on macvlan come after their configuration, together, and never beside the old ones', (t) => {
+  const TaskTemplate = { Networks: [{ Target: 'lan' }] };
+  const old = {
+    services: ['a', 'b'].map((name) => service(name, {}, { TaskTemplate })),
+    networks: [
+      network('lan', { Driver: 'macvlan', ConfigFrom: { Network: 'range' } }),
+      network('range', { Driver: 'null', Scope: 'local', ConfigOnly: true }),
+    ],
+  };
+  t.deepEqual(planned(old, {}, { only: ['a'] }), [
+    'network range make',
+    'network lan make: each host needs its range: run this command there first',
+    'service a wait: the old one has addresses on network lan: use --stop-old, which stops it first',
+  ]);
+  const { groups, networks } = plan({ ...OLD, ...old }, NEW, { ...OPTIONS, ...STOP });
+  t.deepEqual(
+    groups.map(({ services }) => services.length),
+    [2],
+  );
+  t.like(networks, [
+    { job: { body: { ConfigOnly: true } } },
+    { job: { body: { Scope: 'swarm', ConfigFrom: { Network: 'range' } } } },
+  ]);
+});
