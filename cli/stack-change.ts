@@ -8,7 +8,10 @@ import { isTree, PlaceError, type Tree } from '../shared/compose/reader.ts';
 import { IMAGE_LABEL, type ServiceSpec, STACK_LABEL } from '../shared/compose/spec.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../shared/compose/stack.ts';
 import { writeStack } from '../shared/compose/write-stack.ts';
+import { parseAutoscaleLabels } from '../shared/model/autoscale-labels.ts';
+import { parseCronLabels } from '../shared/model/cron-labels.ts';
 import { withTag } from '../shared/model/image-digest.ts';
+import { labelWarnings } from '../shared/model/service-labels.ts';
 import { buildsOfCompose } from './compose-file.ts';
 import {
   earlierVersions,
@@ -54,7 +57,7 @@ export async function stackChange(
 ): Promise<StackChange> {
   const { tree, reading } = project;
   const stackWith = (images: ReadonlyMap<string, string>) =>
-    reading(() => readStack(withImages(tree, images), stack));
+    reading(() => withCheckedLabels(readStack(withImages(tree, images), stack), stack));
   // Builds take long: what is wrong with the file is told before.
   if (build) stackWith(presentImages(project, stack, []));
   const images = await build?.();
@@ -94,6 +97,11 @@ export async function stackChange(
     notes: [
       ...project.notes.map(noteText),
       ...files.notes,
+      ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
+        labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
+          (warning) => `${Name}: ${warning}`,
+        ),
+      ),
       ...(images === undefined && built.size > 0
         ? [
             `built when they are deployed, so their images may change: ${[...built.keys()].join(', ')}`,
@@ -104,6 +112,19 @@ export async function stackChange(
     others,
     outdated: files.outdated,
   };
+}
+
+/** The managers would refuse a wrong `x-cron` or `x-autoscale` only after a part of the stack is deployed. */
+function withCheckedLabels(read: Stack, stack: string): Stack {
+  for (const { Name, Labels } of read.services) {
+    const errors = [parseCronLabels, parseAutoscaleLabels].flatMap((parse) => {
+      const result = parse(Labels ?? {});
+      return result?.ok === false ? result.errors : [];
+    });
+    if (errors.length > 0)
+      throw new PlaceError(`services.${Name.slice(stack.length + 1)}`, errors.join('; '));
+  }
+  return read;
 }
 
 /** The images that services with `build` have now, or else will be named by. */

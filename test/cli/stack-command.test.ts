@@ -106,6 +106,23 @@ test.serial('a file that is wrong is refused before anything is built', async (t
   });
 });
 
+test.serial('a wrong x-cron or x-autoscale is refused before anything is deployed', async (t) => {
+  for (const [key, message] of [
+    ['x-cron: "99 3 * * *"', /wrong.yaml:3: services.b: cron.schedule/],
+    ['x-autoscale: {mux: 4}', /wrong.yaml:3: services.b: autoscale.mux is unknown/],
+  ] as const) {
+    await writeFile(
+      join(folder, 'wrong.yaml'),
+      `services:\n  a: {image: a}\n  b: {image: b, ${key}}`,
+    );
+    await t.throwsAsync(
+      shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'wrong.yaml', 'wrong'),
+      { message },
+    );
+    t.notRegex(await docker('service', 'ls'), /wrong_/);
+  }
+});
+
 test.serial('a config that no service uses is there once after a rotation', async (t) => {
   const file = join(folder, 'settings');
   await writeFile(file, 'one');

@@ -12,6 +12,7 @@ import {
   type StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { effectiveAutoscale } from '../../../shared/model/autoscale-labels.ts';
+import { labelWarnings } from '../../../shared/model/service-labels.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import { withOneImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -137,7 +138,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   const created = await deps.access.control(call.caller).create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
-  return json({ ID: service.id, Warnings: autoscaleWarnings(spec, undefined, service) }, 201);
+  return json({ ID: service.id, Warnings: warningsOf(spec, undefined, service) }, 201);
 }
 
 async function createdBy(deps: EngineDeps, call: Call) {
@@ -152,7 +153,19 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   const updated = await deps.access.control(call.caller).update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   const isTold = after !== undefined && !request.rollback;
-  return json({ Warnings: isTold ? autoscaleWarnings(spec, before, after) : null });
+  return json({ Warnings: isTold ? warningsOf(spec, before, after) : null });
+}
+
+function warningsOf(
+  spec: ServiceSpec,
+  before: Service | undefined,
+  after: Service,
+): string[] | null {
+  const all = [
+    ...(autoscaleWarnings(spec, before, after) ?? []),
+    ...labelWarnings(spec.labels, spec.task?.container?.labels),
+  ];
+  return all.length > 0 ? all : null;
 }
 
 async function updateBy(deps: EngineDeps, call: Call) {

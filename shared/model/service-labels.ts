@@ -1,0 +1,30 @@
+import { nearest } from '../nearest.ts';
+import { ALLOW_FROM_LABEL } from './allow-from.ts';
+import { DRAIN_DELAY_LABEL } from './drain-delay.ts';
+import { PARTITION_LABEL } from './partition.ts';
+import { PRE_STOP_LABEL } from './rollout-labels.ts';
+
+/** Labels that belong to no family such as `shoal.place-`, whose unknown members are refused. */
+const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
+const FAMILIES = /^shoal\.(place|update|rebalance)-/;
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Names labels that look like ours and have no effect: a misspelled policy would leave a service open unnoticed. */
+export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): string[] {
+  const misspelled = Object.keys(ofService).flatMap((label) => {
+    const meant = nearest(label, SINGLE_LABELS);
+    return meant === undefined || meant === label
+      ? []
+      : `label ${label} has no effect: did you mean ${meant}?`;
+  });
+  const misplaced = Object.keys(ofContainer)
+    .filter(
+      (label) => (SINGLE_LABELS.includes(label) || FAMILIES.test(label)) && !(label in ofService),
+    )
+    .map(
+      (label) =>
+        `label ${label} has no effect on containers: use --label, or deploy.labels in a compose file`,
+    );
+  return [...misspelled, ...misplaced];
+}
