@@ -233,7 +233,7 @@ const promote = command({
   takes: 'SERVICE',
   examples: ['shoal service promote web'],
   async run({ engine, rest }) {
-    printLine(`all tasks of ${await rollout(engine, rest, 'promote')} are updated`);
+    printLine(`the update of ${await rollout(engine, rest, 'promote')} goes on with all tasks`);
   },
 });
 
@@ -285,7 +285,9 @@ const rebalance = command({
       printLine(`${name} is as even as the room on the nodes allows`);
       return;
     }
-    printLine(`${Tasks.length} ${Tasks.length === 1 ? 'task' : 'tasks'} of ${name} move`);
+    printLine(
+      Tasks.length === 1 ? `1 task of ${name} moves` : `${Tasks.length} tasks of ${name} move`,
+    );
     if (!flags.detach) await moved(engine, ID, Tasks);
   },
 });

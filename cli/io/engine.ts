@@ -238,7 +238,8 @@ async function readAll(response: IncomingMessage): Promise<string> {
 function messageIn(text: string): string {
   try {
     const { message } = JSON.parse(text) as { message?: string };
-    return message ?? text;
+    // The prefix is for Docker's clients, which look for it.
+    return (message ?? text).replace(/^rpc error: code = \w+ desc = /, '');
   } catch {
     // Not JSON: then the text itself is the message.
     return text;

@@ -119,7 +119,11 @@ function findFile(
   const actual = found?.spec?.name ?? '';
   // Both given must mean the same: a secret made anew under its old name is another secret.
   if (found === undefined || (name !== '' && name !== actual)) {
-    throw invalid(`${kind} not found: ${name || id}`);
+    const isReplaced = found === undefined && view.byName(kind, name) !== undefined;
+    const hint = isReplaced
+      ? ': it was rotated or created anew, and its earlier content is gone'
+      : '';
+    throw invalid(`${kind} not found: ${name || id}${hint}`);
   }
   return { id: found.id, name: actual };
 }
