@@ -93,6 +93,8 @@ function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
   if (here !== undefined && !here.isEmpty) {
     const copy = here.labels[COPY];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
+    // Left by a rollback: a successor must not start on it while the old one has newer files.
+    if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
     if (copy === undefined || isBusy || !isOutdated) return 'there';
     return here.isUsed ? 'used-here' : 'make';
   }

@@ -172,6 +172,18 @@ for (const [title, old, now, options, expected] of [
     ['volume data there'],
   ],
   [
+    'after a rollback nothing starts on the outdated copy',
+    dbWorld,
+    {
+      volumes: new Map([['data', { labels: { [COPY]: 'whole' }, isEmpty: false, isUsed: false }]]),
+    },
+    {},
+    [
+      'volume data wait: in use by service db: use --stop-old, or --live for a copy whose files may not fit together',
+      'service db wait: its volume data waits',
+    ],
+  ],
+  [
     'a copy that was begun is made again',
     { volumes: [volume('data')] },
     { volumes: new Map([['data', { labels: { [COPY]: 'whole' }, isEmpty: true, isUsed: false }]]) },
