@@ -73,7 +73,11 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
 function ownMount(mount: ContainerMount): OciMount | undefined {
   switch (mount.type) {
     case 'bind': {
-      const options = [mount.recursive ? 'rbind' : 'bind', mount.propagation || 'rprivate'];
+      const propagation = mount.propagation || 'rprivate';
+      // With a recursive propagation crun binds recursively, too.
+      const options = mount.recursive
+        ? ['rbind', propagation]
+        : ['bind', propagation.replace(/^r/, '')];
       return {
         destination: clean(mount.target),
         type: 'bind',

@@ -121,7 +121,7 @@ test('mounts come in the order of their depth, and replace the default ones', (t
     mounts.filter(({ destination }) => destination === '/etc/hosts').map(({ source }) => source),
     ['/h'],
   );
-  t.deepEqual(mounts[at('/etc/hosts')]?.options, ['bind', 'rslave']);
+  t.deepEqual(mounts[at('/etc/hosts')]?.options, ['bind', 'slave']);
 });
 
 test('what cannot run is refused with words', (t) => {
