@@ -1,5 +1,11 @@
-import { ShoalError } from '../../shared/errors.ts';
-import type { Config, ConfigSpec, Secret, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { messageOf, ShoalError } from '../../shared/errors.ts';
+import {
+  type Config,
+  type ConfigSpec,
+  type Secret,
+  type ServiceSpec,
+  Task,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { slotText, taskName } from '../../shared/model/task-name.ts';
 import { templateError } from '../template/error.ts';
 import { expand } from '../template/expand.ts';
@@ -30,6 +36,37 @@ export function templateData(task: Task, host: HostFacts): Fields {
     }),
     Task: new Fields({ ID: task.id, Name: taskName(task), Slot: slotText(task) }),
   });
+}
+
+/** Throws ShoalError `invalid-argument` for a template that each task of the service would be rejected for. */
+export function checkTemplates({ name, labels, task }: ServiceSpec): void {
+  const { hostname = '', env = [], mounts = [] } = task?.container ?? {};
+  // As long as a host name may be: templates may cut it.
+  const any = 'x'.repeat(64);
+  const data = templateData(
+    Task.fromPartial({
+      id: any,
+      nodeId: any,
+      serviceId: any,
+      serviceName: name || any,
+      serviceLabels: labels,
+    }),
+    { nodeId: any, hostname: any, architecture: any, os: any, address: any },
+  );
+  const check = (place: string, ...texts: string[]) => {
+    try {
+      for (const text of texts) expand(text, data);
+    } catch (cause) {
+      throw new ShoalError('invalid-argument', `cannot expand ${place}: ${messageOf(cause)}`, {
+        cause,
+      });
+    }
+  };
+  check('the hostname', hostname);
+  for (const entry of env) check(`the variable ${entry.split('=')[0]}`, entry);
+  for (const { source, target, volume } of mounts) {
+    check(`the mount ${target}`, source, target, ...Object.values(volume?.driverOptions ?? {}));
+  }
 }
 
 /** Secrets and configs of this node, by id. */

@@ -13,6 +13,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { effectiveAutoscale } from '../../../shared/model/autoscale-labels.ts';
 import { labelWarnings } from '../../../shared/model/service-labels.ts';
+import { checkTemplates } from '../../task/template.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import { withOneImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -143,6 +144,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
 
 async function createdBy(deps: EngineDeps, call: Call) {
   const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
+  checkTemplates(given);
   const spec = await withOneImage(deps, given, authOf(call), call.signal);
   const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
   return { spec, object };
@@ -178,6 +180,7 @@ async function updateBy(deps: EngineDeps, call: Call) {
   }
   const before = await deps.access.control(call.caller).get('service', call.params.id ?? '');
   const { id } = before;
+  if (rollback === '') checkTemplates(given);
   const spec = await withOneImage(deps, given, authOf(call), call.signal, before);
   const request: UpdateRequest = {
     id,
