@@ -1,8 +1,9 @@
 import { ShoalError } from '../../shared/errors.ts';
-import type {
-  ContainerSpec,
-  ResourceRequirements,
-  Task,
+import {
+  type ContainerSpec,
+  Mount,
+  type ResourceRequirements,
+  type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
@@ -75,6 +76,22 @@ export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
         ]),
       ),
     }));
+}
+
+/** The task with an anonymous volume after its own mounts for each `VOLUME` of the image that it mounts nothing on. */
+export function withImageVolumes(task: Task, host: HostFacts, { config }: Image): Task {
+  const spec = containerSpec(task);
+  const context = templateData(task, host);
+  const clean = (path: string) => `/${path.split('/').filter(Boolean).join('/')}`;
+  const targets = new Set(config.volumes.map(clean));
+  for (const { target } of spec.mounts) targets.delete(clean(expand(target, context)));
+  targets.delete('/');
+  if (task.spec === undefined || targets.size === 0) return task;
+  const added = [...targets].map((target) => Mount.fromPartial({ type: 'volume', target }));
+  return {
+    ...task,
+    spec: { ...task.spec, container: { ...spec, mounts: [...spec.mounts, ...added] } },
+  };
 }
 
 export type ConfigInputs = Readonly<{

@@ -29,6 +29,7 @@ import {
   type VolumeMount,
   type VolumeRequest,
   volumeRequests,
+  withImageVolumes,
 } from './container-config.ts';
 import { Drain } from './drain.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
@@ -202,6 +203,17 @@ export class TaskRunner {
     const steps = new Preparation(deps.clock, (waiting) =>
       this.#report(TaskState.PREPARING, 'preparing', waiting),
     );
+    const makeVolumes = (requests: readonly VolumeRequest[]) =>
+      steps.during('making its volumes', () =>
+        Promise.all(
+          requests.map(async (request) => {
+            deps.volumeClaims.add(id, [request.name]);
+            const made = await deps.volumes.ensure(request.name, request);
+            deps.volumeClaims.add(id, [made.name]);
+            return made;
+          }),
+        ),
+      );
     try {
       const [image, wiring, volumes] = await Promise.all([
         // Not patiently: a registry that does not answer is a reason the operator must see, and the task's
@@ -216,22 +228,15 @@ export class TaskRunner {
         steps.during('connecting to its networks', (note) =>
           this.#patiently(() => this.#attach({ id }), note),
         ),
-        steps.during('making its volumes', () =>
-          Promise.all(
-            volumeRequests(this.#task, deps.host).map(async (request) => {
-              deps.volumeClaims.add(id, [request.name]);
-              const made = await deps.volumes.ensure(request.name, request);
-              deps.volumeClaims.add(id, [made.name]);
-              return made;
-            }),
-          ),
-        ),
+        makeVolumes(volumeRequests(this.#task, deps.host)),
       ]);
+      const task = withImageVolumes(this.#task, deps.host, image);
+      volumes.push(...(await makeVolumes(volumeRequests(task, deps.host).slice(volumes.length))));
       const files = await steps.during('fetching its secrets and configs', (note) =>
         this.#files(note),
       );
       const config = containerConfig({
-        task: this.#task,
+        task,
         containerId: id,
         nowMs: deps.clock.now(),
         host: deps.host,
