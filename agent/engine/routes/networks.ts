@@ -212,7 +212,12 @@ async function createInCluster(
     .create({ kind: { $case: 'network', value: Network.fromPartial({ spec }) } })
     .catch((error: unknown) => {
       // Docker tells a taken name in the words of its own networks, not in the control plane's.
-      if (error instanceof HttpError && isShoalError(error.cause, 'already-exists')) {
+      // A second ingress network is refused with the same code, whatever its name.
+      if (
+        !spec.ingress &&
+        error instanceof HttpError &&
+        isShoalError(error.cause, 'already-exists')
+      ) {
         throw nameTaken(spec.name);
       }
       throw error;
