@@ -16,6 +16,7 @@ test.before(async () => {
     `services: {one: {image: "${IMAGE}", command: sleep 1d}, two: {image: "${IMAGE}", command: sleep 1d}}`,
   );
   writeFileSync(`${FILES}/less.yaml`, `services: {one: {image: "${IMAGE}", command: sleep 1d}}`);
+  writeFileSync(`${FILES}/big`, Buffer.alloc(1_024_000));
   first = await cluster.alone('h1');
   second = await cluster.add('h2');
 });
@@ -67,6 +68,14 @@ const CLUSTER = (): readonly Row[] => [
   ['node inspect self --format {{json .Spec.Labels}}', /^{"zone":"a"}$/],
   ['node inspect --pretty self', /Hostname:\s+h1/],
   ['node ls --filter node.label=zone=a --quiet', /^\w{25}$/],
+  [
+    'node ls --filter membership=accepted --filter name=h1 --format {{.ManagerStatus}},{{.TLSStatus}}',
+    /^Leader,Ready$/,
+  ],
+  ['node ls --filter label=zone=a --quiet', /^$/],
+  ['node promote h1', /already a manager/],
+  ['node rm h1', /must be demoted/],
+  ['swarm update --cert-expiry 1m', /minimum certificate expiry/],
   ['node ls --filter role=worker --format {{.Hostname}}', /^$/],
 ];
 
@@ -91,7 +100,49 @@ const OBJECTS: readonly Row[] = [
   ['network disconnect --force flags one', /^$/],
   ['network connect --ip 10.70.0.201 --alias uno --gw-priority 5 flags one', /^$/],
   ['exec one nslookup uno.', /10\.70\.0\.201/],
+  [
+    'network create --config-only --ipv6 --subnet 10.71.0.0/24 --subnet fd00:71::/64 conf',
+    /^\w{64}$/,
+  ],
+  ['network create --config-from conf made', /^\w{64}$/],
+  ['network inspect made --format {{json .}}', /10\.71\.0\.0.*"ConfigFrom":{"Network":"conf"}/],
+  [
+    `network connect --ip6 fd00:71::7 --link one:myself --link-local-ip 169.254.9.9
+     --driver-opt com.docker.network.endpoint.ifname=made0 made one`,
+    /^$/,
+  ],
+  ['exec one ip -6 address show made0', /fd00:71::7/],
+  ['exec one ip -4 address show made0', /169\.254\.9\.9/],
+  ['exec one nslookup myself.', /10\.71\.0\.2/],
   ['rm --force one', /^one$/],
+  ['network ls --filter scope=local --filter type=custom --format {{.Name}}', /^conf\nmade$/],
+  ['network rm conf', /is in use by network made/],
+  ['network rm --force made conf missing', /^made\nconf$/],
+  ['network create --driver overlay --ingress second', /ingress network .* is already present/],
+  ['network create --driver overlay --ipam-opt a=b other', /not supported yet: IPAM.Options/],
+  ['volume create --driver local --opt type=tmpfs --opt device=tmpfs --label a=b kept', /^kept$/],
+  ['volume ls --filter dangling=true --filter driver=local --filter name=kept --quiet', /^kept$/],
+  ['volume ls --cluster', /^VOLUME NAME +GROUP.*STATUS$/],
+  ['volume ls --format {{.Name}}', /^kept$/],
+  ['volume update --availability drain kept', /can only update cluster volumes/],
+  ['volume rm --force kept', /^kept$/],
+  ['volume create --label a=b unused', /^unused$/],
+  ['volume prune --all --force --filter label=a=b', /Deleted Volumes:\nunused/],
+  ...[
+    '--group a',
+    '--scope multi',
+    '--sharing all',
+    '--type mount',
+    '--availability pause',
+    '--required-bytes 1m',
+    '--limit-bytes 1m',
+    '--group a --topology-required a=b',
+    '--group a --topology-preferred a=b',
+    '--group a --secret a=b',
+  ].map((flag): Row => [`volume create ${flag} csi`, /not supported yet: ClusterVolumeSpec/]),
+  [`secret create big ${FILES}/big`, /less than 512000 bytes/],
+  [`config create big ${FILES}/big`, /less than 1024000 bytes/],
+  [`config create ${'a'.repeat(65)} ${FILES}/text`, /only 64/],
   ['network prune --force --filter label=a=b', /Deleted Networks:\nflags/],
   [`secret create --label a=b --template-driver golang text ${FILES}/text`, /^\w{25}$/],
   [`config create --label a=b --template-driver golang text ${FILES}/text`, /^\w{25}$/],
@@ -117,7 +168,16 @@ const OBJECTS: readonly Row[] = [
   ['service ps --filter desired-state=running --no-trunc --format {{.Node}} reads', /^h1$/],
   ['service ps --no-resolve --quiet reads', /^\w+$/],
   ['service scale --detach reads=0', /reads scaled to 0/],
+  ['service rollback --detach --quiet reads', /^reads$/],
+  ['service inspect --format {{.Spec.Mode.Replicated.Replicas}} reads', /^1$/],
+  ['secret inspect --pretty text', /Name:\s+text/],
+  ['secret inspect --format {{len .Spec.Data}} text', /^0$/],
+  ['config inspect --pretty text', /on {{.Node.Hostname}}/],
+  ['config inspect --format {{.Spec.Templating.Name}} text', /^golang$/],
+  ['secret rm text', /in use by .*reads/],
+  ['config rm text', /in use by .*reads/],
   ['service rm reads', /^reads$/],
+  [`stack config --skip-interpolation --compose-file ${FILES}/less.yaml`, /services:\n +one:/],
   [
     `stack deploy --detach=false --quiet --resolve-image never --compose-file ${FILES}/stack.yaml s`,
     /^/,
@@ -146,6 +206,7 @@ const LEAVING: readonly Row[] = [
   ['node inspect h2 --format {{.Spec.Availability}}', /^pause$/],
   ['node ps --filter desired-state=running --no-resolve --no-trunc --quiet h2', /^$/],
   ['node ps --format {{.Name}} h2', /^$/],
+  ['node demote h1', /last manager/],
   ['node rm --force h2', /^h2$/],
   ['swarm leave', /--force/],
   ['swarm leave --force', /Node left the swarm/],
@@ -156,8 +217,6 @@ const ELSEWHERE: Readonly<Record<string, readonly string[]>> = {
   'swarm init': ['external-ca', 'force-new-cluster'], // as of `swarm update`; membership.test.ts
   'swarm ca': ['ca-cert', 'ca-key', 'external-ca'], // trust.test.ts
   'swarm unlock-key': ['rotate'], // autolock.test.ts
-  'network create': ['ingress', 'config-from', 'config-only', 'ipam-opt'], // networks.test.ts; refused below
-  'network connect': ['driver-opt', 'ip6', 'link', 'link-local-ip'], // of networks of one host
   'service logs': ['follow'], // tasks.test.ts
 };
 

@@ -92,7 +92,7 @@ test.serial('a Swarm moves with all that its services need, and back', async (t)
   await cluster.ok(docker, `node update --label-add disk=ssd ${here.name}`);
   await cluster.ok(
     docker,
-    'service create -d --no-resolve-image --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --mount type=volume,source=files,target=/files',
+    'service create -d --no-resolve-image --stop-signal KILL --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --mount type=volume,source=files,target=/files',
     IMAGE,
   );
   const answer = () => cluster.fetchFrom(here, `http://${here.address}:8080${PAGE}`);
@@ -122,4 +122,52 @@ test.serial('a Swarm moves with all that its services need, and back', async (t)
   await cluster.running(docker, 'web', 1);
   t.is(await cluster.ok(here, 'service ls -q'), '');
   t.regex(await until('the old service to answer again', answer), /^Hello/);
+});
+
+test.serial('a Swarm of three hosts moves, with a volume on a worker', async (t) => {
+  const join = async (host: Host, manager: Host, port: number) => {
+    const token = await cluster.ok(manager, 'swarm join-token -q worker');
+    await cluster.ok(
+      host,
+      `swarm join --token ${token} --listen-addr ${host.address}:${port} ${manager.address}:${port}`,
+    );
+  };
+  const addWorker = async (name: string) => {
+    const ours = await cluster.add(name);
+    const theirs = await startDocker(cluster, ours);
+    await Promise.all([join(ours, here, 3377), join(theirs, docker, 2377)]);
+    return { ours, theirs };
+  };
+  await addWorker('h2');
+  const { ours, theirs } = await addWorker('h3');
+  await cluster.ready(here, 3);
+  const flags = '-d --no-resolve-image --stop-signal KILL';
+  await cluster.create(
+    docker,
+    'all',
+    `${flags} --mode global -p mode=host,published=8083,target=80`,
+  );
+  await cluster.create(
+    docker,
+    'store',
+    `${flags} --constraint node.hostname==h3 --mount src=far,dst=/far`,
+  );
+  const container = async (manager: Host) =>
+    (await cluster.running(manager, 'store', 1))[0]?.Status.ContainerStatus?.ContainerID;
+  await cluster.running(docker, 'all', 3);
+  await cluster.ok(theirs, `exec ${await container(docker)} sh -c`, 'echo kept >/far/file');
+
+  const chosen = ['--service', 'all', '--service', 'store', '--yes'];
+  t.regex(await migrate(...chosen, '--stop-old'), /run this command on h3 for its volumes/);
+  await until(
+    'the old tasks to have ended',
+    async () => (await cluster.ok(theirs, 'ps -q')) === '',
+  );
+  await cluster.shoal(ours, 'migrate', '--from', `unix://${theirs.socket}`, '--yes');
+  await migrate(...chosen, '--volumes-copied');
+  await cluster.running(here, 'all', 3);
+  t.is(await cluster.ok(ours, `exec ${await container(here)} cat /far/file`), 'kept');
+  await until('the new service to answer', () =>
+    cluster.fetchFrom(here, `http://${ours.address}:8083${PAGE}`),
+  );
 });

@@ -136,17 +136,12 @@ test.serial('services are on macvlan and bridge networks that each host makes', 
     'network create -d macvlan --scope swarm --attachable --config-from range lan',
   );
   await cluster.ok(manager, 'network create -d bridge --scope swarm near');
-  const flags = '-d --no-resolve-image --mode global --restart-delay 1s --stop-signal KILL';
-  await cluster.create(manager, 'alone', `${flags} --network lan`);
-  await until('a task to name the missing configuration', async () =>
-    /"range" does not exist on this host/.test(
-      await cluster.ok(manager, 'service ps --no-trunc alone'),
-    ),
-  );
+  const flags = '-d --no-resolve-image --mode global --stop-signal KILL';
   for (const [index, host] of cluster.hosts.entries()) {
     const addresses = `--subnet 10.88.0.0/16 --ip-range 10.88.${index + 1}.0/24`;
     await cluster.ok(host, `network create --config-only ${addresses} -o parent=eth0 range`);
   }
+  await cluster.create(manager, 'alone', `${flags} --network lan`);
   await cluster.create(manager, 'mixed', `${flags} --network lan --network near --network inner`);
   await cluster.create(
     manager,

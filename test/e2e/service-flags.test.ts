@@ -13,7 +13,10 @@ test.before(async () => {
   writeFileSync(`${FILES}/env`, 'FROM_FILE=yes\n');
   writeFileSync(`${FILES}/note`, 'a note');
   mkdirSync(FOLDER, { recursive: true });
-  writeFileSync(`${FOLDER}/daemon.json`, '{"node-generic-resources": ["SEAT=4"]}');
+  writeFileSync(
+    `${FOLDER}/daemon.json`,
+    '{"node-generic-resources": ["SEAT=4"], "labels": ["secure=true"]}',
+  );
   writeFileSync(`${FOLDER}/shoald.args`, `--config-file\n${FOLDER}/daemon.json\n`);
   await cluster.up(1, 1);
   host = cluster.host(1);
@@ -279,6 +282,214 @@ test.serial('swap, which newer clients ask for', async (t) => {
       /^(100663296|33554432)$/,
     ],
   });
+});
+
+/** Rows of one flag that may be repeated: one service has all the values. */
+type Values = readonly (readonly [value: string, check: Seen | Kept])[];
+
+const mounted = (path: string) => `grep " ${path} " /proc/mounts`;
+const MOUNTS: Values = [
+  [`type=bind,source=${FILES},destination=/bound`, ['cat /bound/note', 'a note']],
+  [`type=bind,src=${FILES},dst=/ro,readonly`, [mounted('/ro'), / ro,/]],
+  ['type=bind,src=/dev,dst=/deep', [`${mounted('/deep/pts')} | head -n 1`, /devpts/]],
+  [
+    'type=bind,src=/dev,dst=/flat,bind-recursive=disabled',
+    [`${mounted('/flat/pts')} | wc -l`, '0'],
+  ],
+  [
+    `type=bind,src=${FILES},dst=/private,bind-propagation=private,consistency=cached`,
+    ['grep " /private " /proc/self/mountinfo | grep -cE "shared:|master:"', '0'],
+  ],
+  ['src=data-{{.Task.Slot}},dst=/www,volume-driver=local,volume-label=a=b', ['ls /www', /cgi-bin/]],
+  ['src=bare,dst=/uncopied,volume-nocopy', ['ls /uncopied | wc -l', '0']],
+  ['src=parts,dst=/part,volume-subpath=one', ['ls /part', 'file']],
+  [
+    'src=memory,dst=/memory,volume-opt=type=tmpfs,volume-opt=device=tmpfs',
+    ['stat -f -c %T /memory', 'tmpfs'],
+  ],
+  ['dst=/anonymous', [`${mounted('/anonymous')} | wc -l`, '1']],
+  ['type=tmpfs,dst=/sized,tmpfs-size=2m', [mounted('/sized'), /size=2048k/]],
+  ['type=tmpfs,dst=/own,tmpfs-mode=700', ['stat -c %a /own', '700']],
+];
+const TEMPLATES: Values = (
+  [
+    ['.Service.ID', /^\w{25}$/],
+    ['.Service.Name', 'valued'],
+    ['.Service.Labels.shape', 'round'],
+    ['.Node.ID', /^\w{25}$/],
+    ['.Node.Hostname', 'h1'],
+    ['.Node.Platform.Architecture', /^(x86_64|aarch64)$/],
+    ['.Node.Platform.OS', 'linux'],
+    ['.Task.ID', /^\w{25}$/],
+    ['.Task.Name', /^valued\.1\.\w{25}$/],
+    ['.Task.Slot', '1'],
+  ] as const
+).map(([field, printed], index) => [`T${index}={{${field}}}`, [`echo $T${index}`, printed]]);
+const VALUES: Readonly<Record<string, Values>> = {
+  mount: MOUNTS,
+  env: TEMPLATES,
+  secret: [
+    [
+      'one',
+      ['stat -c "%u %g %a" /run/secrets/one; stat -f -c %T /run/secrets/one', '0 0 444\ntmpfs'],
+    ],
+    [
+      'source=two,target=key,uid=7,gid=8,mode=0400',
+      ['stat -c "%u %g %a" /run/secrets/key', '7 8 400'],
+    ],
+  ],
+  config: [
+    ['one', ['stat -c "%u %g %a" /one', '0 0 444']],
+    [
+      'source=two,target=/etc/two,uid=7,gid=8,mode=0440',
+      ['stat -c "%u %g %a" /etc/two', '7 8 440'],
+    ],
+    ['filled', ['stat -f -c %T /filled; cat /filled', 'tmpfs\nvalued, a note, a note']],
+  ],
+};
+
+test.serial(
+  'docker service create: each option of mounts, templates, secrets and configs',
+  async (t) => {
+    writeFileSync(`${FILES}/filled`, '{{env "T1"}}, {{secret "key"}}, {{config "one"}}');
+    await cluster.ok(host, `config create --template-driver golang filled ${FILES}/filled`);
+    const fill = 'for d in /parts/one /uncopied /declared; do mkdir $d; touch $d/file; done';
+    await cluster.ok(host, `run --pull never --name filler -v parts:/parts ${IMAGE} sh -c`, fill);
+    const image = await cluster.ok(host, 'commit --change', 'VOLUME /declared /own/', 'filler');
+    const rows = Object.entries(VALUES).flatMap(([flag, values]) =>
+      values.map(([value, check]) => [`${flag}=${value}`, check] as const),
+    );
+    const create =
+      'service create -d --no-resolve-image --name valued --label shape=round --read-only --stop-signal KILL';
+    await cluster.ok(host, create, ...rows.map(([flag]) => `--${flag}`), image, 'sleep', '1001');
+    await holds(t, 'valued', {
+      ...Object.fromEntries(rows),
+      'read-only, with a VOLUME of the image': ['touch /declared/more; ls /declared', 'file\nmore'],
+    });
+    t.is(await cluster.ok(host, 'volume ls -q --filter label=a=b'), 'data-1');
+    const anonymous = async () => (await cluster.ok(host, 'volume ls -q')).match(/\w{64}/g) ?? [];
+    t.is((await anonymous()).length, 2);
+    await cluster.ok(host, 'service rm valued');
+    await until(
+      'anonymous volumes to go with their task',
+      async () => (await anonymous()).length === 0,
+    );
+  },
+);
+
+test.serial('docker service create: each key of constraints', async (t) => {
+  await cluster.ok(host, 'node update --label-add zone=a h1');
+  const own = (field: string) => cluster.ok(host, `node inspect self --format {{${field}}}`);
+  const met = [
+    `node.id==${await own('.ID')}`,
+    'node.hostname==H1',
+    'node.role!=worker',
+    'node.platform.os==linux',
+    `node.platform.arch==${await own('.Description.Platform.Architecture')}`,
+    'node.labels.zone==a',
+    'node.labels.missing!=a',
+    'engine.labels.secure==true',
+    // A host cannot give itself a node label.
+    'node.labels.secure!=true',
+    `node.ip==${host.address}`,
+    `node.ip==${host.address.replace(/\d+$/, '0/24')}`,
+  ];
+  const create = (name: string, ...constraints: string[]) =>
+    cluster.create(
+      host,
+      name,
+      `-d --no-resolve-image --constraint ${constraints.join(' --constraint ')}`,
+    );
+  await create('met', ...met);
+  const container = await taskContainer('met');
+  await cluster.ok(
+    host,
+    'service update -d --no-resolve-image --constraint-rm node.role!=worker --update-parallelism 3 met',
+  );
+  for (const [index, constraint] of met.entries()) {
+    await create(
+      `unmet${index}`,
+      constraint.replace(/[=!]=/, (sign) => (sign === '==' ? '!=' : '==')),
+    );
+    const why = await until(
+      'a reason',
+      async () => (await cluster.tasks(host, `unmet${index}`))[0]?.Status.Err,
+    );
+    t.regex(why, /scheduling constraints not satisfied/, constraint);
+  }
+  t.is(await taskContainer('met'), container, 'a task that still meets its constraints stays');
+});
+
+test.serial('docker service create: each form of --publish', async (t) => {
+  for (const [index, [value, shown]] of (
+    [
+      ['7000:80', /^7000:80\/tcp,ingress;$/],
+      ['7000:80/udp', /^7000:80\/udp,ingress;$/],
+      ['published=7000,target=80,protocol=sctp', /^7000:80\/sctp,ingress;$/],
+      ['7001-7002:81-82', /^(700[12]:8[12]\/tcp,ingress;){2}$/],
+      ['target=80', /^3[0-2]\d{3}:80\/tcp,ingress;$/],
+      ['published=7003,target=80,mode=host --endpoint-mode dnsrr', /^7003:80\/tcp,host;$/],
+    ] as const
+  ).entries()) {
+    await cluster.create(
+      host,
+      `port${index}`,
+      `-d --no-resolve-image --replicas 0 --publish ${value}`,
+    );
+    const format =
+      '{{range .Endpoint.Ports}}{{.PublishedPort}}:{{.TargetPort}}/{{.Protocol}},{{.PublishMode}};{{end}}';
+    const ports = async () =>
+      (await cluster.ok(host, `service inspect port${index} --format`, format)) || false;
+    t.regex(await until('its ports', ports), shown, value);
+  }
+});
+
+const REFUSED: readonly (readonly [flags: string, says: RegExp])[] = [
+  [`--name ${'a'.repeat(64)}`, /63 characters or fewer/],
+  ['--limit-memory 1m', /at least 4MiB/],
+  ['--limit-cpu 0.0001', /at least 0.001/],
+  ['--oom-score-adj 1001', /between -1000 and 1000/],
+  ['--isolation hyperv', /not possible on Linux/],
+  ['--constraint node.role>a', /one operator from ==, !=/],
+  ['--constraint node.zone==a', /key 'node.zone' is invalid/],
+  ['--env A={{.Nope}}', /cannot expand the variable A: .*Nope/],
+  ['--hostname {{.Service.Labels.nope}}', /cannot expand the hostname/],
+  ['--mount src={{.Task,dst=/m', /cannot expand the mount \/m/],
+  ['--mount type=cluster,src=group:a,dst=/m', /mount type "cluster"/],
+  ['--mount type=npipe,src=a,dst=/m', /mount type "npipe"/],
+  [`--mount type=image,src=${IMAGE},dst=/m`, /mount type "image"/],
+  ['--mount type=bind,src=/tmp,dst=/m,ro,bind-recursive=writable', /ReadOnlyNonRecursive/],
+  [
+    '--mount type=bind,src=/tmp,dst=/m,ro,bind-recursive=readonly,bind-propagation=rprivate',
+    /ReadOnlyForceRecursive/,
+  ],
+  ['--publish 80 --endpoint-mode dnsrr', /can't be used with dnsrr/],
+  ['--network name=flags-net,driver-opt=a=b', /driver options of network/],
+  ['--network ingress', /cannot be explicitly attached/],
+];
+
+test.serial('docker service create: what is refused', async (t) => {
+  for (const [flags, says] of REFUSED) {
+    const { code, stderr } = await cluster.docker(
+      host,
+      `service create -d --no-resolve-image ${flags}`,
+      IMAGE,
+    );
+    t.not(code, 0, flags);
+    t.regex(stderr, says, flags);
+  }
+  await cluster.create(
+    host,
+    'unbound',
+    `-d --no-resolve-image --restart-condition none --mount type=bind,src=${FILES}/missing,dst=/m`,
+  );
+  const why = await until(
+    'a reason',
+    async () =>
+      (await cluster.tasks(host, 'unbound', [])).find(({ Status }) => Status.State === 'rejected')
+        ?.Status.Err,
+  );
+  t.regex(why, /bind source path does not exist/);
 });
 
 /** Flags that change nothing in a service, or are seen in all commands here. */

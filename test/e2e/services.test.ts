@@ -1,6 +1,17 @@
 // Services as an operator uses them: names and ports, scale, updates, and what is refused.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import test from 'ava';
-import { IMAGE, PAGE, spread, type TaskView, TestCluster, until } from './support/cluster.ts';
+import {
+  IMAGE,
+  OVERTAKEN,
+  PAGE,
+  spread,
+  type TaskView,
+  TestCluster,
+  until,
+} from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-svc');
 test.before(() => cluster.up());
@@ -314,6 +325,108 @@ test.serial('an update waits after its first task, and tasks leave a drained nod
   await shoal('service', 'rebalance', 'tried');
   t.deepEqual(spread(await cluster.running(manager, 'tried', 3)), [1, 1, 1]);
   await cluster.ok(manager, 'service rm tried');
+});
+
+const BRISK = '-d --no-resolve-image --update-monitor 100ms --stop-signal KILL';
+
+test.serial('an update is paused, resumed, stopped by its deadline and aborted', async (t) => {
+  const manager = cluster.host(2);
+  const rollout = (action: string) => cluster.shoal(manager, 'service', action, 'stuck');
+  const update = 'service update -d --no-resolve-image';
+  const says = (words: RegExp) =>
+    until(`the update to say ${words}`, async () =>
+      words.test(await cluster.ok(manager, 'service inspect stuck -f {{.UpdateStatus.Message}}')),
+    );
+  const ids = async () => (await cluster.running(manager, 'stuck', 3)).map(({ ID }) => ID).sort();
+  await cluster.create(
+    manager,
+    'stuck',
+    `${BRISK} --replicas 3 --update-order start-first --rollback-monitor 100ms`,
+  );
+  const before = await ids();
+  for (const flag of [
+    '--replicas-max-per-node 1',
+    '--publish-add mode=host,published=81,target=80',
+  ]) {
+    t.regex(
+      (await cluster.docker(manager, `${update} --force ${flag} stuck`)).stderr,
+      /start-first cannot update stuck/,
+      flag,
+    );
+  }
+  await t.throwsAsync(rollout('resume'), { message: /shoal: service stuck has no paused update/ });
+
+  await cluster.okOnceLet(manager, [OVERTAKEN], `${update} --reserve-memory 900t stuck`);
+  await says(/no suitable node/);
+  await rollout('pause');
+  await says(/paused by request/);
+  await rollout('resume');
+  await says(/no suitable node/);
+  await rollout('abort');
+  await says(/rollback completed/);
+
+  await cluster.ok(
+    manager,
+    `${update} --reserve-memory 900t --label-add shoal.update-deadline=1s stuck`,
+  );
+  await says(/paused due to no progress for 1 s/);
+  await rollout('abort');
+  await says(/rollback completed/);
+  t.deepEqual(await ids(), before);
+  const misspelled = await cluster.docker(manager, `${update} --label-add shoal.alow-from=a stuck`);
+  t.regex(misspelled.stderr, /did you mean shoal.allow-from/);
+  await cluster.ok(manager, 'service rm stuck');
+});
+
+const SHOP = `
+services:
+  prepare: {image: "${IMAGE}", command: "true"}
+  night: {image: "${IMAGE}", command: "true", x-cron: "@yearly"}
+  app:
+    image: ${IMAGE}
+    stop_signal: KILL
+    depends_on: {prepare: {condition: service_completed_successfully}}
+    secrets: [key]
+    configs: [page]
+    x-autoscale: {min: 3, max: 3, cpu: 60%}
+    deploy:
+      resources: {reservations: {cpus: "0.01"}}
+      update_config: {monitor: 100ms, parallelism: 0}
+secrets: {key: {external: true}}
+configs: {page: {external: true}}
+`;
+
+test.serial('a stack runs on all hosts, and its secret and config are rotated', async (t) => {
+  const manager = cluster.host(3);
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-e2e-services-'));
+  t.teardown(() => rm(folder, { recursive: true, force: true }));
+  const [compose, content] = [join(folder, 'compose.yaml'), join(folder, 'content')];
+  await writeFile(compose, SHOP);
+  await writeFile(content, 'old');
+  await cluster.ok(manager, 'secret create key', content);
+  await cluster.ok(manager, 'config create page', content);
+  const stack = (verb: string) =>
+    cluster.shoal(manager, 'stack', verb, '--resolve-image', 'never', '-c', compose, 'shop');
+  t.regex(await stack('diff'), /create service shop_app/);
+  await stack('deploy');
+  t.deepEqual(spread(await cluster.running(manager, 'shop_app', 3)), [1, 1, 1]);
+  t.regex(
+    await cluster.ok(manager, 'service ps --format {{.CurrentState}} shop_prepare'),
+    /^Complete/,
+  );
+  t.regex(await cluster.shoal(manager, 'stack', 'services', 'shop'), /shop_night .*-01-01T00:00/);
+
+  await writeFile(content, 'new');
+  await cluster.shoal(manager, 'secret', 'rotate', 'key', content);
+  await cluster.shoal(manager, 'config', 'rotate', 'page', content);
+  for (const task of await cluster.running(manager, 'shop_app', 3)) {
+    t.is((await cluster.execIn(task, 'cat /run/secrets/key /page')).stdout, 'newnew');
+  }
+  await t.throwsAsync(cluster.okOnceLet(manager, [OVERTAKEN], 'service rollback -d shop_app'), {
+    message: /page: it was rotated/,
+  });
+  await cluster.shoal(manager, 'stack', 'rm', 'shop');
+  t.is(await cluster.ok(manager, 'service ls -q --filter name=shop_'), '');
 });
 
 test.serial('networks in use stay, and go when the service has gone', async (t) => {

@@ -1,4 +1,3 @@
-import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import test from 'ava';
 import { HealthBook } from '../../../agent/container/health-book.ts';
 import { VolumeClaims } from '../../../agent/container/volume-claims.ts';
@@ -10,6 +9,7 @@ import { TaskManager } from '../../../agent/task/manager.ts';
 import { type AssignmentChange, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
+import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../support/manual-clock.ts';
 import { taskFixture } from '../../support/objects.ts';
 import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
