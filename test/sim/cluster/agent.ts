@@ -16,6 +16,7 @@ import {
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import { FakeDataPlane, IMAGE } from '../../agent/task/fakes.ts';
+import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import { Containers, type Witness } from './containers.ts';
 import type { Manager } from './manager.ts';
 import { Inbox, Wire } from './wire.ts';
@@ -90,6 +91,7 @@ export class Agent {
       get: async () => IMAGE,
     };
     return new TaskManager({
+      hostNetworks: fakeHostNetworks(),
       runtime: this.containers.runtimeFor(clock),
       images: images as Images,
       gate: { admit: async () => undefined },
