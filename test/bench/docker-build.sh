@@ -11,9 +11,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/stages" "$work/files"
 for i in $(seq 20); do head -c 100000 /dev/urandom >"$work/stages/file-$i"; done
-for i in $(seq 2000); do
-  mkdir -p "$work/files/$((i % 40))"
-  head -c 20000 /dev/urandom >"$work/files/$((i % 40))/$i"
+for i in $(seq 0 39); do
+  mkdir "$work/files/$i"
+  head -c 1000000 /dev/urandom | split -b 20000 - "$work/files/$i/"
 done
 cat >"$work/stages/Dockerfile" <<FILE
 FROM $image AS first
