@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { type Host, IMAGE, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-cfl');
 const FILES = mkdtempSync(join(tmpdir(), 'shoal-e2e-cluster-flags-'));
@@ -223,11 +223,7 @@ const ELSEWHERE: Readonly<Record<string, readonly string[]>> = {
 const said = async (host: Host, command: string): Promise<string> => {
   const [verb = '', ...words] =
     command.replace(/\bweb\b/, IMAGE).match(/(?:\{\{.*?\}\}|\S)+/g) ?? [];
-  // The rotation of the root writes nodes, too: a client that was overtaken has done nothing, and is told to ask again.
-  const { stdout, stderr } = await until(`docker ${command} to be let`, async () => {
-    const output = await cluster.docker(host, verb, ...words);
-    return !OVERTAKEN.test(output.stderr) && output;
-  });
+  const { stdout, stderr } = await cluster.docker(host, verb, ...words);
   return `${stdout}${stderr}`.trim();
 };
 
