@@ -1,3 +1,5 @@
+import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
+import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
 import { one, UsageError, wholeNumber } from '../arguments.ts';
 import { command, type Flags, type Group } from '../command.ts';
 import { wordIn } from '../io/input-file.ts';
@@ -74,15 +76,40 @@ const joinToken = command({
   name: 'join-token',
   about: 'Print the token for new workers or managers',
   takes: 'worker|manager',
-  examples: ['shoal swarm join-token worker'],
-  async run({ engine, rest }) {
+  flags: {
+    label: {
+      value: 'KEY=VALUE',
+      many: true,
+      about: 'Node label that workers get who join with this token',
+    },
+  },
+  examples: ['shoal swarm join-token worker', 'shoal swarm join-token worker --label zone=b'],
+  async run({ engine, flags, rest }) {
     const role = one(rest, 'worker or manager');
     const { JoinTokens } = await engine.get<SwarmJson>('/swarm');
     if (role !== 'worker' && role !== 'manager')
       throw new UsageError(`unknown role "${role}": use worker or manager`);
-    printLine(role === 'worker' ? JoinTokens.Worker : JoinTokens.Manager);
+    const labels = flags.label ?? [];
+    if (labels.length === 0) printLine(role === 'worker' ? JoinTokens.Worker : JoinTokens.Manager);
+    else if (role === 'worker') printLine(tokenWithLabels(JoinTokens, labels));
+    else throw new UsageError('--label is for workers: label a manager with "docker node update"');
   },
 });
+
+function tokenWithLabels(
+  { Worker, Manager }: SwarmJson['JoinTokens'],
+  texts: readonly string[],
+): string {
+  if (!Manager) throw new UsageError('only administrators can make a token with labels');
+  const labels = texts.map((text) => {
+    const [, key, value] = /^([^=\s]+)=(.*)$/s.exec(text) ?? [];
+    if (key === undefined) throw new UsageError(`--label "${text}" is not valid: use KEY=VALUE`);
+    return [key, value];
+  });
+  const { rootDigest, secret: workerSecret } = parseJoinToken(Worker);
+  const secrets = { workerSecret, managerSecret: parseJoinToken(Manager).secret };
+  return formatJoinToken(labelledToken(rootDigest, secrets, Object.fromEntries(labels)));
+}
 
 const unlockKey = command({
   name: 'unlock-key',

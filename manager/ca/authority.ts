@@ -13,7 +13,7 @@ import {
 import { newId } from '../../shared/ids.ts';
 import type { Log } from '../../shared/log.ts';
 import type { ServerSignRequest, SignRequest } from '../../shared/pki/io/x509.ts';
-import { parseJoinToken, sameSecret } from '../../shared/pki/join-token.ts';
+import { type JoinToken, parseJoinToken, sameSecret } from '../../shared/pki/join-token.ts';
 import type { CertificateHolder, CertificateRole } from '../../shared/pki/roles.ts';
 import type { Random } from '../../shared/random.ts';
 import { type ExternalDeps, externalSigner } from '../model/external-signer.ts';
@@ -41,6 +41,8 @@ export interface CertificateSigner {
   isRecoverySigned(csrPem: string, certificatePem: string, signature: Uint8Array): boolean;
   /** The part of a join token that names the root certificate. */
   rootDigest(certificatePem: string): string;
+  /** Undefined unless the token was made with the secrets of this root. */
+  grantedLabels(token: JoinToken, root: RootCa): Readonly<Record<string, string>> | undefined;
 }
 
 export type CertificateAuthorityDeps = Readonly<{
@@ -99,14 +101,14 @@ export class CertificateAuthority {
     signal: AbortSignal | undefined,
   ): Promise<NodeCertificate> {
     const { cluster, root } = this.#root();
-    const { role, host } = this.#entryByToken(request.token, cluster, root);
+    const { role, host, labels = {} } = this.#entryByToken(request.token, cluster, root);
     const nodeId = newId(this.#deps.random);
     // Signed before the node is written: a request that is not a proper one leaves no node behind.
     const certificatePem = await this.#sign(request.csrPem, nodeId, role, cluster, root);
     const node = Node.fromPartial({
       id: nodeId,
       meta: {},
-      spec: { role, availability: request.availability },
+      spec: { role, labels, availability: request.availability },
       status: { state: NodeState.UNKNOWN },
       certificateRole: role,
       certificateKeyDigest: this.#deps.signer.keyDigest(certificatePem),
@@ -242,13 +244,19 @@ export class CertificateAuthority {
     token: string,
     cluster: Cluster,
     root: RootCa,
-  ): { role: NodeRole; host?: PoolHost } {
-    const { rootDigest, secret } = parseJoinToken(token);
+  ): { role: NodeRole; host?: PoolHost; labels?: Readonly<Record<string, string>> } {
+    const parsed = parseJoinToken(token);
+    const { rootDigest, secret } = parsed;
     if (rootDigest !== this.#deps.signer.rootDigest(root.certificatePem)) {
       throw new ShoalError(
         'permission-denied',
         'invalid join token: it is a token of another cluster',
       );
+    }
+    if (parsed.grant !== undefined) {
+      const labels = this.#deps.signer.grantedLabels(parsed, root);
+      if (labels === undefined) throw staleToken('shoal swarm join-token worker --label');
+      return { role: NodeRole.WORKER, labels };
     }
     // An empty stored secret must never match, so that a half-written cluster lets nobody in.
     const matches = (stored: string) => stored !== '' && sameSecret(secret, stored);
@@ -259,10 +267,7 @@ export class CertificateAuthority {
     if (host !== undefined && before?.status?.state !== NodeState.READY) {
       return { role: NodeRole.WORKER, host };
     }
-    throw new ShoalError(
-      'permission-denied',
-      'invalid join token: it is no longer valid; see `docker swarm join-token` for the present one',
-    );
+    throw staleToken('docker swarm join-token');
   }
 
   async #sign(
@@ -307,6 +312,13 @@ export class CertificateAuthority {
       managers: [...factsOf(this.#deps.store).managers],
     };
   }
+}
+
+function staleToken(command: string): ShoalError {
+  return new ShoalError(
+    'permission-denied',
+    `invalid join token: it is no longer valid; see \`${command}\` for the present one`,
+  );
 }
 
 function unproven(why: string): ShoalError {

@@ -12,17 +12,23 @@ export type JoinToken = Readonly<{
   rootDigest: string;
   /** 25 characters of [0-9a-z]. */
   secret: string;
+  /** Node labels in hex, right after the secret; see `io/labelled-token.ts`. */
+  grant?: string;
 }>;
+
+export const MOST_GRANT_BYTES = 512;
 
 const PREFIX = 'SWMTKN-1-';
 const DIGEST_LENGTH = 50;
 const SECRET_LENGTH = 25;
 const SECRET_BYTES = 16;
-const PATTERN = /^SWMTKN-1-([0-9a-z]{50})-([0-9a-z]{25})$/;
+const PATTERN = new RegExp(
+  `^${PREFIX}([0-9a-z]{50})-([0-9a-z]{25})((?:[0-9a-f]{2}){2,${MOST_GRANT_BYTES}})?$`,
+);
 
 /** Throws ShoalError `invalid-argument`; the token itself never shows up in the message. */
 export function parseJoinToken(text: string): JoinToken {
-  const [, rootDigest, secret] = PATTERN.exec(asciiText(text).trim()) ?? [];
+  const [, rootDigest, secret, grant] = PATTERN.exec(asciiText(text).trim()) ?? [];
   if (rootDigest === undefined || secret === undefined) {
     throw new ShoalError(
       'invalid-argument',
@@ -30,15 +36,20 @@ export function parseJoinToken(text: string): JoinToken {
         'as `docker swarm join-token` prints it',
     );
   }
-  return { rootDigest, secret };
+  return { rootDigest, secret, ...(grant && { grant }) };
 }
 
 export function formatJoinToken(token: JoinToken): string {
-  return `${PREFIX}${token.rootDigest}-${token.secret}`;
+  return `${PREFIX}${token.rootDigest}-${token.secret}${token.grant ?? ''}`;
 }
 
 export function newJoinSecret(random: Random): string {
-  return toBase36(random.bytes(SECRET_BYTES), SECRET_LENGTH);
+  return secretOf(random.bytes(SECRET_BYTES));
+}
+
+/** Of the first 16 bytes. */
+export function secretOf(bytes: Uint8Array): string {
+  return toBase36(bytes.subarray(0, SECRET_BYTES), SECRET_LENGTH);
 }
 
 /** The digest part of a token. `sha256`: 32 bytes. */

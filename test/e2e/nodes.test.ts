@@ -42,7 +42,12 @@ test.serial('a host joins with a token as a worker, and leaves again', async (t)
   t.regex(wrong.stderr, /token/);
   t.regex(await cluster.ok(host, 'info'), /Swarm: inactive/);
 
-  await cluster.ok(host, `swarm join --advertise-addr ${host.address} --token ${token} ${remote}`);
+  const made = await cluster.shoal(manager, 'swarm', 'join-token', 'worker', '--label=zone=b');
+  const labelled = made.trim();
+  await cluster.ok(
+    host,
+    `swarm join --advertise-addr ${host.address} --token ${labelled} ${remote}`,
+  );
   await cluster.ready(manager, 4);
   const refused = await cluster.docker(host, 'node ls');
   t.not(refused.code, 0);
@@ -51,7 +56,11 @@ test.serial('a host joins with a token as a worker, and leaves again', async (t)
     /This node is not a swarm manager\. Worker nodes can't be used to view or modify cluster state\./,
   );
 
-  await cluster.create(manager, 'onworker', '-d --constraint node.role==worker');
+  await cluster.create(
+    manager,
+    'onworker',
+    '-d --constraint node.role==worker --constraint node.labels.zone==b',
+  );
   const [task] = await cluster.running(manager, 'onworker', 1);
   const worker = (await cluster.nodes(manager)).find(
     ({ Description }) => Description.Hostname === 'h4',

@@ -1,3 +1,4 @@
+import { grantedLabels } from '../../../shared/pki/io/labelled-token.ts';
 import { isRecoverySigned, keyDigest } from '../../../shared/pki/io/trust.ts';
 import {
   isIssuedByAny,
@@ -10,6 +11,7 @@ import type { CertificateSigner } from '../authority.ts';
 
 /** Signs in this process with the cluster's key, as the store holds it. */
 export const localSigner: CertificateSigner = {
+  grantedLabels,
   sign: signCsr,
   signServer: signServerCsr,
   rootDigest,

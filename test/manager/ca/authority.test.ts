@@ -10,6 +10,7 @@ import {
   NodeState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
+import { labelledToken } from '../../../shared/pki/io/labelled-token.ts';
 import {
   createKeyAndCsr,
   createRootCa,
@@ -79,6 +80,36 @@ for (const role of ['worker', 'manager'] as const) {
     t.true(isIssuedByAny(answer.certificatePem, the.root.certificatePem));
   });
 }
+
+test('a token grants exactly the labels that an administrator has put into it', async (t) => {
+  const the = await authority();
+  const digest = rootDigest(the.root.certificatePem);
+  const { csrPem } = createKeyAndCsr();
+  const join = async (token: string) => {
+    const { nodeId } = await the.ca.issue({ token, csrPem, availability: 0 });
+    return the.store.get('node', nodeId)?.spec;
+  };
+  const labels = { zone: 'Köln b&secure=true', empty: '' };
+  const good = labelledToken(digest, the, labels);
+  const spec = await join(formatJoinToken(good));
+  t.is(spec?.role, NodeRole.WORKER);
+  t.deepEqual(spec?.labels, labels);
+  t.deepEqual((await join(the.token(the.workerSecret)))?.labels, {});
+
+  const secure = { secure: 'true' };
+  const wanted = labelledToken(digest, the, secure);
+  for (const refused of [
+    { ...wanted, secret: good.secret },
+    { ...wanted, secret: the.workerSecret },
+    { rootDigest: digest, secret: good.secret },
+    labelledToken(digest, { ...the, managerSecret: the.workerSecret }, secure),
+    labelledToken(digest, { ...the, workerSecret: 'before its rotation' }, secure),
+  ]) {
+    await t.throwsAsync(join(formatJoinToken(refused)), { code: 'permission-denied' });
+  }
+  t.is(the.store.count('node'), 3);
+  t.throws(() => labelledToken(digest, the, { a: 'x'.repeat(511) }), { message: /holds 512/ });
+});
 
 const REFUSED: readonly [string, (token: string, other: string) => string, string, RegExp][] = [
   ['that is empty', () => '', 'invalid-argument', /not a join token/],

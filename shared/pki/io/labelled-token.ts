@@ -1,0 +1,37 @@
+import { createHmac } from 'node:crypto';
+import { ShoalError } from '../../errors.ts';
+import { type JoinToken, MOST_GRANT_BYTES, sameSecret, secretOf } from '../join-token.ts';
+
+type Labels = Readonly<Record<string, string>>;
+export type JoinSecrets = Readonly<{ workerSecret: string; managerSecret: string }>;
+
+/**
+ * A token for workers that get these node labels. Its secret signs them with the managers' secret, so the holder of a worker's token
+ * can neither make nor change one. The cluster stores nothing, and a rotation of either secret voids it.
+ */
+export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: Labels): JoinToken {
+  const bytes = Buffer.from(new URLSearchParams(labels).toString());
+  if (bytes.length > MOST_GRANT_BYTES) {
+    throw new ShoalError(
+      'invalid-argument',
+      `the labels take ${bytes.length} bytes, a token holds ${MOST_GRANT_BYTES}: set some with "docker node update"`,
+    );
+  }
+  const grant = bytes.toString('hex');
+  return { rootDigest, secret: signature(secrets, grant), grant };
+}
+
+/** Undefined unless the token was made with these secrets. */
+export function grantedLabels(
+  { secret, grant = '' }: JoinToken,
+  secrets: JoinSecrets,
+): Labels | undefined {
+  if (secrets.managerSecret === '' || !sameSecret(secret, signature(secrets, grant)))
+    return undefined;
+  return Object.fromEntries(new URLSearchParams(Buffer.from(grant, 'hex').toString()));
+}
+
+function signature({ workerSecret, managerSecret }: JoinSecrets, grant: string): string {
+  const signed = `node labels ${workerSecret} ${grant}`;
+  return secretOf(createHmac('sha256', managerSecret).update(signed).digest());
+}
