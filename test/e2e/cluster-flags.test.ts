@@ -248,6 +248,124 @@ for (const [title, host, rows] of [
   });
 }
 
+/** The keys of a service that `docker stack deploy` sends, and what the cluster then has in the service's spec. */
+const COMPOSE_KEYS: readonly Row[] = [
+  ['cap_add: [NET_ADMIN]', /"CapabilityAdd":\["CAP_NET_ADMIN"/],
+  ['cap_drop: [MKNOD]', /"CapabilityDrop":\["CAP_MKNOD"/],
+  ['entrypoint: [sleep]', /"Command":\["sleep"/],
+  ['command: [1d]', /"Args":\["1d"/],
+  ['configs: [c]', /"ConfigName":"k_c"/],
+  ['secrets: [s]', /"SecretName":"k_s"/],
+  ['dns: [127.0.0.9]', /"Nameservers":\["127.0.0.9"/],
+  ['dns_search: [a.test]', /"Search":\["a.test"/],
+  ['env_file: [env]', /"FROM_FILE=1"/],
+  ['environment: {A: b}', /"A=b"/],
+  ['extra_hosts: ["db:127.0.0.8"]', /"Hosts":\["127.0.0.8 db"/],
+  [
+    'healthcheck: {test: "true", interval: 1s, start_period: 9s, start_interval: 1s}',
+    /"StartInterval":1000000000/,
+  ],
+  ['hostname: named', /"Hostname":"named"/],
+  [`image: "${IMAGE}"`, new RegExp(`"Image":"${IMAGE}`)],
+  ['init: true', /"Init":true/],
+  ['isolation: default', /"Isolation":"default"/],
+  ['labels: {of: container}', /"of":"container"/],
+  ['logging: {driver: local}', /"LogDriver":{"Name":"local"/],
+  ['networks: {net: {aliases: [other]}}', /"Aliases":\["other"/],
+  [
+    'ports: [{target: 80, published: 8099, mode: host}]',
+    /"PublishedPort":8099,"PublishMode":"host"/,
+  ],
+  ['read_only: true', /"ReadOnly":true/],
+  ['stdin_open: true', /"OpenStdin":true/],
+  ['stop_grace_period: 1s', /"StopGracePeriod":1000000000,/],
+  ['stop_signal: SIGINT', /"StopSignal":"SIGINT"/],
+  ['sysctls: {net.core.somaxconn: 99}', /"net.core.somaxconn":"99"/],
+  ['tty: true', /"TTY":true/],
+  ['ulimits: {nofile: 999}', /"Name":"nofile","Hard":999/],
+  ['user: "7"', /"User":"7"/],
+  ['volumes: ["vol:/v", {type: tmpfs, target: /t}]', /"Source":"k_vol".*"Type":"tmpfs"/],
+  ['working_dir: /t', /"Dir":"\/t"/],
+  ['deploy:\n      mode: replicated', /"Mode":{"Replicated"/],
+  ['  replicas: 1', /"Replicas":1/],
+  ['  endpoint_mode: dnsrr', /"Mode":"dnsrr"/],
+  ['  labels: {of: service}', /"of":"service"/],
+  ['  update_config: {parallelism: 3}', /"UpdateConfig":{"Parallelism":3/],
+  ['  rollback_config: {parallelism: 4}', /"RollbackConfig":{"Parallelism":4/],
+  ['  restart_policy: {condition: on-failure}', /"Condition":"on-failure"/],
+  [
+    '  resources:\n        limits: {cpus: "1", memory: 64M, pids: 50}',
+    /"Limits":{"NanoCPUs":1000000000,"MemoryBytes":67108864,"Pids":50/,
+  ],
+  [
+    '    reservations: {cpus: "0.1", memory: 8M}',
+    /"Reservations":{"NanoCPUs":100000000,"MemoryBytes":8388608/,
+  ],
+  [
+    '  placement:\n        constraints: [node.role==manager]',
+    /"Constraints":\["node.role==manager"/,
+  ],
+  ['    preferences: [{spread: node.labels.zone}]', /"SpreadDescriptor":"node.labels.zone"/],
+  ['    max_replicas_per_node: 2', /"MaxReplicas":2/],
+];
+
+test.serial('keys of compose files', async (t) => {
+  const keys = COMPOSE_KEYS.map(([key]) => `    ${key}\n`).join('');
+  const rest =
+    'networks: {net: {}}\nvolumes: {vol: {}}\nconfigs: {c: {file: text}}\nsecrets: {s: {file: text}}';
+  writeFileSync(`${FILES}/env`, 'FROM_FILE=1\n');
+  writeFileSync(`${FILES}/keys.yaml`, `services:\n  all:\n${keys}${rest}`);
+  await cluster.ok(first, `stack deploy --detach --resolve-image never -c ${FILES}/keys.yaml k`);
+  await cluster.running(first, 'k_all', 1);
+  const spec = await said(first, 'service inspect --format {{json .Spec}} k_all');
+  for (const [key, says] of COMPOSE_KEYS) t.regex(spec, says, key);
+});
+
+const OF_STACK = 'label=com.docker.stack.namespace=k';
+/** A list, and filters that choose the same one of its rows; after `|` a value that does not, where "nothing" is no valid one. */
+const FILTERS: readonly (readonly [list: string, ...filters: string[]])[] = [
+  [
+    'node ls',
+    'name=h1',
+    'id',
+    'node.label=zone',
+    'role=manager|worker',
+    'membership=accepted|pending',
+  ],
+  ['node ps', 'name=k_all', 'id', 'desired-state=running|shutdown'],
+  ['service ls', 'name=k_all', 'id', OF_STACK, 'mode=replicated|global'],
+  ['service ps k_all', 'name=k_all', 'id', 'desired-state=running|shutdown'],
+  ['secret ls', 'name=k_s', 'id', OF_STACK],
+  ['config ls', 'name=k_c', 'id', OF_STACK],
+  [
+    'network ls',
+    'name=k_net',
+    'id',
+    OF_STACK,
+    'driver=overlay',
+    'scope=swarm|local',
+    'type=custom|builtin',
+  ],
+  ['volume ls', 'name=k_v', OF_STACK, 'driver=local', 'dangling=false|true'],
+];
+
+test.serial('keys of filters', async (t) => {
+  for (const [list, ...filters] of FILTERS) {
+    const ids = async (filter = '') =>
+      (await cluster.ok(first, `${list} --quiet --filter ${filter}`)).split('\n');
+    const [id = ''] = await ids(filters[0]);
+    t.not(id, '', list);
+    for (const filter of filters) {
+      const [fits = '', other = 'nothing'] = (filter === 'id' ? `id=${id}` : filter).split('|');
+      t.true((await ids(fits)).includes(id), `${list} ${fits}`);
+      t.false((await ids(fits.replace(/=.*/, `=${other}`))).includes(id), `${list} not ${fits}`);
+    }
+  }
+  t.regex(await said(first, 'service ps --filter node=h1 k_all'), /k_all\.1/);
+  t.regex(await said(first, `node ps --filter ${OF_STACK}`), /k_all\.1/);
+  await cluster.ok(first, 'service rm k_all');
+});
+
 test.serial('flags of joining and leaving', async (t) => {
   const token = await cluster.ok(first, 'swarm join-token --quiet worker');
   for (const [command, says] of JOINING(token)) t.regex(await said(second, command), says, command);
