@@ -11,7 +11,7 @@
  *   find ROOT BYTES                files whose paths match a pattern on stdin, up to so many bytes of each, and notes of Go's linker (find.c)
  * For builds:
  *   in COUNT MOUNT... WORK         one of these, or `run PROGRAM ARGUMENT...`, with mounts that nobody else sees (mounts.c)
- *   copy FROM TO TARGET OWNER MODE copies what stdin lists (copy.c); without TO a stream that stands for it
+ *   copy FROM TO TARGET OWNER MODE copies what stdin lists (copy.c), then prints an empty line; without TO a stream that stands for it
  *   folder ROOT PATH OWNER         makes a folder where it is missing
  *   layer UPPER [SECONDS]          a tar stream of a layer, with what it deletes as OCI images have it; no time in it is after SECONDS
  *   whiteouts UPPER                prints `deletes` when there are such
@@ -199,6 +199,7 @@ int main(int argc, char **argv) {
     find_files(argv[2], argv[3]);
   } else if (strcmp(what, "copy") == 0 && argc == 7) {
     copy_files(argv[2], argv[3], argv[4], argv[5], argv[6]);
+    if (*argv[3] != 0) put("\n", 1);
   } else if (strcmp(what, "folder") == 0 && argc == 5) {
     make_folders(argv[2], argv[3], argv[4]);
   } else if (strcmp(what, "layer") == 0 && (argc == 3 || argc == 4)) {

@@ -26,7 +26,7 @@ import { ownerIds } from '../owner.ts';
 import { Recent } from '../recent.ts';
 import { networkOf } from '../run-config.ts';
 import type { Steps } from '../solver.ts';
-import type { NewResult, StepCache } from '../step-cache.ts';
+import type { StepCache } from '../step-cache.ts';
 import {
   type CopyInput,
   type Files,
@@ -57,6 +57,8 @@ export type BuildStepsDeps = Readonly<{
 }>;
 
 type Inputs = Omit<StepWork, 'onOutput'>;
+/** Makes the layer of a draft whose files are complete; once. */
+type Seal = () => Promise<void>;
 type FileSource = Extract<CopySource, { kind: 'files' }>;
 
 /** Of what a context brings: nobody's numbers there mean anything here. */
@@ -112,7 +114,7 @@ export class BuildSteps implements Steps {
     if (step.work.kind === 'copy' && standsAlone(step.work) && work.base.snapshot !== '') {
       return this.#runLinked(step, key, work);
     }
-    return this.#make(step, key, work, (draft) => this.#work(step, draft, work));
+    return this.#make(step, key, work, (draft, seal) => this.#work(step, draft, work, seal));
   }
 
   /** `--link`: the same layer whatever lies below, so it is made by itself and then put on top. */
@@ -133,21 +135,31 @@ export class BuildSteps implements Steps {
     step: Step,
     { text, inputs }: StepKey,
     { base, isLayer, signal }: StepWork,
-    fill: (draft: Draft) => Promise<void>,
+    fill: (draft: Draft, seal: Seal) => Promise<void>,
   ): Promise<Files> {
     const { snapshots, layers, cache, random } = this.#deps;
-    let sealed: Pick<NewResult, 'layer'> = {};
+    let sealed: Awaited<ReturnType<ImageLayers['seal']>> | undefined;
     const snapshot = await snapshots.make(base.snapshot, async (draft) => {
-      await fill(draft);
-      signal.throwIfAborted();
-      if (!isLayer || !isChain(base.snapshot)) return undefined;
-      const { layer, name } = await layers.seal(draft, base.snapshot, signal);
-      sealed = { layer };
-      return name;
+      const seal = async () => {
+        signal.throwIfAborted();
+        if (isLayer && isChain(base.snapshot))
+          sealed ??= await layers.seal(draft, base.snapshot, signal);
+      };
+      await fill(draft, seal);
+      await seal();
+      return sealed?.name;
     });
     const id = `sha256:${newHexId(random)}`;
     const description = step.title;
-    return cache.add({ key: text, inputs, id, base: base.id, snapshot, description, ...sealed });
+    return cache.add({
+      key: text,
+      inputs,
+      id,
+      base: base.id,
+      snapshot,
+      description,
+      ...(sealed && { layer: sealed.layer }),
+    });
   }
 
   async #inputs({ work: step }: Step, work: Inputs): Promise<KeyInputs> {
@@ -222,7 +234,7 @@ export class BuildSteps implements Steps {
     return { folder: await contextFiles(source.name, work.request).folder(paths, work.signal) };
   }
 
-  async #work({ work: step }: Step, draft: Draft, work: StepWork): Promise<void> {
+  async #work({ work: step }: Step, draft: Draft, work: StepWork, seal: Seal): Promise<void> {
     const { files } = this.#deps;
     switch (step.kind) {
       case 'folder': {
@@ -231,7 +243,15 @@ export class BuildSteps implements Steps {
         return;
       }
       case 'copy':
-        for (const source of step.sources) await this.#copy(step, source, draft, work);
+        for (const [i, source] of step.sources.entries()) {
+          await this.#copy(
+            step,
+            source,
+            draft,
+            work,
+            i === step.sources.length - 1 ? seal : undefined,
+          );
+        }
         return;
       case 'run': {
         const { mounts, runtime } = this.#deps;
@@ -249,7 +269,13 @@ export class BuildSteps implements Steps {
     }
   }
 
-  async #copy(step: CopyStep, source: CopySource, draft: Draft, work: StepWork): Promise<void> {
+  async #copy(
+    step: CopyStep,
+    source: CopySource,
+    draft: Draft,
+    work: StepWork,
+    seal: Seal | undefined,
+  ): Promise<void> {
     const { files, folder } = this.#deps;
     const isOfContext = source.kind !== 'files' || source.from.kind === 'context';
     const asked = ownerIds(step.owner, readUserFiles(draft.folders));
@@ -261,7 +287,7 @@ export class BuildSteps implements Steps {
       const choice = choiceOf(step, source, work.request);
       if (source.unpack && 'folder' in root) {
         await this.#unpack(root.folder, choice, draft, { ...options, owner: asked }, work.signal);
-      } else await files.copy(root, choice, draft, options, work.signal);
+      } else await files.copy(root, choice, draft, options, work.signal, seal);
       return;
     }
     if (source.kind !== 'text') {

@@ -51,18 +51,21 @@ export class LayerFiles {
     return `sha256:${hash.digest('hex')}`;
   }
 
+  /** `meanwhile` may read the copied files while the end of the tool's mount writes them through to the disk. */
   async copy(
     root: Root,
     choice: Choice,
     draft: Draft,
     options: CopyOptions,
     signal: AbortSignal,
+    meanwhile?: () => Promise<unknown>,
   ): Promise<void> {
     const { mounts, path } = this.#from(root);
     const { target, owner, mode } = options;
     const all = [...mounts, ...this.#into(draft)];
     const args = [...within(all), 'copy', path, this.#target, target, owner, mode];
-    await this.#tool.read(args, signal, listOf(choice));
+    for await (const _ of this.#tool.start(args, signal, listOf(choice)).output)
+      await meanwhile?.();
   }
 
   /** Made where it is missing, with all above it. `owner`: `UID:GID`. */
