@@ -6,6 +6,7 @@ import type { Duplex as NodeDuplex } from 'node:stream';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { drained } from '../../../shared/io/drained.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Client, Identify } from '../clients.ts';
@@ -530,18 +531,6 @@ function cutOffLater(request: IncomingMessage): void {
   const stop = () => clearTimeout(timer);
   request.once('end', stop);
   request.once('close', stop);
-}
-
-function drained(stream: NodeDuplex | ServerResponse): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      stream.off('drain', done);
-      stream.off('close', done);
-      resolve();
-    };
-    stream.once('drain', done);
-    stream.once('close', done);
-  });
 }
 
 async function removeStaleSocket(path: string): Promise<void> {

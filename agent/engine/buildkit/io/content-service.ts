@@ -1,16 +1,15 @@
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
-import type { ContentServer } from '../../../../shared/gen/containerd/content.ts';
-import { notSupported } from '../../http.ts';
+import { ContentService } from '../../../../shared/gen/containerd/content.ts';
 import { ClientFailure } from '../builds.ts';
 import type { Blob, BuildHistory } from '../history/build-history.ts';
 import { timestamp } from '../progress-log.ts';
-import { serverStream, unary } from './grpc-service.ts';
+import { type Route, serverStream, unary } from './grpc-service.ts';
 
 const PIECE_BYTES = 1024 * 1024;
 const NOT_FOUND = 5;
 
 /** Logs, errors and documents of the history, as clients read them. Nothing else is served, and nothing is written. */
-export function contentService(history: BuildHistory): ContentServer {
+export function contentService(history: BuildHistory): readonly Route[] {
   const find = async (digest: string): Promise<Blob> => {
     try {
       return await history.blob(digest);
@@ -20,16 +19,13 @@ export function contentService(history: BuildHistory): ContentServer {
       throw new ClientFailure({ code: NOT_FOUND, message: messageOf(error), details: [] });
     }
   };
-  const refuse = () => {
-    throw notSupported('changing content by the API of builds');
-  };
-  return {
-    info: unary(async ({ digest }) => {
+  return [
+    unary(ContentService.info, async ({ digest }) => {
       const { size } = (await find(digest)).descriptor;
       const time = timestamp(0);
       return { info: { digest, size, createdAt: time, updatedAt: time, labels: {} } };
     }),
-    read: serverStream(async function* ({ digest, offset, size }) {
+    serverStream(ContentService.read, async function* ({ digest, offset, size }) {
       const { bytes } = await find(digest);
       const end = size > 0 ? Math.min(bytes.length, offset + size) : bytes.length;
       for (let at = offset; at < end; at += PIECE_BYTES) {
@@ -37,8 +33,5 @@ export function contentService(history: BuildHistory): ContentServer {
         yield { offset: at, data };
       }
     }),
-    update: unary(async () => refuse()),
-    abort: unary(async () => refuse()),
-    write: (call) => void call.emit('error', notSupported('writing content by the API of builds')),
-  };
+  ];
 }

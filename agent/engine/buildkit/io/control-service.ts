@@ -1,13 +1,12 @@
-import { Duplex } from 'node:stream';
-import type { ServerDuplexStream } from '@grpc/grpc-js';
-import type { BytesMessage, WorkerRecord } from '../../../../shared/gen/buildkit/common.ts';
-import type { ControlServer, UsageRecord } from '../../../../shared/gen/buildkit/control.ts';
+import type { Duplex } from 'node:stream';
+import type { WorkerRecord } from '../../../../shared/gen/buildkit/common.ts';
+import { ControlService, type UsageRecord } from '../../../../shared/gen/buildkit/control.ts';
 import type { Builder, CacheRecord } from '../../../build/types.ts';
 import type { Builds } from '../builds.ts';
 import type { BuildHistory } from '../history/build-history.ts';
 import { timestamp } from '../progress-log.ts';
 import { parseUsageFilters, pruneRequestOf } from '../usage-filters.ts';
-import { serverStream, unary } from './grpc-service.ts';
+import { type Route, serverStream, tunnel, unary } from './grpc-service.ts';
 
 export type ControlServiceDeps = Readonly<{
   builds: Builds;
@@ -22,68 +21,40 @@ export type ControlServiceDeps = Readonly<{
 const TIME_HEADER = 'buildkit-current-timestamp';
 const SESSION_HEADER = 'x-docker-expose-session-';
 
-export function controlService(deps: ControlServiceDeps): ControlServer {
+export function controlService(deps: ControlServiceDeps): readonly Route[] {
   const { builds, history, builder, worker } = deps;
-  return {
-    solve: unary(async (request, { signal }) => ({
+  return [
+    unary(ControlService.solve, async (request, { signal }) => ({
       exporterResponse: await builds.run(request, signal),
     })),
-    status: serverStream(({ ref }, { signal }) => builds.watch(ref, signal)),
-    listWorkers: unary(async () => ({ records: [worker] })),
-    info: unary(async () => ({ buildkitVersion: worker.buildkitVersion })),
-    diskUsage: unary(async ({ filter }) => {
+    serverStream(ControlService.status, ({ ref }, { signal }) => builds.watch(ref, signal)),
+    unary(ControlService.listWorkers, async () => ({ records: [worker] })),
+    unary(ControlService.info, async () => ({ buildkitVersion: worker.buildkitVersion })),
+    unary(ControlService.diskUsage, async ({ filter }) => {
       const matches = parseUsageFilters(filter);
       const records = (await builder?.usage()) ?? [];
       return { records: records.filter(matches).map(usageOf) };
     }),
-    prune: serverStream(async function* (request) {
+    serverStream(ControlService.prune, async function* (request) {
       const removed = (await builder?.prune(pruneRequestOf(request, deps.now()))) ?? [];
       yield* removed.map(usageOf);
     }),
-    listenBuildHistory: serverStream((request, { signal, tell }) => {
+    serverStream(ControlService.listenBuildHistory, (request, { signal, tell }) => {
       // By it clients know for how long a build has been running.
       tell(TIME_HEADER, new Date(deps.now()).toISOString());
       return history.listen(request, signal);
     }),
-    updateBuildHistory: unary(async (request) => {
+    unary(ControlService.updateBuildHistory, async (request) => {
       await history.update(request);
       return {};
     }),
-    session: (call) => {
-      const headers: Record<string, readonly string[]> = {};
-      for (const name of Object.keys(call.metadata.getMap())) {
-        // Repeated headers come joined; no value of these has a comma.
-        const values = call.metadata.get(name).flatMap((value) => value.toString().split(/, */));
-        if (name.startsWith(SESSION_HEADER)) headers[name] = values;
-      }
-      deps.acceptSession(headers, connectionOf(call));
-    },
-  };
-}
-
-function connectionOf(call: ServerDuplexStream<BytesMessage, BytesMessage>): Duplex {
-  const connection = new Duplex({
-    read: () => void call.resume(),
-    write: (data: Buffer, _encoding, done) => {
-      if (call.write({ data })) done();
-      else call.once('drain', () => done());
-    },
-    final: (done) => {
-      call.end();
-      done();
-    },
-    destroy: (error, done) => {
-      call.end();
-      done(error);
-    },
-  });
-  call.on('data', ({ data }: BytesMessage) => {
-    if (!connection.push(data)) call.pause();
-  });
-  call.once('end', () => connection.push(null));
-  call.once('cancelled', () => connection.destroy());
-  call.on('error', () => connection.destroy());
-  return connection;
+    tunnel(ControlService.session, (all, connection) => {
+      const own = Object.entries(all).filter(([name]) => name.startsWith(SESSION_HEADER));
+      // Repeated headers come joined; no value of these has a comma.
+      const headers = own.map(([name, value]) => [name, String(value).split(/, */)]);
+      deps.acceptSession(Object.fromEntries(headers), connection);
+    }),
+  ];
 }
 
 function usageOf(record: CacheRecord): UsageRecord {

@@ -1,10 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
-import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
-import { ControlService } from '../../../../shared/gen/buildkit/control.ts';
-import { LLBBridgeService } from '../../../../shared/gen/buildkit/gateway.ts';
-import { ContentService } from '../../../../shared/gen/containerd/content.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import type { FileTool } from '../../../file-tool/io/file-tool.ts';
@@ -19,13 +15,11 @@ import { contentService } from './content-service.ts';
 import { controlService } from './control-service.ts';
 import { exportResult } from './exports.ts';
 import { gatewayService } from './gateway-service.ts';
+import { serveCalls } from './grpc-service.ts';
 import { SessionConnection, type SessionHeaders } from './session-connection.ts';
 
 const SESSION = '/session';
 const CALLS = '/grpc';
-/** Results of builds are small, and so is all else that a client asks. */
-const MOST_MESSAGE_BYTES = 4 * 1024 * 1024;
-const MOST_CALLS = 100;
 
 export type BuildkitDoorOptions = Readonly<{
   deps: Pick<
@@ -42,7 +36,7 @@ export type BuildkitDoorOptions = Readonly<{
 /** Where clients of BuildKit come in: buildx, compose, bake. */
 export class BuildkitDoor implements Http2Door {
   readonly #options: BuildkitDoorOptions;
-  #calls: ConnectionInjector | undefined;
+  #calls: ((socket: Socket) => void) | undefined;
   readonly #history: BuildHistory;
 
   constructor(options: BuildkitDoorOptions) {
@@ -75,7 +69,7 @@ export class BuildkitDoor implements Http2Door {
     socket.once('data', (first: Buffer) => {
       socket.pause().unshift(first);
       this.#calls ??= this.#serve();
-      this.#calls.injectConnection(socket);
+      this.#calls(socket);
     });
     socket.resume();
   }
@@ -85,7 +79,7 @@ export class BuildkitDoor implements Http2Door {
   }
 
   /** Made for the first client: most hosts never build. */
-  #serve(): ConnectionInjector {
+  #serve(): (socket: Socket) => void {
     const { deps, tool, hostGateway } = this.#options;
     const { builder, sessionInputs, images, sessions, host, clock, random, log } = deps;
     const history = this.#history;
@@ -117,15 +111,9 @@ export class BuildkitDoor implements Http2Door {
       platforms: [{ architecture: host.architecture, os: 'linux', variant: '' }],
       buildkitVersion: { package: 'shoal', version: `v${SHOAL_VERSION}`, revision: '' },
     };
-    const server = new Server({
-      'grpc.max_receive_message_length': MOST_MESSAGE_BYTES,
-      'grpc.max_concurrent_streams': MOST_CALLS,
-      'grpc.enable_channelz': 0,
-    });
-    server.addService(LLBBridgeService, gatewayService(builds, worker));
-    server.addService(
-      ControlService,
-      controlService({
+    return serveCalls([
+      ...gatewayService(builds, worker),
+      ...controlService({
         builds,
         history,
         builder,
@@ -133,8 +121,7 @@ export class BuildkitDoor implements Http2Door {
         acceptSession: (headers, connection) => this.#acceptSession(headers, connection),
         now: () => clock.now(),
       }),
-    );
-    server.addService(ContentService, contentService(history));
-    return server.createConnectionInjector(ServerCredentials.createInsecure());
+      ...contentService(history),
+    ]);
   }
 }

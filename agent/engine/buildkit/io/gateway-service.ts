@@ -3,17 +3,17 @@ import { lstat, open, readdir, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { WorkerRecord } from '../../../../shared/gen/buildkit/common.ts';
-import type {
-  LLBBridgeServer,
-  Result,
-  SolveRequest,
-  SolveResponse,
+import {
+  LLBBridgeService,
+  type Result,
+  type SolveRequest,
+  type SolveResponse,
 } from '../../../../shared/gen/buildkit/gateway.ts';
 import { contextPath } from '../../../build/context/io/context-path.ts';
 import type { Builds } from '../builds.ts';
 import { goMode } from '../file-modes.ts';
 import { writeStat } from '../packets.ts';
-import { type CallContext, unary } from './grpc-service.ts';
+import { type CallContext, type Route, unary } from './grpc-service.ts';
 
 /** Each call names its build here. */
 const BUILD_ID = 'buildkit-controlapi-buildid';
@@ -36,40 +36,40 @@ const MOST_READ_BYTES = 4 * 1024 * 1024;
 const MOST_ENTRIES = 10_000;
 
 /** What a client does within its build. */
-export function gatewayService(builds: Builds, worker: WorkerRecord): LLBBridgeServer {
+export function gatewayService(builds: Builds, worker: WorkerRecord): readonly Route[] {
   const refOf = ({ metadata }: CallContext) => {
     const ref = metadata(BUILD_ID);
     if (ref !== undefined) return ref;
     throw new ShoalError('invalid-argument', `the call names no build: ${BUILD_ID} is missing`);
   };
-  return {
+  return [
     // Clients wait for it 15 s, however busy the host is.
-    ping: unary(async () => ({
+    unary(LLBBridgeService.ping, async () => ({
       frontendCaps: CAPABILITIES.map((id) => ({ id, enabled: true })),
       llbCaps: [{ id: 'exporter.image.attestations', enabled: true }],
       workers: [worker],
     })),
-    solve: unary(async (request, context) =>
+    unary(LLBBridgeService.solve, async (request, context) =>
       responseOf(request, await builds.solve(refOf(context), request, context.signal)),
     ),
-    return: unary(async (request, context) => {
+    unary(LLBBridgeService.return, async (request, context) => {
       await builds.return(refOf(context), request, context.signal);
       return {};
     }),
     // All is built when a result is given.
-    evaluate: unary(async ({ ref }) => {
+    unary(LLBBridgeService.evaluate, async ({ ref }) => {
       if (ref !== '') builds.result(ref);
       return {};
     }),
-    inputs: unary(async (_, context) => ({
+    unary(LLBBridgeService.inputs, async (_, context) => ({
       definitions: await builds.inputs(refOf(context), context.signal),
     })),
-    readFile: unary(async ({ ref, path, range }) =>
+    unary(LLBBridgeService.readFile, async ({ ref, path, range }) =>
       builds.result(ref).withRoot(async (root) => ({
         data: await readPart(await pathIn(root, path), range?.offset ?? 0, range?.length ?? 0),
       })),
     ),
-    readDir: unary(async ({ ref, path }) =>
+    unary(LLBBridgeService.readDir, async ({ ref, path }) =>
       builds.result(ref).withRoot(async (root) => {
         const folder = await pathIn(root, path);
         const names = (await readdir(folder)).sort();
@@ -79,7 +79,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): LLBBridgeS
         };
       }),
     ),
-    statFile: unary(async ({ ref, path }) =>
+    unary(LLBBridgeService.statFile, async ({ ref, path }) =>
       builds.result(ref).withRoot(async (root) => {
         // The last name is not followed, as lstat does not.
         const folder = await pathIn(root, dirname(join('/', path)));
@@ -87,7 +87,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): LLBBridgeS
         return { stat: await statOf(join(folder, name), name || '/') };
       }),
     ),
-  };
+  ];
 }
 
 /** Each client gets the form that it knows. */

@@ -1,12 +1,17 @@
 import {
-  Metadata,
-  type ServerUnaryCall,
-  type ServerWritableStream,
-  type sendUnaryData,
-} from '@grpc/grpc-js';
+  createServer,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
+import { drained } from '../../../../shared/io/drained.ts';
 import { buildStatus, statusDetails } from '../build-status.ts';
 import { ClientFailure } from '../builds.ts';
+import { GrpcMessages, grpcFrame } from '../grpc-frames.ts';
 
 export type CallContext = Readonly<{
   /** Aborts when the client gives up or goes away. */
@@ -16,72 +21,192 @@ export type CallContext = Readonly<{
   tell: (name: string, value: string) => void;
 }>;
 
-type AnyCall = Pick<ServerUnaryCall<unknown, unknown>, 'metadata' | 'on' | 'sendMetadata'>;
+/** As ts-proto generates it. */
+type Method<Req, Res> = Readonly<{
+  path: string;
+  requestDeserialize: (bytes: Buffer) => Req;
+  responseSerialize: (value: Res) => Buffer;
+}>;
+type Serve = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
+export type Route = readonly [path: string, serve: Serve];
 
 /** Header lists are limited, and percent encoding can triple a text. */
 const MOST_MESSAGE_CHARACTERS = 4_000;
+/** With the message twice, and an excerpt of the Dockerfile. */
+const MOST_STATUS_BYTES = 1024 * 1024;
+const MOST_CALLS = 100;
+/** In MB: each call may have a message on its way. Node's default of 10 refuses further calls then. */
+const MOST_SESSION_MEMORY = 512;
+const UNIMPLEMENTED = 12;
+const HEADERS = { ':status': 200, 'content-type': 'application/grpc' } as const;
+const SUCCESS = { 'grpc-status': 0 } as const;
+/** Made once: an error takes long to make. */
+const CANCELLED = new ShoalError('cancelled', 'the client cancelled the build');
 
-export function unary<Req, Res>(answer: (request: Req, context: CallContext) => Promise<Res>) {
-  return (call: ServerUnaryCall<Req, Res>, callback: sendUnaryData<Res>): void => {
-    answer(call.request, contextOf(call)).then(
-      (response) => callback(null, response),
-      (error: unknown) => callback(statusOf(error)),
-    );
-  };
+/**
+ * Serves gRPC on the connections that it is given. Without grpc-js: the calls of a cached build do next to nothing, and its layers
+ * were the largest part of such a build's CPU.
+ */
+export function serveCalls(routes: readonly Route[]): (socket: Socket) => void {
+  const byPath = new Map(routes);
+  const server = createServer({
+    maxSendHeaderBlockLength: MOST_STATUS_BYTES,
+    maxSessionMemory: MOST_SESSION_MEMORY,
+    settings: { maxConcurrentStreams: MOST_CALLS },
+  });
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
+    stream.on('error', () => undefined); // it closes, too, and that ends its call
+    const path = headers[':path'] ?? '';
+    const serve = byPath.get(path);
+    if (serve !== undefined) serve(stream, headers);
+    else new Answer(stream.resume()).end(statusHeaders(UNIMPLEMENTED, `unknown method ${path}`));
+  });
+  return (socket) => void server.emit('connection', socket);
+}
+
+export function unary<Req, Res>(
+  method: Method<Req, Res>,
+  reply: (request: Req, context: CallContext) => Promise<NoInfer<Res>>,
+): Route {
+  return withRequest(method, async (request, context, answer) => {
+    answer.end(SUCCESS, method.responseSerialize(await reply(request, context)));
+  });
 }
 
 export function serverStream<Req, Res>(
-  answer: (request: Req, context: CallContext) => AsyncIterable<Res>,
-) {
-  return (call: ServerWritableStream<Req, Res>): void => {
-    const context = contextOf(call);
-    const send = async () => {
-      for await (const message of answer(call.request, context)) {
-        if (context.signal.aborted) return;
-        if (!call.write(message)) await drained(call, context.signal);
+  method: Method<Req, Res>,
+  reply: (request: Req, context: CallContext) => AsyncIterable<NoInfer<Res>>,
+): Route {
+  return withRequest(method, async (request, context, answer) => {
+    for await (const message of reply(request, context)) {
+      if (answer.isOver) return;
+      await answer.send(method.responseSerialize(message));
+    }
+    answer.end(SUCCESS);
+  });
+}
+
+/** A connection that goes through a call, as messages of bytes in both directions. */
+export function tunnel(
+  { path }: Method<BytesMessage, BytesMessage>,
+  accept: (headers: IncomingHttpHeaders, connection: Duplex) => void,
+): Route {
+  const serve: Serve = (stream, headers) => {
+    const answer = new Answer(stream);
+    const connection = new Duplex({
+      read: () => void stream.resume(),
+      write: (data: Buffer, _encoding, done) => {
+        answer.send(BytesMessage.encode({ data }).finish()).then(() => done(), done);
+      },
+    });
+    const end = () => answer.end(SUCCESS);
+    connection.once('finish', end).once('close', end);
+    eachMessage(stream, answer, (message) => {
+      if (!connection.push(BytesMessage.decode(message).data)) stream.pause();
+    });
+    stream.once('end', () => connection.push(null)).once('close', () => connection.destroy());
+    accept(headers, connection);
+  };
+  return [path, serve];
+}
+
+function withRequest<Req, Res>(
+  method: Method<Req, Res>,
+  work: (request: Req, context: CallContext, answer: Answer) => Promise<void>,
+): Route {
+  const serve: Serve = (stream, headers) => {
+    const answer = new Answer(stream);
+    let request: Req | undefined;
+    eachMessage(stream, answer, (message) => {
+      request = method.requestDeserialize(message);
+    });
+    stream.once('end', () => {
+      if (answer.isOver) return;
+      if (request === undefined) {
+        answer.fail(new ShoalError('invalid-argument', 'the call has no complete request'));
+        return;
       }
-      call.end();
-    };
-    send().catch((error: unknown) => {
-      if (!context.signal.aborted) call.emit('error', statusOf(error));
+      const gone = new AbortController();
+      stream.once('close', () => gone.abort(CANCELLED));
+      const context: CallContext = {
+        signal: gone.signal,
+        metadata: (name) => headers[name]?.toString(),
+        tell: (name, value) => answer.begin({ [name]: value }),
+      };
+      work(request, context, answer).catch((error: unknown) => answer.fail(error));
     });
   };
+  return [method.path, serve];
 }
 
-/** Made once: grpc-js says so of each call that has ended, too, and an error takes long to make. */
-const CANCELLED = new ShoalError('cancelled', 'the client cancelled the build');
-
-function contextOf(call: AnyCall): CallContext {
-  const gone = new AbortController();
-  call.on('cancelled', () => gone.abort(CANCELLED));
-  return {
-    signal: gone.signal,
-    metadata: (name) => call.metadata.get(name)[0]?.toString(),
-    tell: (name, value) => {
-      const headers = new Metadata();
-      headers.set(name, value);
-      call.sendMetadata(headers);
-    },
-  };
-}
-
-function statusOf(error: unknown): Error & { code: number; details: string; metadata: Metadata } {
-  const status = error instanceof ClientFailure ? error.status : buildStatus(error);
-  const message = status.message.slice(0, MOST_MESSAGE_CHARACTERS);
-  const metadata = new Metadata();
-  const details = statusDetails({ ...status, message });
-  metadata.set('grpc-status-details-bin', details);
-  return Object.assign(new Error(message), { code: status.code, details: message, metadata });
-}
-
-function drained(call: NodeJS.EventEmitter, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const settle = () => {
-      call.off('drain', settle);
-      signal.removeEventListener('abort', settle);
-      resolve();
-    };
-    call.on('drain', settle);
-    signal.addEventListener('abort', settle);
+/** The first message that cannot be read fails the call. */
+function eachMessage(
+  stream: ServerHttp2Stream,
+  answer: Answer,
+  take: (message: Buffer) => void,
+): void {
+  const messages = new GrpcMessages();
+  stream.on('data', (chunk: Buffer) => {
+    if (answer.isOver) return;
+    try {
+      for (const message of messages.push(chunk)) take(message);
+    } catch (error) {
+      answer.fail(error);
+    }
   });
+}
+
+/** The sending half of a call. Does nothing once the client is gone. */
+class Answer {
+  readonly #stream: ServerHttp2Stream;
+  #isGiven = false;
+
+  constructor(stream: ServerHttp2Stream) {
+    this.#stream = stream;
+  }
+
+  get isOver(): boolean {
+    return this.#isGiven || this.#isGone;
+  }
+
+  get #isGone(): boolean {
+    return this.#stream.closed || this.#stream.destroyed;
+  }
+
+  begin(headers: OutgoingHttpHeaders = {}): void {
+    if (this.isOver || this.#stream.headersSent) return;
+    this.#stream.respond({ ...HEADERS, ...headers }, { waitForTrailers: true });
+  }
+
+  /** Resolves when there is room for more. */
+  async send(message: Uint8Array): Promise<void> {
+    this.begin();
+    if (!this.isOver && !this.#stream.write(grpcFrame(message))) await drained(this.#stream);
+  }
+
+  end(status: OutgoingHttpHeaders, last?: Uint8Array): void {
+    if (this.isOver) return;
+    const stream = this.#stream;
+    if (last !== undefined) this.begin();
+    this.#isGiven = true;
+    if (!stream.headersSent) {
+      stream.respond({ ...HEADERS, ...status }, { endStream: true });
+      return;
+    }
+    stream.once('wantTrailers', () => {
+      if (!this.#isGone) stream.sendTrailers(status);
+    });
+    stream.end(last && grpcFrame(last));
+  }
+
+  fail(error: unknown): void {
+    const status = error instanceof ClientFailure ? error.status : buildStatus(error);
+    const message = status.message.slice(0, MOST_MESSAGE_CHARACTERS).toWellFormed();
+    const details = statusDetails({ ...status, message }).toString('base64');
+    this.end({ ...statusHeaders(status.code, message), 'grpc-status-details-bin': details });
+  }
+}
+
+function statusHeaders(code: number, message: string): OutgoingHttpHeaders {
+  return { 'grpc-status': code, 'grpc-message': encodeURI(message) };
 }

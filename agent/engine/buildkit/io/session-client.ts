@@ -10,6 +10,7 @@ import {
   GetSecretRequest,
   GetSecretResponse,
 } from '../../../../shared/gen/buildkit/session.ts';
+import { drained } from '../../../../shared/io/drained.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ClientSecrets } from '../../../build/types.ts';
 import type { RegistryAuth } from '../../../image/types.ts';
@@ -145,16 +146,4 @@ export class SessionClient implements ClientSecrets {
 async function closeAgent(server: Server, folder: string): Promise<void> {
   server.close();
   await rm(folder, { recursive: true, force: true });
-}
-
-function drained(socket: Socket): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      socket.off('drain', done);
-      socket.off('close', done);
-      resolve();
-    };
-    socket.on('drain', done);
-    socket.on('close', done);
-  });
 }

@@ -8,6 +8,7 @@ import {
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { drained } from '../../../../shared/io/drained.ts';
 import { fromStatus } from '../../../../shared/rpc/status.ts';
 import { GrpcMessages, grpcFrame } from '../grpc-frames.ts';
 import type { Session, SessionCall, SessionCallOptions } from '../sessions.ts';
@@ -128,15 +129,7 @@ class Call implements SessionCall {
   async send(message: Uint8Array): Promise<void> {
     const stream = this.#stream;
     if (stream.destroyed || stream.writableEnded || stream.write(grpcFrame(message))) return;
-    await new Promise<void>((resolve) => {
-      const done = () => {
-        stream.off('drain', done);
-        stream.off('close', done);
-        resolve();
-      };
-      stream.on('drain', done);
-      stream.on('close', done);
-    });
+    await drained(stream);
   }
 
   end(): void {
