@@ -2,6 +2,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { StatusResponse } from '../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../build/context/types.ts';
 import { BuildError } from '../../build/errors.ts';
+import { parseErrorAt } from '../../build/language/source.ts';
 import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../build/types.ts';
 import { OutputLines } from '../build/output-lines.ts';
 import { parsePruneQuery } from '../build/prune-query.ts';
@@ -135,10 +136,11 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
   }
 }
 
-/** These clients draw no excerpt. A failed command keeps Docker's words, which scripts look for. */
+/** These clients draw no excerpt. Failed commands and errors of form keep Docker's words, which scripts look for. */
 function throwWithLine(error: unknown): never {
   if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;
   const { name, firstLine } = error.source;
+  if (error.message.startsWith(parseErrorAt(firstLine))) throw error;
   throw new ShoalError(error.code, `${error.message} (${name}:${firstLine})`, { cause: error });
 }
 
