@@ -1,6 +1,6 @@
 // Every flag of `docker run`: its effect in a real container, or the words that refuse it. One host, in no cluster.
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -149,7 +149,9 @@ const GROUPS: Readonly<Record<string, Group>> = {
         limit('memory/memory.memsw.limit_in_bytes', 'memory.swap.max'),
         /^(100663296|33554432)$/,
       ],
-      'memory-reservation': [limit('memory/memory.soft_limit_in_bytes', 'memory.low'), '33554432'],
+      'memory-reservation': ignoresSoftLimits()
+        ? { specified: 'linux', as: /"reservation":33554432\b/ }
+        : [limit('memory/memory.soft_limit_in_bytes', 'memory.low'), '33554432'],
       'memory-swappiness': [limit('memory/memory.swappiness', '/dev/null'), /^(10)?$/],
       'oom-kill-disable': [
         limit('memory/memory.oom_control', '/dev/null'),
@@ -470,6 +472,18 @@ function holds(
 ): void {
   if (typeof expected === 'string') t.is(found, expected, `--${flag}`);
   else t.regex(found, expected, `--${flag}`);
+}
+
+/** Linux 7.3 takes a soft limit in cgroups v1 and drops it: only the runtime's order shows it then. */
+function ignoresSoftLimits(): boolean {
+  if (!existsSync('/sys/fs/cgroup/memory/memory.soft_limit_in_bytes')) return false;
+  const group = mkdtempSync('/sys/fs/cgroup/memory/shoal-e2e-');
+  try {
+    writeFileSync(`${group}/memory.soft_limit_in_bytes`, '33554432');
+    return readFileSync(`${group}/memory.soft_limit_in_bytes`, 'utf8').trim() !== '33554432';
+  } finally {
+    rmdirSync(group);
+  }
 }
 
 function words(text: string): string[] {
