@@ -150,7 +150,11 @@ const GROUPS: Readonly<Record<string, Group>> = {
         /^(100663296|33554432)$/,
       ],
       'memory-reservation': ignoresSoftLimits()
-        ? { specified: 'linux', as: /"reservation":33554432\b/ }
+        ? {
+            specified: 'linux',
+            as: /"reservation":33554432\b/,
+            why: 'this kernel drops soft limits',
+          }
         : [limit('memory/memory.soft_limit_in_bytes', 'memory.low'), '33554432'],
       'memory-swappiness': [limit('memory/memory.swappiness', '/dev/null'), /^(10)?$/],
       'oom-kill-disable': [
