@@ -8,5 +8,6 @@ export function drained(stream: Writable): Promise<void> {
       resolve();
     };
     stream.on('drain', done).on('close', done);
+    if (stream.destroyed) done();
   });
 }

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { Channel } from '../../channel.ts';
 import { messageOf, ShoalError } from '../../errors.ts';
+import { drained } from '../../io/drained.ts';
 import { encodeCall, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
 import { fromStatus, type RpcStatus } from '../status.ts';
 import {
@@ -11,7 +12,7 @@ import {
   type RpcOptions,
   unknownOutcome,
 } from './client.ts';
-import { drained, FrameWriter } from './link-socket.ts';
+import { FrameWriter } from './link-socket.ts';
 
 type Pending = Readonly<{
   mutates: boolean;

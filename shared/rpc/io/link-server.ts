@@ -1,13 +1,14 @@
 import type { Socket } from 'node:net';
 import { Channel } from '../../channel.ts';
 import { ShoalError } from '../../errors.ts';
+import { drained } from '../../io/drained.ts';
 import type { Log } from '../../log.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Caller } from '../caller.ts';
 import { decodeCall, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
 import { loggedStatus, type RpcStatus } from '../status.ts';
 import { MESSAGE_MAX_BYTES } from './client.ts';
-import { drained, FrameWriter } from './link-socket.ts';
+import { FrameWriter } from './link-socket.ts';
 
 /** Under way at once on one connection; the Engine API's clients rarely have more than a few. */
 const MAX_CALLS = 4_096;

@@ -26,20 +26,6 @@ export async function listenAt(path: string, accept: (socket: Socket) => void): 
   return server;
 }
 
-/** Resolves when what waits in the socket has left, or never will. */
-export function drained(socket: Socket): Promise<void> {
-  return new Promise((resolve) => {
-    const settle = () => {
-      socket.off('drain', settle);
-      socket.off('close', settle);
-      resolve();
-    };
-    socket.once('drain', settle);
-    socket.once('close', settle);
-    if (socket.destroyed) settle();
-  });
-}
-
 /** Frames of one turn of the event loop leave in one write. */
 export class FrameWriter {
   readonly #socket: Socket;
