@@ -496,6 +496,7 @@ test('plan() spreads within one task wherever constraints and room allow', (t) =
         });
       },
     ),
+    { seed: 1, numRuns: 500 },
   );
   t.pass();
 });
