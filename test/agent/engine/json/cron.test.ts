@@ -71,6 +71,7 @@ test('any value in Cron gives a schedule, or an error that names its field', (t)
         return isShoalError(error, 'invalid-argument') && error.message.includes(`Cron.${name}`);
       }
     }),
+    { seed: 1, numRuns: 500 },
   );
   t.pass();
 });
