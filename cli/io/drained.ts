@@ -6,7 +6,7 @@ const POLL_MS = 500;
 const STOP_WITHIN_MS = 300_000;
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
-/** Waits until no task is left on a node; shows the progress on a terminal. */
+/** Waits until no task is left on a node, and shows the progress. */
 export function drained(engine: Engine, nodeId: string, withinMs: number): Promise<void> {
   return untilNone(withinMs + STOP_WITHIN_MS, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [nodeId] });
@@ -40,11 +40,18 @@ async function untilNone(withinMs: number, count: () => Promise<number>): Promis
   const end = Date.now() + withinMs;
   for (let last = -1; ; ) {
     const left = await count();
-    if (process.stderr.isTTY && left !== last) process.stderr.write(`\r${left} tasks left   `);
+    if (left !== last) showLeft(left);
     last = left;
     if (left === 0) break;
     if (Date.now() > end) throw new Error(`${left} tasks are left after ${withinMs / 1000} s`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
+}
+
+/** A terminal has one line that changes; a log gets a line for each count but the last. */
+function showLeft(left: number): void {
+  const text = left === 1 ? '1 task left' : `${left} tasks left`;
+  if (process.stderr.isTTY) process.stderr.write(`\r${text}   `);
+  else if (left > 0) process.stderr.write(`${text}\n`);
 }
