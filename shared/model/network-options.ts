@@ -1,3 +1,5 @@
+import { nearest } from '../nearest.ts';
+
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 const ENCRYPTED_OPTION = 'encrypted';
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
@@ -7,6 +9,11 @@ const MOST_VXLAN = 2 ** 24 - 1;
 export function isEncrypted(options: Readonly<Record<string, string>> = {}): boolean {
   const value = options[ENCRYPTED_OPTION];
   return value !== undefined && value !== 'false' && value !== '0';
+}
+
+export function isMisspelledEncrypted(option: string): boolean {
+  if (option === ENCRYPTED_OPTION) return false;
+  return /^encrypt(ion)?$/i.test(option) || nearest(option, [ENCRYPTED_OPTION]) !== undefined;
 }
 
 /** The number that a network asks for; undefined: any, NaN: not one number, as Docker takes for several subnets. */

@@ -12,6 +12,7 @@ import { checkLabels } from '../../../shared/model/labels.ts';
 import {
   askedVxlan,
   isEncrypted,
+  isMisspelledEncrypted,
   MTU_OPTION,
   optionEffect,
   VXLAN_OPTION,
@@ -96,6 +97,10 @@ function checkOption(option: string, value: string, leastMtu: number): void {
     throw invalid(
       `option ${VXLAN_OPTION}: ${JSON.stringify(value)} must be one number from 1 to 16777215: a network has one for all its subnets`,
     );
+  }
+  // The docker client shows no warning here, and the network would carry its traffic in clear.
+  if (isMisspelledEncrypted(option)) {
+    throw invalid(`unknown network option ${JSON.stringify(option)}: did you mean "encrypted"?`);
   }
   if (optionEffect(option, value) !== 'missing') return;
   throw unimplemented(

@@ -45,6 +45,10 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
     { driver: 'bridge', labels: { 'shoal.allow-from': 'web' } },
     'a bridge network cannot enforce shoal.allow-from: use --driver overlay',
   ],
+  ...['encrypt', 'encryption', 'Encrypted', 'encypted'].map((word): (typeof refused)[number] => [
+    { driverOptions: { [word]: '' } },
+    `unknown network option "${word}": did you mean "encrypted"?`,
+  ]),
   [
     { ingress: true, driverOptions: { encrypted: '' } },
     'an encrypted ingress network is not supported yet: leave out --opt encrypted',
