@@ -52,6 +52,7 @@ import { TaskServer } from './relay/io/task-server.ts';
 import { TASKS_PROTOCOL } from './relay/protocol.ts';
 import { cgroupMounts } from './runtime/io/cgroup-files.ts';
 import { hostConfinement } from './runtime/io/confinement.ts';
+import { dockerFolderSource } from './runtime/io/docker-folder.ts';
 import { engineSocketSource } from './runtime/io/engine-socket.ts';
 import { limitFacts } from './runtime/io/host.ts';
 import { ContainerdRuntime } from './runtime/runtime.ts';
@@ -258,8 +259,11 @@ container.register(RUNTIME, {
       volumes: c.resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,
       logFollower: c.resolve(LOG_FORWARDERS),
-      bindSource: (source) =>
-        engineSocketSource(source, { own: flags.socket, kept: keptSocketPath(flags) }),
+      bindSource: (bind) =>
+        engineSocketSource(dockerFolderSource(bind, { own: flags.stateDir }), {
+          own: flags.socket,
+          kept: keptSocketPath(flags),
+        }),
       shimGroup: shimGroups(
         (config) => config.labels[SERVICE_ID_LABEL] ?? STANDALONE_SHIMS,
         newId(systemRandom),

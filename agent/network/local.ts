@@ -78,7 +78,10 @@ export function planContainer(
 ): ContainerPlan {
   const namespace = taskNamespace(task.taskId);
   const { length: count } = task.attachments;
-  const exit = egressAddress && exitOf(task.taskId, egressAddress, `eth${count}`, mtu);
+  const nameOf = (networkId: string, index: number) =>
+    task.interfaceNames?.[networkId] ?? `eth${index}`;
+  const exit =
+    egressAddress && exitOf(task.taskId, egressAddress, nameOf(EGRESS_NETWORK, count), mtu);
   if (count === 0) return { namespace, interfaces: exit ? [exit] : [], gateway: exit || undefined };
   const interfaces = task.attachments.map((attachment, index): Interface => {
     const { networkId, address: cidr, address6: cidr6 } = attachment;
@@ -95,7 +98,7 @@ export function planContainer(
     }
     return {
       networkId,
-      name: task.guest?.interfaceName ?? `eth${index}`,
+      name: task.guest?.interfaceName ?? nameOf(networkId, index),
       address,
       cidr,
       ...(cidr6 && { cidr6, address6: withoutPrefix(cidr6), subnets6: subnetsOf(network, 6) }),

@@ -1,6 +1,9 @@
 import type { Endpoint, Host, ServiceVip } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network, PortConfig } from '../../shared/gen/shoal/v1/objects.ts';
 
+/** By network id. */
+export type InterfaceNames = Readonly<Record<string, string | undefined>>;
+
 /** A task of this host as the data plane sees it: it is wired from `attach` to `detach`. */
 export type LocalTask = Readonly<{
   taskId: string;
@@ -18,6 +21,8 @@ export type LocalTask = Readonly<{
   }>[];
   /** It has a link to its host as well: its way outside, and its last interface. */
   isBridged?: boolean;
+  /** Undefined: eth0, eth1, … in the order of its attachments. */
+  interfaceNames?: InterfaceNames | undefined;
   /** Ports in host mode: bound on this host's addresses and forwarded to the task. */
   hostPorts: readonly PortConfig[];
   /**

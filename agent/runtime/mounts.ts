@@ -1,7 +1,7 @@
+import { tmpfsOptions } from '../../shared/model/tmpfs-options.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 import { MOUNTS } from './defaults.ts';
 import type { OciMount } from './oci.ts';
-import { tmpfsOptions } from './tmpfs.ts';
 import type { ContainerConfig, ContainerMount } from './types.ts';
 
 /** Host paths of what is bound into every container. */
@@ -42,6 +42,14 @@ export function mounts(config: ContainerConfig, paths: BoundPaths): OciMount[] {
     ),
     ...[...given, ...own].sort((a, b) => depth(a.destination) - depth(b.destination)),
   ];
+}
+
+/** Mounts below a read-only bind are read-only too, as in Docker since version 25. */
+export function submountsOf(
+  bind: Readonly<{ readOnlyNonRecursive: boolean; readOnlyForceRecursive: boolean }> | undefined,
+): 'writable' | 'read-only' | 'forced' {
+  if (bind?.readOnlyNonRecursive) return 'writable';
+  return bind?.readOnlyForceRecursive ? 'forced' : 'read-only';
 }
 
 /** A propagation that mounts of the container's ask of its root folder; undefined: the runtime's own. */

@@ -86,8 +86,8 @@ export type RuntimeOptions = Readonly<{
   snapshotter?: string;
   /** Folders beside those of containers of which they mount parts: volumes. */
   sharedFolders?: readonly string[];
-  /** What a bind of this source mounts; default the source itself. */
-  bindSource?: (source: string) => string;
+  /** What a bind mounts; default its source. */
+  bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
   /** Undefined: volumes are folders that are always there. */
   volumes?: VolumeHolder;
   logFollower?: LogFollower;
@@ -552,7 +552,7 @@ export class ContainerdRuntime implements Runtime {
   #bound(mount: ContainerMount): ContainerMount {
     const { bindSource } = this.#options;
     if (mount.type !== 'bind' || bindSource === undefined) return mount;
-    return { ...mount, source: bindSource(mount.source) };
+    return { ...mount, source: bindSource(mount) };
   }
 
   #newCgroup(config: Pick<ContainerConfig, 'id' | 'cgroupParent'>): string {

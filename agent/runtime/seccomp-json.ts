@@ -1,4 +1,5 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
+import { isAtLeast } from './kernel-version.ts';
 import type { OciSeccomp } from './oci.ts';
 import { BY_ARCHITECTURE } from './seccomp-table.ts';
 
@@ -87,12 +88,6 @@ function given<T extends object>(fields: T): Given<T> {
 }
 
 /** By the first two numbers of a version. */
-function isAtLeast(version: string, least: string): boolean {
-  const [major = 0, minor = 0] = version.split('.').map(Number.parseFloat);
-  const [wantedMajor = 0, wantedMinor = 0] = least.split('.').map(Number.parseFloat);
-  return major > wantedMajor || (major === wantedMajor && minor >= wantedMinor);
-}
-
 function refused(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

@@ -43,7 +43,7 @@ export class Specifier {
     const { noNewPrivileges, shmBytes } = this.#parts.defaults;
     const own = containerContexts(host.selinux, config);
     const labels = own && host.selinux && { own, ofAll: host.selinux };
-    const mounts = await prepareBinds(config.mounts, labels);
+    const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);
     container.shimGroup ??= shimGroup?.(config);
     return buildSpec(
       {

@@ -18,8 +18,8 @@ export type ContainerMount =
       recursive: boolean;
       /** A folder is made where the source is missing. */
       createSource?: boolean;
-      /** Of a read-only mount; absent: `writable`. */
-      submounts?: 'writable' | 'read-only';
+      /** Of a read-only mount; absent: `writable`. `read-only` needs Linux 5.12: only `forced` fails without it. */
+      submounts?: 'writable' | 'read-only' | 'forced';
       /** For hosts with SELinux: its files become this container's, or those of all containers. */
       relabel?: 'private' | 'shared';
     }>
@@ -108,6 +108,8 @@ export type ContainerEndpoint = Readonly<{
   address6?: string;
   gateway6?: string;
   dnsNames?: readonly string[];
+  /** Of a task whose service names an interface. */
+  interfaceName?: string;
 }>;
 
 /** A port of the host that leads to one of the container. */

@@ -19,9 +19,11 @@ import { type HostNameFiles, hostsFile, resolvConf } from '../container/name-fil
 import type { Image } from '../image/types.ts';
 import type { LocalTask, Wiring } from '../network/types.ts';
 import { withImageDefaults } from '../runtime/image-defaults.ts';
+import { submountsOf } from '../runtime/mounts.ts';
 import type { ContainerConfig, ContainerFile, ContainerMount } from '../runtime/types.ts';
 import { expand } from '../template/expand.ts';
 import type { Fields } from '../template/values.ts';
+import { interfaceNames, interfaceSysctls } from './interfaces.ts';
 import { ownNameservers } from './name-files.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
@@ -38,6 +40,7 @@ export type VolumeMount = Readonly<{ name: string; mountpoint: string }>;
 
 /** The task as the data plane needs it. */
 export function localTask(task: Task, host: HostFacts, containerId: string): LocalTask {
+  const names = interfaceNames(task);
   return {
     taskId: task.id,
     serviceId: task.serviceId,
@@ -50,6 +53,7 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
     }),
     hostPorts: task.ports.filter((port) => port.publishMode === 'host'),
     ...(isBridgedToo(task.spec?.networks) && { isBridged: true }),
+    ...(names && { interfaceNames: names }),
   };
 }
 
@@ -63,18 +67,15 @@ export type VolumeRequest = Readonly<{
 /** The volumes that the task mounts, templates filled in. */
 export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
   const context = templateData(task, host);
+  const filled = (texts: Readonly<Record<string, string>> = {}) =>
+    Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, expand(text, context)]));
   return containerSpec(task)
     .mounts.filter((mount) => mount.type === 'volume')
     .map(({ source, volume }) => ({
       name: expand(source, context),
       driver: volume?.driver || 'local',
-      labels: volume?.labels ?? {},
-      options: Object.fromEntries(
-        Object.entries(volume?.driverOptions ?? {}).map(([name, value]) => [
-          name,
-          expand(value, context),
-        ]),
-      ),
+      labels: filled(volume?.labels),
+      options: filled(volume?.driverOptions),
     }));
 }
 
@@ -135,6 +136,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     );
   }
   const { viaHost, direct } = ownNameservers(task);
+  const namesInterfaces = interfaceNames(task) !== undefined;
   const limits = task.spec?.resources?.limits;
   const reservations = task.spec?.resources?.reservations;
   return {
@@ -163,7 +165,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     },
     capabilityAdd: spec.capabilityAdd,
     capabilityDrop: spec.capabilityDrop,
-    sysctls: { ...wiring?.sysctls, ...spec.sysctls },
+    sysctls: { ...wiring?.sysctls, ...spec.sysctls, ...interfaceSysctls(task, wiring) },
     ulimits: spec.ulimits,
     oomScoreAdj: spec.oomScoreAdj,
     ...(spec.privileges === undefined ? {} : { security: securityOf(spec.privileges) }),
@@ -185,6 +187,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
               aliases:
                 task.networks.find(({ networkId }) => networkId === link.networkId)?.aliases ?? [],
               ...(link.endpointId && { endpointId: link.endpointId }),
+              ...(namesInterfaces && { interfaceName: link.name }),
             })),
           },
     ports: (wiring?.hostPorts ?? []).map(({ protocol, targetPort, publishedPort }) => ({
@@ -243,6 +246,7 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           propagation: mount.bind?.propagation || 'rprivate',
           recursive: !(mount.bind?.nonRecursive ?? false),
           ...(mount.bind?.createMountpoint && { createSource: true }),
+          ...(mount.readOnly && { submounts: submountsOf(mount.bind) }),
         };
       case 'volume': {
         const made = inputs.volumes[volume++];
@@ -267,6 +271,7 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           readOnly: mount.readOnly,
           sizeBytes: mount.tmpfs?.sizeBytes ?? 0,
           mode: mount.tmpfs?.mode || 0o1777,
+          ...(mount.tmpfs?.options.length && { options: mount.tmpfs.options }),
         };
       default:
         throw new ShoalError(

@@ -65,7 +65,8 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   check('the hostname', hostname);
   for (const entry of env) check(`the variable ${entry.split('=')[0]}`, entry);
   for (const { source, target, volume } of mounts) {
-    check(`the mount ${target}`, source, target, ...Object.values(volume?.driverOptions ?? {}));
+    const texts = [volume?.driverOptions ?? {}, volume?.labels ?? {}].flatMap(Object.values);
+    check(`the mount ${target}`, source, target, ...texts);
   }
 }
 

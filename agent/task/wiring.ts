@@ -51,7 +51,7 @@ export async function wireTask(
     definition: definitionOf(networkId, deps.network(networkId)),
     aliases: [task.serviceName, ...aliases],
     ...addressesOf(endpointsOf(container).find((each) => each.networkId === networkId)),
-    ...(shared && { interfaceName: `eth${shared.interfaces.length + index}` }),
+    ...named(local.interfaceNames?.[networkId], shared && shared.interfaces.length + index),
   }));
   const attachment = {
     containerId: container.id,
@@ -112,6 +112,9 @@ export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | 
       ...(address6 && { address6 }),
     }));
   const isBridged = attachments.length > 0 && attachments.length < endpoints.length;
+  const names = endpoints.flatMap(({ networkId, interfaceName }) =>
+    interfaceName === undefined ? [] : [[networkId, interfaceName] as const],
+  );
   return {
     taskId,
     serviceId: labels[SERVICE_ID_LABEL] ?? '',
@@ -119,6 +122,7 @@ export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | 
     attachments,
     hostPorts: [],
     ...(isBridged && { isBridged }),
+    ...(names.length > 0 && { interfaceNames: Object.fromEntries(names) }),
   };
 }
 
@@ -140,7 +144,7 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
         network: endpoint.networkId,
         aliases: [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases],
         ...addressesOf(endpoint),
-        ...(isShared && { interfaceName: `eth${index}` }),
+        ...named(endpoint.interfaceName, isShared ? index : undefined),
       };
     }),
     ports: isShared
@@ -194,6 +198,12 @@ function endpointsOf({ network }: WiredContainer): readonly ContainerEndpoint[] 
 
 function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
   return endpointId !== undefined;
+}
+
+/** `index` is the interface's place in a namespace of the data plane. Without both the host's networks choose the name. */
+function named(asked: string | undefined, index: number | undefined) {
+  const interfaceName = asked ?? (index === undefined ? undefined : `eth${index}`);
+  return interfaceName === undefined ? {} : { interfaceName };
 }
 
 function addressesOf(endpoint: ContainerEndpoint | undefined) {

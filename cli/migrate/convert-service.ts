@@ -38,13 +38,10 @@ export function convertService(
     problems.push('it uses a config as a credential spec');
   }
   const given = task.Networks?.length ? task.Networks : spec.Networks;
-  const networks = (given ?? []).map(({ DriverOpts, ...one }) => {
-    const name = names.networks.get(one.Target) ?? one.Target;
-    if (Object.keys(DriverOpts ?? {}).length > 0) {
-      problems.push(`it has driver options on the network ${name}`);
-    }
-    return { ...one, Target: name };
-  });
+  const networks = (given ?? []).map((one) => ({
+    ...one,
+    Target: names.networks.get(one.Target) ?? one.Target,
+  }));
   const own = (task.Placement?.Constraints ?? []).map((text) => byHostname(text, names.nodes));
   const [home, ...others] = hosts ?? [];
   const isPinned = own.some((text) => /^node\.(id|hostname|ip|labels\.\S+)\s*==/.test(text.trim()));

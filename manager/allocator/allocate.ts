@@ -293,7 +293,9 @@ export function allocateTask(
   const asked = new Map<string, string[]>();
   for (const { target, aliases: given, driverOptions } of task.spec?.networks ?? []) {
     if (isLocalNetwork(target)) continue;
-    const { [ADDRESS_OPTION]: address, [ADDRESS6_OPTION]: address6 } = driverOptions;
+    // Options of a service are its user's text: they choose no address.
+    const options = isAttachment(task) ? driverOptions : {};
+    const { [ADDRESS_OPTION]: address, [ADDRESS6_OPTION]: address6 } = options;
     asked.set(
       target,
       [address, address6].flatMap((one) => one || []),

@@ -12,7 +12,7 @@ import { metricName } from '../../shared/model/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
 import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { portKey } from '../../shared/model/port-key.ts';
-import { invalid, precondition, unimplemented } from '../model/refuse.ts';
+import { invalid, precondition } from '../model/refuse.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -47,11 +47,6 @@ function resolveNetworks(
       throw invalid(`TaskSpec: network ${attachment.target} is given twice`);
     }
     seen.add(target);
-    if (Object.keys(attachment.driverOptions).length > 0) {
-      throw unimplemented(
-        `TaskSpec: driver options of network ${attachment.target} are not supported yet`,
-      );
-    }
     for (const alias of attachment.aliases) {
       if (!/^[a-zA-Z0-9_]([a-zA-Z0-9_.-]{0,251}[a-zA-Z0-9_])?$/.test(alias)) {
         throw invalid(

@@ -10,11 +10,13 @@ import {
   PARTITION_FEATURE,
   POLICIES_FEATURE,
   SECRET_DRIVERS_FEATURE,
+  TASK_OPTIONS_FEATURE,
   USERS_FEATURE,
 } from '../../shared/model/features.ts';
 import { isEncrypted } from '../../shared/model/network-options.ts';
 import { isNodeLocal } from '../../shared/model/node-local.ts';
 import { partitionPolicyOf } from '../../shared/model/partition.ts';
+import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
 
@@ -29,6 +31,7 @@ const NAMES: Readonly<Record<string, string>> = {
   [PARTITION_FEATURE]: 'shoal.partition',
   [NODE_LOCAL_FEATURE]: 'bridge, macvlan and ipvlan networks of the cluster',
   [BRIDGED_FEATURE]: 'network bridge beside others',
+  [TASK_OPTIONS_FEATURE]: TASK_OPTIONS,
 };
 
 /** A manager of an earlier version would lose that part of the state: throws when there is one. */
@@ -60,6 +63,7 @@ export function featuresOfService(spec: Partial<ServiceSpec> = {}): string[] {
     ...policyFeature(labels),
     ...(isAwaited ? [PARTITION_FEATURE] : []),
     ...(isBridgedToo(task?.networks) ? [BRIDGED_FEATURE] : []),
+    ...(usesTaskOptions(task) ? [TASK_OPTIONS_FEATURE] : []),
   ];
 }
 

@@ -10,9 +10,14 @@ import {
   meetsConstraints,
   parseConstraints,
 } from '../../shared/model/constraint.ts';
-import { PARTITION_FEATURE, SECRET_DRIVERS_FEATURE } from '../../shared/model/features.ts';
+import {
+  PARTITION_FEATURE,
+  SECRET_DRIVERS_FEATURE,
+  TASK_OPTIONS_FEATURE,
+} from '../../shared/model/features.ts';
 import type { NetworkFeature } from '../../shared/model/network-features.ts';
 import { PARTITION_LABEL, partitionPolicyOf } from '../../shared/model/partition.ts';
+import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.ts';
 import { MIB, NANO_CPUS_PER_CPU } from '../../shared/model/units.ts';
 import { missingFeature } from '../model/network-needs.ts';
 import type { Filter, Seen } from './filter.ts';
@@ -42,6 +47,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
   if (partitionPolicyOf(task.serviceLabels).kind === 'stop-after') filters.push(partitionFilter);
   if (options.hasDriverSecrets) filters.push(secretDriverFilter);
+  if (usesTaskOptions(task.spec)) filters.push(taskOptionsFilter);
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
@@ -125,6 +131,7 @@ function networkFilter(needs: readonly NetworkFeature[]): Filter {
 /** Others take the place of such a task because its host stops it. */
 const partitionFilter = featureFilter(PARTITION_FEATURE, PARTITION_LABEL);
 const secretDriverFilter = featureFilter(SECRET_DRIVERS_FEATURE, 'secrets of drivers');
+const taskOptionsFilter = featureFilter(TASK_OPTIONS_FEATURE, TASK_OPTIONS);
 
 function featureFilter(feature: string, name: string): Filter {
   return {

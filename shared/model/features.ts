@@ -15,6 +15,8 @@ export const BRIDGED_FEATURE = 'bridge-beside-networks';
 export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
 /** Networks of the cluster with the drivers bridge, macvlan and ipvlan. */
 export const NODE_LOCAL_FEATURE = 'node-local-networks';
+/** See `usesTaskOptions`. Hosts need it, too: one that does not know it would run the task without them. */
+export const TASK_OPTIONS_FEATURE = 'task-options';
 
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
@@ -27,4 +29,5 @@ export const FEATURES: readonly string[] = [
   PARTITION_FEATURE,
   BRIDGED_FEATURE,
   NODE_LOCAL_FEATURE,
+  TASK_OPTIONS_FEATURE,
 ];

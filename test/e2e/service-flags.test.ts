@@ -1,5 +1,5 @@
 // Every flag of `docker service create` and `docker service update`: its effect in a task, or what the managers go by from then on.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -8,6 +8,7 @@ import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 const cluster = new TestCluster('e2e-sfl');
 const FOLDER = `${process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local'}/${cluster.name}`;
 const FILES = mkdtempSync(join(tmpdir(), 'shoal-e2e-service-flags-'));
+const SHARED = `${FILES}/shared`;
 let host: Host;
 test.before(async () => {
   writeFileSync(`${FILES}/env`, 'FROM_FILE=yes\n');
@@ -20,6 +21,11 @@ test.before(async () => {
   writeFileSync(`${FOLDER}/shoald.args`, `--config-file\n${FOLDER}/daemon.json\n`);
   await cluster.up(1, 1);
   host = cluster.host(1);
+  // In the host's own mount namespace: a shared mount with another one below it.
+  const script = `mkdir ${SHARED}; mount -t tmpfs --make-shared shared ${SHARED}; cd ${SHARED};
+    mkdir below later; mount -t tmpfs below below`;
+  const { code, stderr } = await cluster.exec(host, 'sh', '-ec', script);
+  if (code !== 0) throw new Error(stderr);
   await cluster.ok(host, 'network create -d overlay flags-net');
   await cluster.ok(host, 'network create -d overlay flags-other');
   for (const kind of ['secret', 'config']) {
@@ -284,10 +290,45 @@ test.serial('swap, which newer clients ask for', async (t) => {
   });
 });
 
+test.serial('bind-create-src and options of a tmpfs, which other clients ask for', async (t) => {
+  const Mounts = [
+    {
+      Type: 'bind',
+      Source: `${FILES}/made/here`,
+      Target: '/made',
+      BindOptions: { CreateMountpoint: true },
+    },
+    { Type: 'tmpfs', Target: '/programs', TmpfsOptions: { Options: [['exec']] } },
+  ];
+  const { body } = await cluster.api(host, 'POST', '/services/create', {
+    Name: 'making',
+    TaskTemplate: {
+      ContainerSpec: { Image: IMAGE, Command: ['sleep', '1001'], Mounts },
+      Networks: [{ Target: 'flags-net', DriverOpts: { address: '10.0.1.99' } }],
+    },
+  });
+  t.regex(String(partOf(body, 'Warnings')), /driver option "address" of an endpoint has no effect/);
+  await holds(t, 'making', {
+    mount: { spec: container('Mounts'), is: Mounts },
+    'bind-create-src': ['touch /made/file && echo written', 'written'],
+    exec: ['cp /bin/busybox /programs && /programs/busybox echo runs', 'runs'],
+  });
+  t.true(existsSync(`${FILES}/made/here/file`));
+});
+
 /** Rows of one flag that may be repeated: one service has all the values. */
 type Values = readonly (readonly [value: string, check: Seen | Kept])[];
 
 const mounted = (path: string) => `grep " ${path} " /proc/mounts`;
+/** Each with the peers that its mount has. */
+const PROPAGATIONS = [
+  ['private', 'none'],
+  ['rprivate', 'none'],
+  ['shared', 'shared:'],
+  ['rshared', 'shared:'],
+  ['slave', 'master:'],
+  ['rslave', 'master:'],
+] as const;
 const MOUNTS: Values = [
   [`type=bind,source=${FILES},destination=/bound`, ['cat /bound/note', 'a note']],
   [`type=bind,src=${FILES},dst=/ro,readonly`, [mounted('/ro'), / ro,/]],
@@ -296,11 +337,24 @@ const MOUNTS: Values = [
     'type=bind,src=/dev,dst=/flat,bind-recursive=disabled',
     [`${mounted('/flat/pts')} | wc -l`, '0'],
   ],
+  [`type=bind,src=${SHARED},dst=/all-ro,ro`, [mounted('/all-ro/below'), / ro,/]],
   [
-    `type=bind,src=${FILES},dst=/private,bind-propagation=private,consistency=cached`,
-    ['grep " /private " /proc/self/mountinfo | grep -cE "shared:|master:"', '0'],
+    `type=bind,src=${SHARED},dst=/top-ro,ro,bind-recursive=writable`,
+    [mounted('/top-ro/below'), / rw,/],
   ],
-  ['src=data-{{.Task.Slot}},dst=/www,volume-driver=local,volume-label=a=b', ['ls /www', /cgi-bin/]],
+  [
+    `type=bind,src=${SHARED},dst=/forced,ro,bind-recursive=readonly,bind-propagation=rprivate`,
+    [mounted('/forced/below'), / ro,/],
+  ],
+  [`type=bind,src=${FILES},dst=/cached,consistency=cached`, ['cat /cached/note', 'a note']],
+  ...PROPAGATIONS.map(([word, peers]): Values[number] => [
+    `type=bind,src=${SHARED},dst=/${word},bind-propagation=${word}`,
+    [`grep " /${word} " /proc/self/mountinfo | grep -oE "shared:|master:" || echo none`, peers],
+  ]),
+  [
+    'src=data-{{.Task.Slot}},dst=/www,volume-driver=local,volume-label=a={{.Service.Name}}',
+    ['ls /www', /cgi-bin/],
+  ],
   ['src=bare,dst=/uncopied,volume-nocopy', ['ls /uncopied | wc -l', '0']],
   ['src=parts,dst=/part,volume-subpath=one', ['ls /part', 'file']],
   [
@@ -327,6 +381,16 @@ const TEMPLATES: Values = (
 ).map(([field, printed], index) => [`T${index}={{${field}}}`, [`echo $T${index}`, printed]]);
 const VALUES: Readonly<Record<string, Values>> = {
   mount: MOUNTS,
+  network: [
+    [
+      'name=flags-net,driver-opt=com.docker.network.endpoint.sysctls=net.ipv4.conf.IFNAME.log_martians=1',
+      ['cd /proc/sys/net/ipv4/conf; cat eth0/log_martians other/log_martians', '1\n0'],
+    ],
+    [
+      'name=flags-other,driver-opt=com.docker.network.endpoint.ifname=other',
+      ['ls /sys/class/net', 'eth0\nlo\nother'],
+    ],
+  ],
   env: TEMPLATES,
   secret: [
     [
@@ -349,7 +413,7 @@ const VALUES: Readonly<Record<string, Values>> = {
 };
 
 test.serial(
-  'docker service create: each option of mounts, templates, secrets and configs',
+  'docker service create: each option of mounts, networks, templates, secrets and configs',
   async (t) => {
     writeFileSync(`${FILES}/filled`, '{{env "T1"}}, {{secret "key"}}, {{config "one"}}');
     await cluster.ok(host, `config create --template-driver golang filled ${FILES}/filled`);
@@ -366,7 +430,14 @@ test.serial(
       ...Object.fromEntries(rows),
       'read-only, with a VOLUME of the image': ['touch /declared/more; ls /declared', 'file\nmore'],
     });
-    t.is(await cluster.ok(host, 'volume ls -q --filter label=a=b'), 'data-1');
+    t.is(await cluster.ok(host, 'volume ls -q --filter label=a=valued'), 'data-1');
+    await cluster.exec(host, 'mount', '-t', 'tmpfs', 'later', `${SHARED}/later`);
+    await holds(t, 'valued', {
+      'a later mount of the host': [
+        'grep ^later /proc/mounts | cut -d/ -f2 | sort | xargs',
+        'rshared rslave shared slave',
+      ],
+    });
     const anonymous = async () => (await cluster.ok(host, 'volume ls -q')).match(/\w{64}/g) ?? [];
     t.is((await anonymous()).length, 2);
     await cluster.ok(host, 'service rm valued');
@@ -458,13 +529,11 @@ const REFUSED: readonly (readonly [flags: string, says: RegExp])[] = [
   ['--mount type=cluster,src=group:a,dst=/m', /mount type "cluster"/],
   ['--mount type=npipe,src=a,dst=/m', /mount type "npipe"/],
   [`--mount type=image,src=${IMAGE},dst=/m`, /mount type "image"/],
-  ['--mount type=bind,src=/tmp,dst=/m,ro,bind-recursive=writable', /ReadOnlyNonRecursive/],
-  [
-    '--mount type=bind,src=/tmp,dst=/m,ro,bind-recursive=readonly,bind-propagation=rprivate',
-    /ReadOnlyForceRecursive/,
-  ],
   ['--publish 80 --endpoint-mode dnsrr', /can't be used with dnsrr/],
-  ['--network name=flags-net,driver-opt=a=b', /driver options of network/],
+  [
+    '--network name=flags-net,driver-opt=com.docker.network.a=b',
+    /driver option com.docker.network.a/,
+  ],
   ['--network ingress', /cannot be explicitly attached/],
 ];
 

@@ -39,14 +39,13 @@ import { driverConfig, healthcheck, ulimit } from '../../container/docker-json.t
 
 /** What a task is made from, as Docker's `TaskTemplate`. Judging values is the managers' work. */
 
-const bindOptions = struct<BindOptions>(
-  {
-    propagation: ['Propagation', sparse(text)],
-    nonRecursive: ['NonRecursive', sparse(flag)],
-    createMountpoint: ['CreateMountpoint', sparse(flag)],
-  },
-  ['ReadOnlyNonRecursive', 'ReadOnlyForceRecursive'],
-);
+const bindOptions = struct<BindOptions>({
+  propagation: ['Propagation', sparse(text)],
+  nonRecursive: ['NonRecursive', sparse(flag)],
+  createMountpoint: ['CreateMountpoint', sparse(flag)],
+  readOnlyNonRecursive: ['ReadOnlyNonRecursive', sparse(flag)],
+  readOnlyForceRecursive: ['ReadOnlyForceRecursive', sparse(flag)],
+});
 
 type WireVolume = Pick<VolumeOptions, 'noCopy' | 'labels' | 'subpath'> & {
   driver: { name: string; options: { [key: string]: string } } | undefined;
@@ -72,10 +71,18 @@ const volumeOptions: Codec<VolumeOptions> = via(
   }),
 );
 
-const tmpfsOptions = struct<TmpfsOptions>(
-  { sizeBytes: ['SizeBytes', sparse(int64)], mode: ['Mode', sparse(uint32)] },
-  ['Options'],
+/** `["uid", "1000"]` is `uid=1000`. */
+const tmpfsOption: Codec<string> = via(
+  texts,
+  (words) => words.join('='),
+  (option) => option.split('='),
 );
+
+const tmpfsOptions = struct<TmpfsOptions>({
+  sizeBytes: ['SizeBytes', sparse(int64)],
+  mode: ['Mode', sparse(uint32)],
+  options: ['Options', sparse(list(tmpfsOption))],
+});
 
 const mount = struct<Mount>(
   {

@@ -12,6 +12,7 @@ import {
   type StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { effectiveAutoscale } from '../../../shared/model/autoscale-labels.ts';
+import { endpointWarnings } from '../../../shared/model/endpoint-options.ts';
 import { labelWarnings } from '../../../shared/model/service-labels.ts';
 import { checkTemplates } from '../../task/template.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
@@ -166,6 +167,7 @@ function warningsOf(
   const all = [
     ...(autoscaleWarnings(spec, before, after) ?? []),
     ...labelWarnings(spec.labels, spec.task?.container?.labels),
+    ...(spec.task?.networks ?? []).flatMap(({ driverOptions }) => endpointWarnings(driverOptions)),
   ];
   return all.length > 0 ? all : null;
 }

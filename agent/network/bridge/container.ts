@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import { cidrContains, parseCidr, parseIp, withoutPrefix } from '../../../shared/model/cidr.ts';
+import { interfaceNameProblem, sysctlsOn } from '../../../shared/model/endpoint-options.ts';
 import { CONTAINER_NAMESERVER } from '../names.ts';
 import type { HeldPort } from '../ports.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';
@@ -209,12 +210,7 @@ export function sysctlsOf({
   request: { sysctls = {} },
   endpoint,
 }: Pick<Place, 'request' | 'endpoint'>): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    Object.entries(sysctls).map(([name, value]) => [
-      name.replace(/\bifname\b/i, endpoint.interfaceName),
-      value,
-    ]),
-  );
+  return sysctlsOn(endpoint.interfaceName, sysctls);
 }
 
 /** Throws `unimplemented` for settings that only a start can make. */
@@ -298,9 +294,8 @@ function checkRequest(network: HostNetwork, request: EndpointRequest): void {
   }
   const wrong = request.linkLocal?.find((each) => parseIp(each) === undefined);
   if (wrong !== undefined) throw refuse(`invalid link-local IP address: ${wrong}`);
-  if (request.interfaceName && !/^[\w.-]{1,15}$/.test(request.interfaceName)) {
-    throw refuse(`invalid interface name "${request.interfaceName}": use up to 15 characters`);
-  }
+  const problem = request.interfaceName && interfaceNameProblem(request.interfaceName);
+  if (problem) throw refuse(problem);
   for (const [family, asked] of [
     [4, address],
     [6, address6],

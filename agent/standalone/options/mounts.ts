@@ -1,8 +1,9 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume-name.ts';
 import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
 import type { Image } from '../../image/types.ts';
-import { tmpfsOptions } from '../../runtime/tmpfs.ts';
+import { submountsOf } from '../../runtime/mounts.ts';
 import type { ContainerConfig, ContainerMount } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import type { MountRequest } from './json.ts';
@@ -205,7 +206,7 @@ function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): 
           propagation,
           recursive: !bind?.nonRecursive,
           createSource: bind?.createMountpoint ?? false,
-          submounts: bind?.readOnlyNonRecursive ? 'writable' : 'read-only',
+          submounts: submountsOf(bind),
         },
       };
     }

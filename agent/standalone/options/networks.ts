@@ -1,6 +1,12 @@
 import { type Codec, int64, mapOf, maybe, struct, text, textMap } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { parseIp } from '../../../shared/model/cidr.ts';
+import {
+  checkEndpointOptions,
+  endpointSysctls,
+  endpointWarnings,
+  INTERFACE_OPTION,
+} from '../../../shared/model/endpoint-options.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../container/name-files.ts';
 import type {
   EndpointRequest,
@@ -63,12 +69,6 @@ type Asked = Readonly<{
 /** Docker's name for the network of containers that name none. */
 export const DEFAULT_NETWORK = 'bridge';
 const USUAL_NAMES = ['', 'default', DEFAULT_NETWORK];
-/** Those that a driver of Docker's may know; others are kept for who reads them again. */
-const DOCKERS_OPTIONS = 'com.docker.network.';
-const INTERFACE_OPTION = `${DOCKERS_OPTIONS}endpoint.ifname`;
-/** `net.ipv4.conf.IFNAME.log_martians=1,…`; the docker CLI sends all of it in small letters. */
-const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
-const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
 
 export function checkNetworking({ hostConfig, networking }: Asked): void {
   for (const [name, endpoint] of Object.entries(networking.endpoints)) {
@@ -81,21 +81,7 @@ export function checkNetworking({ hostConfig, networking }: Asked): void {
     if (isUsual && (ipv4 !== '' || ipv6 !== '')) {
       throw refused('user specified IP address is supported on user defined networks only');
     }
-    const missing = Object.keys(driverOptions).find(
-      (name) => name.startsWith(DOCKERS_OPTIONS) && !KNOWN_OPTIONS.includes(name),
-    );
-    const wrong = sysctlsOf(driverOptions).find(
-      (each) => !/^net\.[a-z0-9]+\.[a-z0-9_]+\.ifname\.[\w.]+=./i.test(each),
-    );
-    if (wrong !== undefined) {
-      throw refused(
-        `invalid sysctl "${wrong}" of an endpoint: use for example net.ipv4.conf.IFNAME.log_martians=1`,
-      );
-    }
-    if (missing !== undefined) {
-      const what = `the driver option ${missing} of an endpoint`;
-      throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
-    }
+    checkEndpointOptions(driverOptions);
   }
   const others = Object.keys(networking.endpoints).filter((name) => !USUAL_NAMES.includes(name));
   const isAlone = /^(host|none|container:.*)$/.test(hostConfig.networkMode);
@@ -108,10 +94,7 @@ export function checkNetworking({ hostConfig, networking }: Asked): void {
 
 /** As Docker does, the container is made with them. */
 export function uselessDriverOptions({ endpoints }: NetworkingRequest): string[] {
-  return Object.values(endpoints)
-    .flatMap(({ driverOptions }) => Object.keys(driverOptions))
-    .filter((name) => !name.startsWith(DOCKERS_OPTIONS))
-    .map((name) => `The driver option "${name}" of an endpoint has no effect: no driver knows it.`);
+  return Object.values(endpoints).flatMap(({ driverOptions }) => endpointWarnings(driverOptions));
 }
 
 /** What the container asks of its host's networks; undefined: it has none of them. */
@@ -174,17 +157,8 @@ export function endpointRequest(network: string, endpoint: EndpointConfig): Endp
     linkLocal: addresses?.linkLocal ?? [],
     gatewayPriority,
     interfaceName: driverOptions[INTERFACE_OPTION] ?? '',
-    sysctls: Object.fromEntries(
-      sysctlsOf(driverOptions).map((each) => {
-        const at = each.indexOf('=');
-        return [each.slice(0, at), each.slice(at + 1)];
-      }),
-    ),
+    sysctls: endpointSysctls(driverOptions),
   };
-}
-
-function sysctlsOf(driverOptions: EndpointConfig['driverOptions']): string[] {
-  return (driverOptions[SYSCTLS_OPTION] ?? '').split(',').filter(Boolean);
 }
 
 /** The same container on one network more, or less: `endpoint` undefined. */

@@ -1,5 +1,6 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPropagation, tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume-name.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
@@ -75,6 +76,11 @@ function checkBind({ source, target, bind }: Mount): void {
       `mount ${target}: unknown bind propagation ${JSON.stringify(propagation)}: expected one of ${PROPAGATIONS.filter((word) => word !== '').join(', ')}`,
     );
   }
+  if (bind?.readOnlyNonRecursive && bind.readOnlyForceRecursive) {
+    throw invalid(
+      `mount ${target}: ReadOnlyNonRecursive and ReadOnlyForceRecursive conflict: set one of them`,
+    );
+  }
 }
 
 function checkVolume({ source, target, volume }: Mount): void {
@@ -111,6 +117,17 @@ function checkTmpfs({ source, target, tmpfs }: Mount): void {
   if ((tmpfs?.sizeBytes ?? 0) < 0) throw invalid(`mount ${target}: tmpfs size cannot be negative`);
   if ((tmpfs?.mode ?? 0) > MAX_FILE_MODE) {
     throw invalid(`mount ${target}: tmpfs mode must be at most 7777 (octal)`);
+  }
+  const options = tmpfs?.options ?? [];
+  try {
+    tmpfsOptions(options);
+  } catch (error) {
+    throw invalid(`mount ${target}: ${messageOf(error)}`);
+  }
+  // It changes the propagation of the container's root, which takes the right to use hosts.
+  const propagation = options.find(isPropagation);
+  if (propagation !== undefined) {
+    throw invalid(`mount ${target}: a tmpfs cannot have the option ${propagation}: leave it out`);
   }
 }
 

@@ -8,6 +8,11 @@ import { checkAllowFrom } from '../../../shared/model/allow-from.ts';
 import { parseConstraints, parseSpreadSubject } from '../../../shared/model/constraint.ts';
 import { parseCronLabels } from '../../../shared/model/cron-labels.ts';
 import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/drain-delay.ts';
+import {
+  checkEndpointOptions,
+  INTERFACE_OPTION,
+  interfaceNameProblem,
+} from '../../../shared/model/endpoint-options.ts';
 import { isJob } from '../../../shared/model/jobs.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import { checkLogDriver } from '../../../shared/model/log-driver.ts';
@@ -156,6 +161,21 @@ function checkTaskSpec(task: TaskSpec | undefined): void {
   checkRestartPolicy(task.restart);
   checkPlacement(task.placement ?? Placement.fromPartial({}));
   checkLogDriver('TaskSpec', task.logDriver);
+  checkNetworkOptions(task.networks);
+}
+
+function checkNetworkOptions(networks: TaskSpec['networks']): void {
+  const taken = new Set(['lo']);
+  for (const { target, driverOptions } of networks) {
+    checkEndpointOptions(driverOptions);
+    const name = driverOptions[INTERFACE_OPTION];
+    if (name === undefined) continue;
+    const problem = taken.has(name)
+      ? `interface name "${name}" is taken: use another one`
+      : interfaceNameProblem(name);
+    if (problem !== undefined) throw invalid(`TaskSpec: network ${target}: ${problem}`);
+    taken.add(name);
+  }
 }
 
 function checkPlacement(placement: Placement): void {

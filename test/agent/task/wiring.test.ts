@@ -36,3 +36,12 @@ test('on node-local networks alone the host has the namespace and the ports', (t
     ports: [{ protocol: 'udp', target: 53, first: 5353, last: 5353 }],
   });
 });
+
+test('interfaces that the service has named keep their names when they are adopted', (t) => {
+  const config = containerOn(
+    { ...OVERLAY, interfaceName: 'app' },
+    { ...LAN, interfaceName: 'eth0' },
+  );
+  t.like(wiredTask('task', config), { interfaceNames: { app: 'app' } });
+  t.like(nodeLocalAttachment(config), { endpoints: [{ interfaceName: 'eth0' }] });
+});

@@ -81,12 +81,10 @@ test('on a network with IPv6 services and tasks have addresses of both families'
     spec: { name: 'dual', ipv6: true, ipam: [{ subnet: 'fd00:9::/64' }] },
   });
   const service = onNetwork(dual);
-  const [any, asked] = [taskOf(service), taskOf(service)];
-  const options = { address6: 'fd00:9::77' };
-  const task = {
-    ...asked,
-    spec: taskSpecFixture({ networks: [{ target: dual.id, driverOptions: options }] }),
-  };
+  const networks = [{ target: dual.id, driverOptions: { address6: 'fd00:9::77' } }];
+  // Only a container without a service may ask for an address.
+  const any = { ...taskOf(service), spec: taskSpecFixture({ networks }) };
+  const task = { ...taskOf(service), serviceId: '', spec: taskSpecFixture({ networks }) };
   const allocated = await allocating({ network: [dual], service: [service], task: [any, task] });
   await allocated.rest();
   t.deepEqual(

@@ -33,6 +33,26 @@ test('a service that its hosts have to stop in time waits until all managers kno
   });
 });
 
+test('options of mounts and networks that an earlier manager would drop wait for its update', async (t) => {
+  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'h1' } });
+  const { createService } = await controlFixture({ node: [old] });
+  const mounting = (mount: object) => ({
+    container: { image: 'web:1', mounts: [{ target: '/m', ...mount }] },
+  });
+  await createService({ name: 'plain', task: mounting({ type: 'tmpfs', tmpfs: { mode: 0o700 } }) });
+  for (const task of [
+    mounting({ type: 'tmpfs', tmpfs: { options: ['exec'] } }),
+    mounting({ type: 'bind', source: '/a', bind: { readOnlyNonRecursive: true } }),
+    mounting({ type: 'bind', source: '/a', bind: { readOnlyForceRecursive: true } }),
+    { container: { image: 'web:1' }, networks: [{ target: 'bridge', driverOptions: { a: 'b' } }] },
+  ]) {
+    await t.throwsAsync(createService({ name: 'db', task }), {
+      message:
+        /^manager h1 has an earlier version of Shoal, which knows no driver-opt, bind-recursive/,
+    });
+  }
+});
+
 test('reads wait for the leader, unless they may be stale', async (t) => {
   const { control, createService, consensus } = await controlFixture();
   await createService();

@@ -287,6 +287,13 @@ test('plan() gives tasks that their host has to stop only to hosts that know of 
   });
 });
 
+test('plan() gives no task with options of a network to a host that would drop them', (t) => {
+  const networks = [{ target: 'bridge', driverOptions: { a: 'b' } }];
+  t.like(plan(cluster(nodes(1)), [group(1, { networks })])[0], {
+    err: 'no suitable node (an earlier version of Shoal on 1 node)',
+  });
+});
+
 test('plan() gives no task with a secret of a driver to a host that would mount it empty', (t) => {
   t.like(plan(cluster(nodes(1)), [{ ...group(1), hasDriverSecrets: true }])[0], {
     err: 'no suitable node (an earlier version of Shoal on 1 node)',

@@ -270,6 +270,9 @@ export interface BindOptions {
   propagation: string;
   nonRecursive: boolean;
   createMountpoint: boolean;
+  /** Of a read-only mount. With neither, mounts below it are read-only where the kernel can do that. */
+  readOnlyNonRecursive: boolean;
+  readOnlyForceRecursive: boolean;
 }
 
 export interface VolumeOptions {
@@ -293,6 +296,8 @@ export interface VolumeOptions_DriverOptionsEntry {
 export interface TmpfsOptions {
   sizeBytes: number;
   mode: number;
+  /** As of mount(8): `exec`, `uid=1000`. */
+  options: string[];
 }
 
 export interface FileTarget {
@@ -3190,7 +3195,13 @@ export const Mount: MessageFns<Mount> = {
 };
 
 function createBaseBindOptions(): BindOptions {
-  return { propagation: "", nonRecursive: false, createMountpoint: false };
+  return {
+    propagation: "",
+    nonRecursive: false,
+    createMountpoint: false,
+    readOnlyNonRecursive: false,
+    readOnlyForceRecursive: false,
+  };
 }
 
 export const BindOptions: MessageFns<BindOptions> = {
@@ -3203,6 +3214,12 @@ export const BindOptions: MessageFns<BindOptions> = {
     }
     if (message.createMountpoint !== false) {
       writer.uint32(24).bool(message.createMountpoint);
+    }
+    if (message.readOnlyNonRecursive !== false) {
+      writer.uint32(32).bool(message.readOnlyNonRecursive);
+    }
+    if (message.readOnlyForceRecursive !== false) {
+      writer.uint32(40).bool(message.readOnlyForceRecursive);
     }
     return writer;
   },
@@ -3244,6 +3261,22 @@ export const BindOptions: MessageFns<BindOptions> = {
             message.createMountpoint = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.readOnlyNonRecursive = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.readOnlyForceRecursive = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3264,6 +3297,8 @@ export const BindOptions: MessageFns<BindOptions> = {
     message.propagation = object.propagation ?? "";
     message.nonRecursive = object.nonRecursive ?? false;
     message.createMountpoint = object.createMountpoint ?? false;
+    message.readOnlyNonRecursive = object.readOnlyNonRecursive ?? false;
+    message.readOnlyForceRecursive = object.readOnlyForceRecursive ?? false;
     return message;
   },
 };
@@ -3528,7 +3563,7 @@ export const VolumeOptions_DriverOptionsEntry: MessageFns<VolumeOptions_DriverOp
 };
 
 function createBaseTmpfsOptions(): TmpfsOptions {
-  return { sizeBytes: 0, mode: 0 };
+  return { sizeBytes: 0, mode: 0, options: [] };
 }
 
 export const TmpfsOptions: MessageFns<TmpfsOptions> = {
@@ -3538,6 +3573,9 @@ export const TmpfsOptions: MessageFns<TmpfsOptions> = {
     }
     if (message.mode !== 0) {
       writer.uint32(16).uint32(message.mode);
+    }
+    for (const v of message.options) {
+      writer.uint32(26).string(v!);
     }
     return writer;
   },
@@ -3571,6 +3609,14 @@ export const TmpfsOptions: MessageFns<TmpfsOptions> = {
             message.mode = reader.uint32();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.options.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3590,6 +3636,7 @@ export const TmpfsOptions: MessageFns<TmpfsOptions> = {
     const message = createBaseTmpfsOptions();
     message.sizeBytes = object.sizeBytes ?? 0;
     message.mode = object.mode ?? 0;
+    message.options = object.options?.map((e) => e) || [];
     return message;
   },
 };

@@ -26,7 +26,13 @@ const mount: fc.Arbitrary<Mount> = fc.record({
   readOnly: fc.boolean(),
   consistency: text,
   bind: maybe(
-    fc.record({ propagation: text, nonRecursive: fc.boolean(), createMountpoint: fc.boolean() }),
+    fc.record({
+      propagation: text,
+      nonRecursive: fc.boolean(),
+      createMountpoint: fc.boolean(),
+      readOnlyNonRecursive: fc.boolean(),
+      readOnlyForceRecursive: fc.boolean(),
+    }),
   ),
   volume: maybe(
     fc.record({
@@ -37,7 +43,7 @@ const mount: fc.Arbitrary<Mount> = fc.record({
       subpath: text,
     }),
   ),
-  tmpfs: maybe(fc.record({ sizeBytes: size, mode })),
+  tmpfs: maybe(fc.record({ sizeBytes: size, mode, options: fc.subarray(['exec', 'uid=7']) })),
 });
 
 const generic: fc.Arbitrary<GenericResource> = fc.record({
@@ -267,10 +273,7 @@ test('no mode is one replica, two modes are refused', (t) => {
 
 const REFUSED: [body: object, field: string][] = [
   [{ ContainerSpec: { Privileges: { CredentialSpec: { Config: 'x' } } } }, 'CredentialSpec.Config'],
-  [
-    { ContainerSpec: { Mounts: [{ BindOptions: { ReadOnlyNonRecursive: true } }] } },
-    'Mounts[0].BindOptions.ReadOnlyNonRecursive',
-  ],
+  [{ ContainerSpec: { Mounts: [{ ImageOptions: { Subpath: 'a' } }] } }, 'ImageOptions.Subpath'],
   [{ ContainerSpec: { Mounts: [{ ClusterOptions: { X: 1 } }] } }, 'ClusterOptions.X'],
   [{ ContainerSpec: { Configs: [{ Runtime: { X: 1 } }] } }, 'Configs[0].Runtime.X'],
   [{ PluginSpec: { Name: 'x' } }, 'TaskTemplate.PluginSpec.Name'],

@@ -22,6 +22,13 @@ const withPorts = (...ports: NonNullable<NonNullable<Spec['endpoint']>['ports']>
   spec({ endpoint: { ports } });
 const withMount = (mount: NonNullable<Container['mounts']>[number]) =>
   withContainer({ mounts: [mount] });
+const withInterfaces = (...names: string[]) =>
+  withTask({
+    networks: names.map((name, index) => ({
+      target: `n${index}`,
+      driverOptions: { 'com.docker.network.endpoint.ifname': name },
+    })),
+  });
 
 const refused: [ServiceSpec, string, ErrorCode?][] = [
   [spec({ name: '' }), 'name must be provided'],
@@ -232,6 +239,38 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
       ],
     }),
     'ContainerSpec: duplicate mount point: /data/',
+  ],
+  [
+    withMount({ type: 'tmpfs', target: '/x', tmpfs: { options: ['fast'] } }),
+    'mount /x: invalid tmpfs option "fast"',
+  ],
+  [
+    withMount({ type: 'tmpfs', target: '/x', tmpfs: { options: ['exec', 'rshared'] } }),
+    'mount /x: a tmpfs cannot have the option rshared: leave it out',
+  ],
+  [
+    withMount({
+      type: 'bind',
+      source: '/a',
+      target: '/x',
+      bind: { readOnlyNonRecursive: true, readOnlyForceRecursive: true },
+    }),
+    'mount /x: ReadOnlyNonRecursive and ReadOnlyForceRecursive conflict: set one of them',
+  ],
+  // ---- options of networks
+  [withInterfaces('a', 'a'), 'TaskSpec: network n1: interface name "a" is taken: use another one'],
+  [withInterfaces('lo'), 'TaskSpec: network n0: interface name "lo" is taken: use another one'],
+  [
+    withInterfaces('a\nlink del b'),
+    'TaskSpec: network n0: invalid interface name "a\nlink del b": use up to 15 characters',
+  ],
+  [
+    withTask({
+      networks: [
+        { target: 'n', driverOptions: { 'com.docker.network.endpoint.sysctls': 'kernel.panic=1' } },
+      ],
+    }),
+    'invalid sysctl "kernel.panic=1" of an endpoint: use for example net.ipv4.conf.IFNAME.log_martians=1',
   ],
   // ---- resources, restart, placement, logs
   [

@@ -1,4 +1,4 @@
-import { ShoalError } from '../../shared/errors.ts';
+import { ShoalError } from '../errors.ts';
 
 /** Switches of a mount, with what each takes back. */
 const SWITCHES: readonly (readonly [on: string, off: string])[] = [
@@ -33,12 +33,16 @@ export function tmpfsOptions(options: readonly string[]): string[] {
   return [...kept.values()];
 }
 
+export function isPropagation(option: string): boolean {
+  return PROPAGATION.includes(option);
+}
+
 /** What an option decides. */
 function subjectOf(option: string): string | undefined {
   const pair = SWITCHES.find((each) => each.includes(option));
   if (pair !== undefined) return pair[0];
   if (SINGLE.includes(option)) return option;
-  if (PROPAGATION.includes(option)) return 'propagation';
+  if (isPropagation(option)) return 'propagation';
   const [name = '', value] = option.split('=');
   return value !== undefined && VALUES.includes(name) ? `${name}=` : undefined;
 }

@@ -1,0 +1,6 @@
+/** Compares releases of Linux, such as `6.1.0-18-amd64`, by their first two numbers. */
+export function isAtLeast(version: string, least: string): boolean {
+  const [major = 0, minor = 0] = version.split('.').map(Number.parseFloat);
+  const [wantedMajor = 0, wantedMinor = 0] = least.split('.').map(Number.parseFloat);
+  return major > wantedMajor || (major === wantedMajor && minor >= wantedMinor);
+}

@@ -1,0 +1,68 @@
+import { ShoalError } from '../errors.ts';
+
+/** `driver-opt` in a `--network` of a container or a service. */
+export type EndpointOptions = Readonly<Record<string, string>>;
+type Sysctls = Readonly<Record<string, string>>;
+
+/** Options that a driver of Docker's may know. Others are only stored. */
+const DOCKERS_OPTIONS = 'com.docker.network.';
+export const INTERFACE_OPTION = `${DOCKERS_OPTIONS}endpoint.ifname`;
+/** `net.ipv4.conf.IFNAME.log_martians=1,…`; the docker CLI sends all of it in small letters. */
+const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
+const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
+
+/** Throws ShoalError `invalid-argument`, or `unimplemented` for an option of Docker's that is missing here. */
+export function checkEndpointOptions(options: EndpointOptions): void {
+  const wrong = settingsOf(options).find(
+    (each) => !/^net\.[a-z0-9]+\.[a-z0-9_]+\.ifname\.[\w.]+=./i.test(each),
+  );
+  if (wrong !== undefined) {
+    throw new ShoalError(
+      'invalid-argument',
+      `invalid sysctl "${wrong}" of an endpoint: use for example net.ipv4.conf.IFNAME.log_martians=1`,
+    );
+  }
+  const missing = Object.keys(options).find(
+    (name) => name.startsWith(DOCKERS_OPTIONS) && !KNOWN_OPTIONS.includes(name),
+  );
+  if (missing !== undefined) {
+    const what = `the driver option ${missing} of an endpoint`;
+    throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
+  }
+}
+
+/** 15 characters are the kernel's limit. */
+export function interfaceNameProblem(name: string): string | undefined {
+  if (/^[\w.-]{1,15}$/.test(name)) return undefined;
+  return `invalid interface name "${name}": use up to 15 characters`;
+}
+
+/** Docker accepts these options too. */
+export function endpointWarnings(options: EndpointOptions): string[] {
+  return Object.keys(options)
+    .filter((name) => !name.startsWith(DOCKERS_OPTIONS))
+    .map((name) => `The driver option "${name}" of an endpoint has no effect: no driver knows it.`);
+}
+
+/** Their names have `IFNAME` in the place of the interface. */
+export function endpointSysctls(options: EndpointOptions): Sysctls {
+  return Object.fromEntries(
+    settingsOf(options).map((each) => {
+      const at = each.indexOf('=');
+      return [each.slice(0, at), each.slice(at + 1)];
+    }),
+  );
+}
+
+export function sysctlsOn(interfaceName: string, sysctls: Sysctls): Sysctls {
+  return Object.fromEntries(
+    Object.entries(sysctls).map(([name, value]) => [
+      name.replace(/\bifname\b/i, interfaceName),
+      value,
+    ]),
+  );
+}
+
+function settingsOf(options: EndpointOptions): string[] {
+  return (options[SYSCTLS_OPTION] ?? '').split(',').filter(Boolean);
+}
