@@ -1,32 +1,23 @@
 import { messageOf } from '../errors.ts';
+import { INTERFACE_OPTION } from '../model/endpoint-options.ts';
 import { withTag } from '../model/image-digest.ts';
 import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
+import { readMounts } from './read-mounts.ts';
 import { Entry, PlaceError, wrong } from './reader.ts';
 import {
   type ContainerSpec,
   type FileReference,
   IMAGE_LABEL,
-  type MountSpec,
   type PortSpec,
   type ResourcesSpec,
   type ServiceSpec,
   STACK_LABEL,
   type UpdateSpec,
 } from './spec.ts';
+import type { Surroundings } from './surroundings.ts';
 import { labelsOfService } from './x-labels.ts';
-
-/** What a service of a file needs to know of the rest of it. */
-export type Surroundings = Readonly<{
-  /** Empty: the service is in no stack, and its name is whole. */
-  stack: string;
-  /** The name in the cluster of what the file calls so. Throws ShoalError `invalid-argument` for what it does not have. */
-  nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
-  /** Whether another service waits for the end of this one. */
-  isAwaited: (service: string) => boolean;
-  volume: (name: string) => MountSpec['VolumeOptions'];
-}>;
 
 /** The body of `POST /services/create` for one service of a compose file. */
 export function readService(name: string, service: Entry, around: Surroundings): ServiceSpec {
@@ -202,9 +193,7 @@ function container(
     ...at('dns_opt').as('Options', ({ texts }) => texts),
   };
   const labels = { ...(at('labels').isGiven && at('labels').words), ...ofStack };
-  const mounts = [
-    ...(at('volumes').isGiven ? at('volumes').list.map((each) => mount(each, around)) : []),
-  ];
+  const mounts = readMounts(service, around);
   return sparse(
     {
       Image: around.stack === '' ? at('image').text : withTag(at('image').text),
@@ -302,79 +291,6 @@ function healthcheck(entry: Entry): NonNullable<ContainerSpec['Healthcheck']> {
   });
 }
 
-const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
-
-/** `NAME:/path:ro`, `/host:/path`, or a mapping. */
-function mount(entry: Entry, around: Surroundings): MountSpec {
-  if (typeof entry.value === 'string') return shortMount(entry, entry.value, around);
-  const at = (key: string) => entry.at(key);
-  const type = at('type').isGiven ? at('type').text : 'volume';
-  const source = at('source');
-  if (type === 'bind') checkFolder(source);
-  const named = type === 'volume' && source.isGiven ? source : undefined;
-  return {
-    Type: type,
-    ...source.as('Source', ({ text }) => (named ? around.nameOf('volumes', source) : text)),
-    Target: at('target').text,
-    ...(at('read_only').isGiven && at('read_only').flag && { ReadOnly: true }),
-    ...at('consistency').as('Consistency', ({ text }) => text),
-    ...at('bind')
-      .at('propagation')
-      .as('BindOptions', ({ text }) => ({ Propagation: text })),
-    ...(named &&
-      volumeOptions(named.text, around, {
-        ...(at('volume').at('nocopy').isGiven &&
-          at('volume').at('nocopy').flag && { NoCopy: true }),
-        ...at('volume')
-          .at('subpath')
-          .as('Subpath', ({ text }) => text),
-      })),
-    ...(type === 'tmpfs' &&
-      at('tmpfs')
-        .at('size')
-        .as('TmpfsOptions', ({ bytes }) => ({ SizeBytes: bytes }))),
-  };
-}
-
-function shortMount(entry: Entry, text: string, around: Surroundings): MountSpec {
-  const [first = '', target, words = '', ...more] = text.split(':');
-  if (first === '' || target === '' || more.length > 0) {
-    throw wrong(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
-  }
-  if (target === undefined) return { Type: 'volume', Target: first };
-  const options = words.split(',');
-  const isReadOnly = options.includes('ro');
-  if (/^[/.~]/.test(first)) {
-    checkFolder(new Entry(first, entry.path));
-    const propagation = options.find((each) => PROPAGATIONS.includes(each));
-    return {
-      Type: 'bind',
-      Source: first,
-      Target: target,
-      ...(isReadOnly && { ReadOnly: true }),
-      ...(propagation && { BindOptions: { Propagation: propagation } }),
-    };
-  }
-  return {
-    Type: 'volume',
-    Source: around.nameOf('volumes', new Entry(first, entry.path)),
-    Target: target,
-    ...(isReadOnly && { ReadOnly: true }),
-    ...volumeOptions(first, around, options.includes('nocopy') ? { NoCopy: true } : {}),
-  };
-}
-
-function checkFolder(source: Entry): void {
-  if (!source.isGiven || !source.text.startsWith('/')) {
-    throw wrong(source.path, 'an absolute path on the hosts', source.value);
-  }
-}
-
-function volumeOptions(name: string, around: Surroundings, own: MountSpec['VolumeOptions']) {
-  const options = { ...own, ...around.volume(name) };
-  return isFilled(options) ? { VolumeOptions: options } : {};
-}
-
 function file(
   kind: 'secrets' | 'configs',
   field: 'SecretName' | 'ConfigName',
@@ -439,11 +355,15 @@ function networks(name: string, entry: Entry, around: Surroundings) {
     .map(([each, options]) => {
       const target = around.nameOf('networks', each);
       const aliases = options?.at('aliases').isGiven ? options.at('aliases').texts : [];
+      const driverOptions = {
+        ...(options?.at('driver_opts').isGiven && options.at('driver_opts').words),
+        ...options?.at('interface_name').as(INTERFACE_OPTION, ({ text }) => text),
+      };
       const all = LOCAL_NETWORKS.includes(target) ? aliases : [...aliases, name];
       return {
         Target: target,
         ...(all.length > 0 && { Aliases: all }),
-        ...options?.at('driver_opts').as('DriverOpts', ({ words }) => words),
+        ...(isFilled(driverOptions) && { DriverOpts: driverOptions }),
       };
     })
     .sort((a, b) => compare(a.Target, b.Target));

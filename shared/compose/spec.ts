@@ -26,8 +26,19 @@ export type MountSpec = Readonly<{
   Target?: string;
   ReadOnly?: boolean;
   Consistency?: string;
-  BindOptions?: Readonly<{ Propagation?: string }>;
-  TmpfsOptions?: Readonly<{ SizeBytes?: number }>;
+  BindOptions?: Readonly<{
+    Propagation?: string;
+    CreateMountpoint?: boolean;
+    NonRecursive?: boolean;
+    ReadOnlyNonRecursive?: boolean;
+    ReadOnlyForceRecursive?: boolean;
+  }>;
+  TmpfsOptions?: Readonly<{
+    SizeBytes?: number;
+    Mode?: number;
+    /** `["exec"]`, `["uid", "1000"]`. */
+    Options?: readonly (readonly string[])[];
+  }>;
   VolumeOptions?: Readonly<{
     NoCopy?: boolean;
     Subpath?: string;
@@ -35,6 +46,13 @@ export type MountSpec = Readonly<{
     DriverConfig?: Readonly<{ Name?: string; Options?: Words }>;
   }>;
 }>;
+
+/** Values of `bind.recursive`, each with its field; `enabled` has none. */
+export const BIND_RECURSIVE = [
+  ['disabled', 'NonRecursive'],
+  ['writable', 'ReadOnlyNonRecursive'],
+  ['readonly', 'ReadOnlyForceRecursive'],
+] as const;
 
 export type FileReference = Readonly<{
   File?: Readonly<{ Name: string; UID: string; GID: string; Mode: number }>;

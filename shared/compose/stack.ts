@@ -1,6 +1,7 @@
-import { readService, type Surroundings } from './read-service.ts';
+import { readService } from './read-service.ts';
 import { Entry, isTree, type Tree, wrong } from './reader.ts';
 import { type MountSpec, type ServiceSpec, STACK_LABEL, type Words } from './spec.ts';
+import type { Surroundings } from './surroundings.ts';
 
 /** The body of `POST /networks/create`. */
 export type NetworkBody = Readonly<{

@@ -3,6 +3,7 @@ import { escaped } from './interpolate.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
 import {
+  BIND_RECURSIVE,
   type ContainerSpec,
   type FileReference,
   IMAGE_LABEL,
@@ -124,7 +125,7 @@ function withoutOwn(labels: Words = {}): Words {
 }
 
 function containerTree(container: ContainerSpec, parts: Parts): Tree {
-  const { Healthcheck: health, DNSConfig: dns } = container;
+  const { Healthcheck: health, DNSConfig: dns, Mounts: mounts = [] } = container;
   return {
     entrypoint: container.Command,
     command: container.Args,
@@ -169,7 +170,8 @@ function containerTree(container: ContainerSpec, parts: Parts): Tree {
             retries: health.Retries,
           })),
     },
-    volumes: (container.Mounts ?? []).map((each) => mount(each, parts)),
+    volumes: mounts.filter((each) => !hasTmpfsOptions(each)).map((each) => mount(each, parts)),
+    tmpfs: mounts.filter(hasTmpfsOptions).map(shortTmpfs),
     secrets: (container.Secrets ?? []).map((each) => file('secrets', each, parts)),
     configs: (container.Configs ?? []).map((each) => file('configs', each, parts)),
   };
@@ -186,7 +188,7 @@ function environment(lines: readonly string[]): unknown {
 }
 
 function mount(each: MountSpec, parts: Parts): unknown {
-  const { Type = 'volume', Source = '', Target = '', ReadOnly } = each;
+  const { Type = 'volume', Source = '', Target = '', ReadOnly, BindOptions: bind } = each;
   const driver = each.VolumeOptions?.DriverConfig;
   const source =
     Type === 'volume' && Source !== ''
@@ -206,7 +208,11 @@ function mount(each: MountSpec, parts: Parts): unknown {
   });
   const options = {
     consistency: each.Consistency,
-    bind: tree({ propagation: each.BindOptions?.Propagation }),
+    bind: tree({
+      propagation: bind?.Propagation,
+      create_host_path: bind?.CreateMountpoint || undefined,
+      recursive: BIND_RECURSIVE.find(([, field]) => bind?.[field])?.[0],
+    }),
     volume,
   };
   const isPlain = Object.keys(tree(options)).length === 0 && !/[:,]/.test(Source + Target);
@@ -219,8 +225,28 @@ function mount(each: MountSpec, parts: Parts): unknown {
     target: Target,
     read_only: ReadOnly,
     ...options,
-    tmpfs: tree({ size: each.TmpfsOptions?.SizeBytes }),
+    tmpfs: tree({ size: each.TmpfsOptions?.SizeBytes, mode: octal(each.TmpfsOptions?.Mode) }),
   });
+}
+
+/** Only the key `tmpfs` has words for them. */
+function hasTmpfsOptions({ TmpfsOptions }: MountSpec): boolean {
+  return (TmpfsOptions?.Options?.length ?? 0) > 0;
+}
+
+function shortTmpfs({ Target, ReadOnly, TmpfsOptions }: MountSpec): string {
+  const { SizeBytes, Mode, Options = [] } = TmpfsOptions ?? {};
+  const words = [
+    ...(ReadOnly ? ['ro'] : []),
+    ...(SizeBytes ? [`size=${SizeBytes}`] : []),
+    ...(Mode ? [`mode=${octal(Mode)}`] : []),
+    ...Options.map((option) => option.join('=')),
+  ];
+  return `${Target}:${words.join(',')}`;
+}
+
+function octal(mode: number | undefined): string | undefined {
+  return mode ? mode.toString(8) : undefined;
 }
 
 function file(kind: 'secrets' | 'configs', reference: FileReference, parts: Parts): unknown {

@@ -119,6 +119,15 @@ const OBJECTS: readonly Row[] = [
   ['network rm conf', /is in use by network made/],
   ['network rm --force made conf missing', /^made\nconf$/],
   ['network create --driver overlay --ingress second', /ingress network .* is already present/],
+  ['network create --driver overlay --ipv4=false --ipv6 other', /not supported yet.*IPv4/],
+  ['network create --driver overlay --opt encrypt other', /did you mean "encrypted"/],
+  ['network create --driver overlay --opt dsr direct', /^\w{25}$/],
+  [
+    'network create --driver overlay --opt com.docker.network.driver.overlay.vxlanid_list=5001 numbered',
+    /^\w{25}$/,
+  ],
+  ['network inspect numbered --format {{json .Options}}', /vxlanid_list":"5001"/],
+  ['network rm direct numbered', /^direct\nnumbered$/],
   ['network create --driver overlay --ipam-opt a=b other', /not supported yet: IPAM.Options/],
   ['volume create --driver local --opt type=tmpfs --opt device=tmpfs --label a=b kept', /^kept$/],
   ['volume ls --filter dangling=true --filter driver=local --filter name=kept --quiet', /^kept$/],
@@ -319,6 +328,58 @@ test.serial('keys of compose files', async (t) => {
   await cluster.running(first, 'k_all', 1);
   const spec = await said(first, 'service inspect --format {{json .Spec}} k_all');
   for (const [key, says] of COMPOSE_KEYS) t.regex(spec, says, key);
+});
+
+/** Keys that `docker stack deploy` drops, with what `shoal stack deploy` makes of them in a task. */
+const DROPPED_KEYS: readonly (readonly [key: string, script: string, says: RegExp])[] = [
+  ['tmpfs: ["/t:size=2m,uid=7"]', 'grep " /t " /proc/mounts', /^tmpfs .*size=2048k.*uid=7/],
+  ['shm_size: 3m', 'grep " /dev/shm " /proc/mounts', /size=3072k/],
+  ['oom_score_adj: 300', 'cat /proc/1/oom_score_adj', /^300$/],
+];
+
+test.serial('keys of compose files that docker drops', async (t) => {
+  const keys = DROPPED_KEYS.map(([key]) => key).join(', ');
+  const file = `${FILES}/dropped.yaml`;
+  writeFileSync(
+    file,
+    `services: {a: {image: "${IMAGE}", command: sleep 1d, stop_signal: KILL, ${keys}}}`,
+  );
+  await cluster.ok(first, `stack deploy --detach --resolve-image never -c ${file} d`);
+  t.notRegex(await said(first, 'service inspect d_a'), /Mounts|OomScoreAdj/);
+  await cluster.shoal(first, 'stack', 'deploy', '--resolve-image', 'never', '-c', file, 'd');
+  for (const [key, script, says] of DROPPED_KEYS) {
+    t.regex((await cluster.shoal(first, 'exec', 'd_a', 'sh', '-c', script)).trim(), says, key);
+  }
+  await cluster.ok(first, 'stack rm --detach=false d');
+});
+
+/** Files that give no running task, and the reason: of the deployment, or else of the task. */
+const UNMET_KEYS: readonly (readonly [ofService: string, ofFile: string, says: RegExp])[] = [
+  ['credential_spec: {file: spec.json}', '', /not supported yet: .*CredentialSpec/],
+  [
+    'deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: gpu, value: 1}}]}}}',
+    '',
+    /insufficient resources on 1 node: gpu/,
+  ],
+  [
+    'volumes: [{type: cluster, source: v, target: /v}]',
+    'volumes: {v: {x-cluster-spec: {group: g}}}',
+    /mount type "cluster"/,
+  ],
+];
+
+test.serial('keys of compose files that this cluster cannot meet', async (t) => {
+  for (const [ofService, ofFile, says] of UNMET_KEYS) {
+    const file = `${FILES}/unmet.yaml`;
+    writeFileSync(file, `services: {a: {image: "${IMAGE}", ${ofService}}}\n${ofFile}`);
+    const { code, stderr } = await cluster.docker(
+      first,
+      `stack deploy --detach --resolve-image never -c ${file} u`,
+    );
+    const reason = async () => (await cluster.tasks(first, 'u_a'))[0]?.Status.Err;
+    t.regex(code === 0 ? await until('a reason', reason) : stderr, says, ofService);
+    await cluster.ok(first, 'stack rm --detach=false u');
+  }
 });
 
 const OF_STACK = 'label=com.docker.stack.namespace=k';

@@ -281,3 +281,72 @@ test('security_opt and swap reach the service; options that cannot are named', (
   t.throws(() => loadFiles({ main, 'p.json': 'a' }), { message: /not a seccomp profile/ });
   t.throws(() => stackOf(file('memswap_limit: 1g')), { message: /set mem_limit too/ });
 });
+
+const MOUNTING = `services:
+  a:
+    image: a
+    shm_size: 1g
+    tmpfs: [/run, "/tmp:size=2m,mode=1770,uid=7,noexec,exec", "/half:ro,size=50%", /taken/]
+    volumes:
+      - {type: tmpfs, target: /taken, tmpfs: {mode: 0700}}
+      - {type: bind, source: /a, target: /a, read_only: true, bind: {recursive: writable, create_host_path: true}}
+      - {type: bind, source: /b, target: /b, bind: {recursive: enabled}}
+    networks: {default: {interface_name: app}}
+`;
+
+test('tmpfs, shm_size, options of binds and names of interfaces reach the service', (t) => {
+  const { ContainerSpec, Networks } = stackOf(MOUNTING).services[0]?.TaskTemplate ?? {};
+  t.deepEqual(ContainerSpec?.Mounts, [
+    { Type: 'tmpfs', Target: '/taken', TmpfsOptions: { Mode: 0o700 } },
+    {
+      Type: 'bind',
+      Source: '/a',
+      Target: '/a',
+      ReadOnly: true,
+      BindOptions: { CreateMountpoint: true, ReadOnlyNonRecursive: true },
+    },
+    { Type: 'bind', Source: '/b', Target: '/b' },
+    { Type: 'tmpfs', Target: '/run' },
+    {
+      Type: 'tmpfs',
+      Target: '/tmp',
+      TmpfsOptions: { SizeBytes: 2 ** 21, Mode: 0o1770, Options: [['uid', '7'], ['exec']] },
+    },
+    {
+      Type: 'tmpfs',
+      Target: '/half',
+      ReadOnly: true,
+      TmpfsOptions: { Options: [['size', '50%']] },
+    },
+    { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 30 } },
+  ]);
+  t.deepEqual(Networks?.[0]?.DriverOpts, { 'com.docker.network.endpoint.ifname': 'app' });
+});
+
+test('writeStack() keeps the options of mounts and networks', (t) => {
+  const sorted = ([service]: readonly ServiceSpec[]) => {
+    const { ContainerSpec, Networks } = service?.TaskTemplate ?? {};
+    return [
+      Networks,
+      ContainerSpec?.Mounts?.toSorted((a, b) => String(a.Target).localeCompare(String(b.Target))),
+    ];
+  };
+  const { services } = stackOf(MOUNTING);
+  const written = yamlText(writeStack(services, 'shop', (id) => id));
+  t.deepEqual(sorted(stackOf(written).services), sorted(services));
+});
+
+test('a wrong tmpfs is named by its place', (t) => {
+  for (const [value, message] of [
+    ['run', /services\.a\.tmpfs.*expected PATH or PATH:OPTIONS, not "run"/],
+    ['["/run:fast"]', /services\.a\.tmpfs\[0\].*invalid tmpfs option "fast"/],
+    ['/run:mode=rwx', /expected a mode, for example 0755, not "rwx"/],
+    ['/run:size=big', /expected a size, for example 512m, not "big"/],
+  ] as const) {
+    t.throws(
+      () => stackOf(`services:\n  a:\n    image: a\n    tmpfs: ${value}`),
+      { message },
+      value,
+    );
+  }
+});

@@ -44,8 +44,7 @@ services:
     user: 1000:1000
     logging: {driver: json-file, options: {max-size: 10m}}
     restart: on-failure:3
-    shm_size: 64m
-    tmpfs: /run
+    privileged: true
     deploy:
       replicas: 3
       labels: {team: shop}

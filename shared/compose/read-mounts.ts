@@ -1,0 +1,156 @@
+import { messageOf } from '../errors.ts';
+import { tmpfsOptions } from '../model/tmpfs-options.ts';
+import { Entry, PlaceError, wrong } from './reader.ts';
+import { BIND_RECURSIVE, type MountSpec } from './spec.ts';
+import type { Surroundings } from './surroundings.ts';
+
+const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
+
+/** `volumes`, `tmpfs` and `shm_size` of a service. For one target `volumes` wins: docker reads only that key. */
+export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
+  const volumes = service.at('volumes');
+  const tmpfs = service.at('tmpfs');
+  const mounts = volumes.isGiven ? volumes.list.map((each) => mount(each, around)) : [];
+  const lines = !tmpfs.isGiven ? [] : Array.isArray(tmpfs.value) ? tmpfs.list : [tmpfs];
+  for (const each of [...lines.map(shortTmpfs), ...sharedMemory(service.at('shm_size'))]) {
+    if (!mounts.some(({ Target }) => placeOf(Target) === placeOf(each.Target))) mounts.push(each);
+  }
+  return mounts;
+}
+
+const placeOf = (target = '') => target.replace(/\/+$/, '');
+
+/** `/run`, or `/run:size=64m,mode=755,uid=1000,exec`. */
+function shortTmpfs(entry: Entry): MountSpec {
+  const [Target = '', words = ''] = entry.text.split(/:(.*)/);
+  if (!Target.startsWith('/')) throw wrong(entry.path, 'PATH or PATH:OPTIONS', entry.value);
+  const options = new Map<string, string | undefined>();
+  try {
+    for (const word of tmpfsOptions(words.split(','))) {
+      const [name = '', value] = word.split('=');
+      options.set(name, value);
+    }
+  } catch (error) {
+    throw new PlaceError(entry.path, messageOf(error));
+  }
+  // A share of the host's memory has no field, and stays an option.
+  const isFixed = options.get('size')?.endsWith('%') === false;
+  const taken = ['ro', 'rw', 'mode', ...(isFixed ? ['size'] : [])];
+  const Options = [...options]
+    .filter(([name]) => !taken.includes(name))
+    .map(([name, value]) => (value === undefined ? [name] : [name, value]));
+  const fields = {
+    ...(isFixed && { SizeBytes: new Entry(options.get('size'), entry.path).bytes }),
+    ...new Entry(options.get('mode'), entry.path).as('Mode', fileMode),
+    ...(Options.length > 0 && { Options }),
+  };
+  return {
+    Type: 'tmpfs',
+    Target,
+    ...(options.has('ro') && { ReadOnly: true }),
+    ...filled('TmpfsOptions', fields),
+  };
+}
+
+function sharedMemory(size: Entry): MountSpec[] {
+  if (!size.isGiven || size.bytes === 0) return [];
+  return [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: size.bytes } }];
+}
+
+/** A text is octal, as for chmod. A number is what YAML has made of `0755`. */
+function fileMode(entry: Entry): number {
+  const { value, text, path } = entry;
+  if (typeof value === 'number') return entry.count;
+  const [, digits] = /^(?:0o?)?([0-7]{1,4})$/.exec(text) ?? [];
+  if (digits === undefined) throw wrong(path, 'a mode, for example 0755', value);
+  return Number.parseInt(digits, 8);
+}
+
+/** `NAME:/path:ro`, `/host:/path`, or a mapping. */
+function mount(entry: Entry, around: Surroundings): MountSpec {
+  if (typeof entry.value === 'string') return shortMount(entry, entry.value, around);
+  const at = (key: string) => entry.at(key);
+  const type = at('type').isGiven ? at('type').text : 'volume';
+  const source = at('source');
+  if (type === 'bind') checkFolder(source);
+  const named = type === 'volume' && source.isGiven ? source : undefined;
+  return {
+    Type: type,
+    ...source.as('Source', ({ text }) => (named ? around.nameOf('volumes', source) : text)),
+    Target: at('target').text,
+    ...(at('read_only').isGiven && at('read_only').flag && { ReadOnly: true }),
+    ...at('consistency').as('Consistency', ({ text }) => text),
+    ...filled('BindOptions', bindOptions(at('bind'))),
+    ...(named &&
+      volumeOptions(named.text, around, {
+        ...(at('volume').at('nocopy').isGiven &&
+          at('volume').at('nocopy').flag && { NoCopy: true }),
+        ...at('volume')
+          .at('subpath')
+          .as('Subpath', ({ text }) => text),
+      })),
+    ...(type === 'tmpfs' &&
+      filled('TmpfsOptions', {
+        ...at('tmpfs')
+          .at('size')
+          .as('SizeBytes', ({ bytes }) => bytes),
+        ...at('tmpfs').at('mode').as('Mode', fileMode),
+      })),
+  };
+}
+
+function bindOptions(bind: Entry): NonNullable<MountSpec['BindOptions']> {
+  const creates = bind.at('create_host_path');
+  const recursive = bind.at('recursive');
+  const field = BIND_RECURSIVE.find(([word]) => word === recursive.value)?.[1];
+  return {
+    ...bind.at('propagation').as('Propagation', ({ text }) => text),
+    ...(creates.isGiven && creates.flag && { CreateMountpoint: true }),
+    ...(field && { [field]: true }),
+  };
+}
+
+function shortMount(entry: Entry, text: string, around: Surroundings): MountSpec {
+  const [first = '', target, words = '', ...more] = text.split(':');
+  if (first === '' || target === '' || more.length > 0) {
+    throw wrong(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
+  }
+  if (target === undefined) return { Type: 'volume', Target: first };
+  const options = words.split(',');
+  const isReadOnly = options.includes('ro');
+  if (/^[/.~]/.test(first)) {
+    checkFolder(new Entry(first, entry.path));
+    const propagation = options.find((each) => PROPAGATIONS.includes(each));
+    return {
+      Type: 'bind',
+      Source: first,
+      Target: target,
+      ...(isReadOnly && { ReadOnly: true }),
+      ...(propagation && { BindOptions: { Propagation: propagation } }),
+    };
+  }
+  return {
+    Type: 'volume',
+    Source: around.nameOf('volumes', new Entry(first, entry.path)),
+    Target: target,
+    ...(isReadOnly && { ReadOnly: true }),
+    ...volumeOptions(first, around, options.includes('nocopy') ? { NoCopy: true } : {}),
+  };
+}
+
+function checkFolder(source: Entry): void {
+  if (!source.isGiven || !source.text.startsWith('/')) {
+    throw wrong(source.path, 'an absolute path on the hosts', source.value);
+  }
+}
+
+function volumeOptions(name: string, around: Surroundings, own: MountSpec['VolumeOptions']) {
+  return filled('VolumeOptions', { ...own, ...around.volume(name) });
+}
+
+function filled<Name extends string, T extends object>(
+  name: Name,
+  fields: T,
+): { [key in Name]?: T } {
+  return Object.keys(fields).length > 0 ? ({ [name]: fields } as { [key in Name]?: T }) : {};
+}

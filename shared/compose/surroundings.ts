@@ -1,0 +1,13 @@
+import type { Entry } from './reader.ts';
+import type { MountSpec } from './spec.ts';
+
+/** What a service of a file needs to know of the rest of it. */
+export type Surroundings = Readonly<{
+  /** Empty: the service is in no stack, and its name is whole. */
+  stack: string;
+  /** The name in the cluster of what the file calls so. Throws ShoalError `invalid-argument` for what it does not have. */
+  nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
+  /** Whether another service waits for the end of this one. */
+  isAwaited: (service: string) => boolean;
+  volume: (name: string) => MountSpec['VolumeOptions'];
+}>;
