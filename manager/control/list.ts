@@ -9,7 +9,7 @@ import { isAttachment } from '../../shared/model/attachment.ts';
 import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs.ts';
 import { replicasOf } from '../../shared/model/replicas.ts';
 import { isUpToDate } from '../../shared/model/spec-change.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
 import { displayName, type Kind } from '../model/find.ts';
 import { invalid } from '../model/refuse.ts';
 import type { ReadView, Tables } from '../store/types.ts';
@@ -111,7 +111,7 @@ function ownTests<K extends Kind>(view: ReadView, kind: K, request: ListRequest)
 
 function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
   const { serviceIds, nodeIds, desiredStates, upToDate } = request;
-  const tests: Test<'task'>[] = [];
+  const tests: Test<'task'>[] = [(task) => !isLeftOver(view, task)];
   if (serviceIds.length > 0) tests.push(({ serviceId }) => serviceIds.includes(serviceId));
   if (nodeIds.length > 0) tests.push(({ nodeId }) => nodeIds.includes(nodeId));
   if (desiredStates.length > 0) {
@@ -124,6 +124,14 @@ function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
     });
   }
   return tests;
+}
+
+/**
+ * An ended task of a removed service, which the reaper deletes next. `docker stack rm --detach=false` counts each list that has an
+ * ended task, until that count equals the length of the list: it never returns when the list shrinks past the count.
+ */
+function isLeftOver(view: ReadView, { serviceId, status }: Task): boolean {
+  return isTerminal(status?.state ?? TaskState.NEW) && view.get('service', serviceId) === undefined;
 }
 
 function nodeTests({ roles, nodeLabels }: ListRequest): Test<'node'>[] {

@@ -63,6 +63,17 @@ test('tasks are listed by service, node, desired state and name', async (t) => {
   t.deepEqual(await ids({ labels: ['tier=front'] }), ['t1', 't2']);
 });
 
+test('ended tasks of a removed service are not listed, so that docker stack rm sees their end', async (t) => {
+  const status = { state: TaskState.SHUTDOWN };
+  const task = [
+    taskFixture({ id: 't1', serviceId: 'aa1', status }),
+    taskFixture({ id: 't2', serviceId: 'gone', status }),
+    taskFixture({ id: 't3', serviceId: 'gone', status: { state: TaskState.RUNNING } }),
+  ];
+  const { list } = await controlFixture({ service: services, task });
+  t.deepEqual((await list('task', {})).objects.map(idOf), ['t1', 't3']);
+});
+
 test('up-to-date tasks are those of the present spec, or of one that asks for the same', async (t) => {
   const service = serviceFixture({
     specVersion: 3,
