@@ -527,7 +527,7 @@ function flat(reply: Exclude<Reply, { kind: 'stream' | 'hijack' }>): {
  * sending, gets to read it; one that never stops is cut off.
  */
 function cutOffLater(request: IncomingMessage): void {
-  const timer = setTimeout(() => request.socket.destroy(), UNREAD_BODY_MS);
+  const timer = setTimeout(() => request.socket.destroy(), UNREAD_BODY_MS).unref();
   const stop = () => clearTimeout(timer);
   request.once('end', stop);
   request.once('close', stop);

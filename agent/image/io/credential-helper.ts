@@ -31,7 +31,9 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
   return new Promise((resolve, reject) => {
     // Under an init system there may be no HOME, where clouds' tools look for their settings.
     const env = { HOME: homedir(), ...process.env };
-    const child = spawn(program, args, { env, timeout: HELPER_MS, killSignal: 'SIGKILL' });
+    const child = spawn(program, args, { env });
+    // Node keeps the timer of the option `timeout` when the program is missing.
+    const late = setTimeout(() => child.kill('SIGKILL'), HELPER_MS);
     const output: Buffer[] = [];
     const complaints: Buffer[] = [];
     const keep = (chunks: Buffer[]) => {
@@ -48,6 +50,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
     child.stdin.on('error', () => undefined);
     child.stdin.end(input);
     child.on('close', (code, signal) => {
+      clearTimeout(late);
       const text = Buffer.concat(output).toString();
       if (code === 0) resolve(text);
       else if (signal !== null) reject(new Error(`no answer within ${HELPER_MS / 1000} s`));

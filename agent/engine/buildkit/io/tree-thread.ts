@@ -146,8 +146,9 @@ export class TreeThread {
     const worker = new Worker(new URL('./tree-worker.ts', import.meta.url), {
       resourceLimits: { maxYoungGenerationSizeMb: 8 },
     });
-    worker.unref();
     worker.on('message', (message: FromTreeThread) => this.#on(message));
+    // After the listener, which would undo it.
+    worker.unref();
     const end = (cause: unknown) => {
       if (this.#worker === worker) this.#worker = undefined;
       const error = new ShoalError('internal', 'the thread that writes files has ended', { cause });
