@@ -57,5 +57,5 @@ cat >"$work/config.json" <<JSON
 {"architecture":"$arch","os":"linux","created":"1970-01-01T00:00:00Z","config":{"Env":["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],"Cmd":["serve"],"WorkingDir":"/www","ExposedPorts":{"80/tcp":{}}},"rootfs":{"type":"layers","diff_ids":["sha256:$diff"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"busybox and a web server of three scripts"}]}
 JSON
 printf '[{"Config":"config.json","RepoTags":["%s"],"Layers":["layer.tar"]}]\n' "$name" >"$work/manifest.json"
-tar -C "$work" --owner=0 --group=0 --mtime=@0 -cf "$out.tmp" manifest.json config.json layer.tar
-mv "$out.tmp" "$out"
+tar -C "$work" --owner=0 --group=0 --mtime=@0 -cf "$out.$$" manifest.json config.json layer.tar
+mv "$out.$$" "$out"
