@@ -259,6 +259,7 @@ container.register(RUNTIME, {
       volumes: c.resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,
       logFollower: c.resolve(LOG_FORWARDERS),
+      dockerRoot: flags.stateDir,
       bindSource: (bind) =>
         engineSocketSource(dockerFolderSource(bind, { own: flags.stateDir }), {
           own: flags.socket,

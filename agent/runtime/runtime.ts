@@ -15,6 +15,7 @@ import { ApparmorHost, openToContainers, selinuxHost } from './io/confinement.ts
 import { ContainerFolders } from './io/container-folder.ts';
 import { RestingRoots, withRunningRoot } from './io/container-root.ts';
 import { ContainerStore } from './io/container-store.ts';
+import { linkLayerRecords } from './io/docker-folder.ts';
 import { Fifos } from './io/fifos.ts';
 import { coreCount, hostFacts } from './io/host.ts';
 import { ImageMounts } from './io/image-mounts.ts';
@@ -86,6 +87,8 @@ export type RuntimeOptions = Readonly<{
   snapshotter?: string;
   /** Folders beside those of containers of which they mount parts: volumes. */
   sharedFolders?: readonly string[];
+  /** `DockerRootDir` of the API, where monitors look for records of containers. */
+  dockerRoot?: string;
   /** What a bind mounts; default its source. */
   bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
   /** Undefined: volumes are folders that are always there. */
@@ -136,6 +139,7 @@ export class ContainerdRuntime implements Runtime {
     this.#host = hostFacts(hierarchies, { ...options, selinux });
     this.#cgroups = new CgroupFiles(hierarchies);
     this.#folders = new ContainerFolders(stateDir, runDir);
+    if (options.dockerRoot) linkLayerRecords(options.dockerRoot, this.#folders.folder(''));
     if (selinux !== undefined)
       openToContainers(
         selinux,

@@ -238,3 +238,17 @@ test.serial(
     t.is(await ask(), host.name);
   },
 );
+
+test.serial('a monitor finds the record that cAdvisor needs of a container', async (t) => {
+  const manager = cluster.host(1);
+  const flags = `-d --mount type=bind,src=/,dst=/rootfs,ro --constraint node.hostname==${manager.name}`;
+  await cluster.create(manager, 'monitor', flags, '/bin/busybox', 'sleep', '100000');
+  const [task] = await cluster.running(manager, 'monitor', 1);
+  if (task === undefined) throw new Error('no task');
+  const id = task.Status.ContainerStatus?.ContainerID ?? 'none';
+  const records = await cluster.ok(
+    manager,
+    'info --format {{.DockerRootDir}}/image/{{.Driver}}/layerdb',
+  );
+  t.is((await cluster.execIn(task, `cat /rootfs${records}/mounts/${id}/mount-id`)).stdout, id);
+});

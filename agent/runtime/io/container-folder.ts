@@ -15,6 +15,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { decodeLife, type LifeRecord } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';
 import type { ContainerConfig } from '../types.ts';
+import { MOUNT_ID_FILE } from './docker-folder.ts';
 import { namesIn, processIds, textOf } from './processes.ts';
 
 const TMPFS_MAGIC = 0x01021994;
@@ -71,6 +72,7 @@ export class ContainerFolders {
     const paths = this.paths(config);
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
     this.writeNames(config);
+    writeFileSync(join(this.folder(config.id), MOUNT_ID_FILE), config.id);
     if (config.files.some((file) => file.kind === 'secret')) this.#makeSecretFolder(config.id);
     config.files.forEach((file, index) => {
       const path = paths.files[index] ?? '';

@@ -1,7 +1,10 @@
-import { existsSync, mkdirSync } from 'node:fs';
+// The parts of Docker's data folder that containers look for.
+import { existsSync, lstatSync, mkdirSync, symlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 
 const DOCKER_FOLDER = '/var/lib/docker';
+/** In the folder of each container. */
+export const MOUNT_ID_FILE = 'mount-id';
 
 type Bind = Readonly<{ source: string; readOnly: boolean }>;
 
@@ -27,4 +30,15 @@ export function dockerFolderAdvice(source: string): string {
   if (rest === '') return ": bind it read-only to get Shoal's data folder";
   if (!`${rest}/`.startsWith('containers/')) return '';
   return ': Shoal has no JSON files of logs: read logs through /var/run/docker.sock, or set a log driver';
+}
+
+/**
+ * cAdvisor reports no container unless it can read `image/DRIVER/layerdb/mounts/ID/mount-id` below `DockerRootDir`. The link is
+ * relative, because it reads the host's files below `/rootfs`.
+ */
+export function linkLayerRecords(own: string, containerFolders: string): void {
+  const records = `${own}/image/overlayfs/layerdb`;
+  if (lstatSync(`${records}/mounts`, { throwIfNoEntry: false })) return;
+  mkdirSync(records, { recursive: true, mode: 0o700 });
+  symlinkSync(posix.relative(records, containerFolders), `${records}/mounts`);
 }

@@ -1,10 +1,11 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import {
   dockerFolderAdvice,
   dockerFolderSource,
+  linkLayerRecords,
 } from '../../../../agent/runtime/io/docker-folder.ts';
 
 test('binds of Docker’s data get ours on a host without it', (t) => {
@@ -29,4 +30,12 @@ test('a missing source that only Docker has comes with advice', (t) => {
   t.regex(dockerFolderAdvice('/var/lib/docker/'), /bind it read-only/);
   t.regex(dockerFolderAdvice('/var/lib/docker/containers'), /or set a log driver/);
   t.is(dockerFolderAdvice('/srv/containers'), '');
+});
+
+test('the link to the records of layers is relative, and is made once', (t) => {
+  const own = mkdtempSync(join(tmpdir(), 'shoal-folder-'));
+  t.teardown(() => rmSync(own, { recursive: true }));
+  linkLayerRecords(own, `${own}/containers`);
+  linkLayerRecords(own, `${own}/containers`);
+  t.is(readlinkSync(`${own}/image/overlayfs/layerdb/mounts`), '../../../containers');
 });
