@@ -83,6 +83,8 @@ const RETRY_FIRST_MS = 200;
 const RETRY_MOST_MS = 10_000;
 /** For the hosts to take an unhealthy task out of their back-ends. Its clients gain nothing when it lives for longer. */
 const SICK_DRAIN_MS = 300;
+const SUMMARY_CHARS = 300;
+
 /**
  * One task of this host, from its assignment to its removal. The states it goes through, and why it stops, are
  * reported; it never starts a second container for a task. Re-adoption: given the container that a former
@@ -357,7 +359,7 @@ export class TaskRunner {
       this.#report(
         TaskState.FAILED,
         'unhealthy',
-        `task: unhealthy container: ${end.verdict.output}`,
+        `task: unhealthy container: ${summary(end.verdict.output)}`,
         container,
       );
   }
@@ -488,4 +490,10 @@ export class TaskRunner {
       }
     }
   }
+}
+
+/** One line for `docker service ps`, which is a table; `docker inspect` of the container has the whole output. */
+function summary(output: string): string {
+  const line = output.trim().replace(/\s+/g, ' ');
+  return line.length > SUMMARY_CHARS ? `${line.slice(0, SUMMARY_CHARS)}…` : line;
 }

@@ -94,7 +94,7 @@ export class FakeRuntime
     return {
       pid: 7,
       output: async function* () {
-        yield { stream: 1, data: new TextEncoder().encode(`exit ${exitCode}`) };
+        yield { stream: 1, data: new TextEncoder().encode(`exit\n  ${exitCode}\n`) };
       },
       writeStdin: async () => undefined,
       closeStdin: async () => undefined,
