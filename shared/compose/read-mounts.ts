@@ -1,7 +1,7 @@
 import { messageOf } from '../errors.ts';
 import { tmpfsOptions } from '../model/tmpfs-options.ts';
 import { Entry, PlaceError, wrong } from './reader.ts';
-import { BIND_RECURSIVE, type MountSpec } from './spec.ts';
+import { BIND_RECURSIVE, hasTmpfsOptions, type MountSpec } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 
 const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
@@ -15,7 +15,8 @@ export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
   for (const each of [...lines.map(shortTmpfs), ...sharedMemory(service.at('shm_size'))]) {
     if (!mounts.some(({ Target }) => placeOf(Target) === placeOf(each.Target))) mounts.push(each);
   }
-  return mounts;
+  // In the order that `writeStack` gives, so that a running service equals its file.
+  return mounts.sort((a, b) => Number(hasTmpfsOptions(a)) - Number(hasTmpfsOptions(b)));
 }
 
 const placeOf = (target = '') => target.replace(/\/+$/, '');

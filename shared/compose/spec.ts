@@ -54,6 +54,11 @@ export const BIND_RECURSIVE = [
   ['readonly', 'ReadOnlyForceRecursive'],
 ] as const;
 
+/** Only the key `tmpfs` has words for them. */
+export function hasTmpfsOptions({ TmpfsOptions }: MountSpec): boolean {
+  return (TmpfsOptions?.Options?.length ?? 0) > 0;
+}
+
 export type FileReference = Readonly<{
   File?: Readonly<{ Name: string; UID: string; GID: string; Mode: number }>;
   SecretID?: string;

@@ -6,6 +6,7 @@ import {
   BIND_RECURSIVE,
   type ContainerSpec,
   type FileReference,
+  hasTmpfsOptions,
   IMAGE_LABEL,
   type MountSpec,
   type PortSpec,
@@ -48,14 +49,16 @@ class Parts {
     this.#stack = stack;
   }
 
-  /** The key of what the cluster calls `name`. Those of the stack itself lose its name. */
-  keyOf(kind: Kind, name: string, options: Tree = {}): string {
+  /** The key of what the cluster calls `name`. Those of the stack itself lose its name; `labels` show the stack of one that has its own. */
+  keyOf(kind: Kind, name: string, options: Tree = {}, labels: Words = {}): string {
     if (this.#stack === '') return name;
     const key = shortName(name, this.#stack);
     const isOwn = key !== name && (kind === 'networks' || kind === 'volumes');
     const all = this.#found.get(kind) ?? new Map<string, Tree>();
     this.#found.set(kind, all);
-    all.set(key, isOwn ? options : { external: true, ...(key !== name && { name }) });
+    if (isOwn) all.set(key, options);
+    else if (labels[STACK_LABEL] === this.#stack) all.set(key, { name, ...options });
+    else all.set(key, { external: true, ...(key !== name && { name }) });
     return key;
   }
 
@@ -200,6 +203,7 @@ function mount(each: MountSpec, parts: Parts): unknown {
             driver_opts: driver?.Options,
             labels: withoutOwn(each.VolumeOptions?.Labels),
           }),
+          each.VolumeOptions?.Labels,
         )
       : Source;
   const volume = tree({
@@ -227,11 +231,6 @@ function mount(each: MountSpec, parts: Parts): unknown {
     ...options,
     tmpfs: tree({ size: each.TmpfsOptions?.SizeBytes, mode: octal(each.TmpfsOptions?.Mode) }),
   });
-}
-
-/** Only the key `tmpfs` has words for them. */
-function hasTmpfsOptions({ TmpfsOptions }: MountSpec): boolean {
-  return (TmpfsOptions?.Options?.length ?? 0) > 0;
 }
 
 function shortTmpfs({ Target, ReadOnly, TmpfsOptions }: MountSpec): string {

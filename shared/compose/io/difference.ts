@@ -1,5 +1,5 @@
 import { diffLines } from 'diff/lib/diff/line.js';
-import type { Tree } from '../reader.ts';
+import { isTree, type Tree } from '../reader.ts';
 import type { Stack } from '../stack.ts';
 import { writeStack } from '../write-stack.ts';
 import { yamlText } from './yaml.ts';
@@ -34,14 +34,29 @@ export function differenceOf(
   });
 }
 
+/** Mappings whose keys are the user's. Their order says nothing, and differs between a file and the cluster. */
+const UNORDERED = ['labels', 'options', 'driver_opts', 'sysctls'];
+
+const byName = ([a]: [string, unknown], [b]: [string, unknown]) => (a < b ? -1 : 1);
+
 /** The order of services and networks says nothing. */
 function sorted(file: Tree): Tree {
-  const byName = ([a]: [string, unknown], [b]: [string, unknown]) => (a < b ? -1 : 1);
   const { services, ...others } = file;
   return Object.fromEntries(
     [['services', services] as const, ...Object.entries(others).sort(byName)].map(([part, all]) => [
       part,
-      Object.fromEntries(Object.entries(all as Tree).sort(byName)),
+      withSortedMaps(all, true),
+    ]),
+  );
+}
+
+function withSortedMaps(value: unknown, isUnordered: boolean): unknown {
+  if (!isTree(value)) return value;
+  const entries = Object.entries(value);
+  return Object.fromEntries(
+    (isUnordered ? entries.sort(byName) : entries).map(([key, each]) => [
+      key,
+      withSortedMaps(each, UNORDERED.includes(key)),
     ]),
   );
 }

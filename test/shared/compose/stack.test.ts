@@ -1,5 +1,6 @@
 import test from 'ava';
 import { noteText } from '../../../shared/compose/check.ts';
+import { differenceOf } from '../../../shared/compose/io/difference.ts';
 import { yamlText } from '../../../shared/compose/io/yaml.ts';
 import { planOf } from '../../../shared/compose/plan.ts';
 import type { ServiceSpec } from '../../../shared/compose/spec.ts';
@@ -307,6 +308,7 @@ test('tmpfs, shm_size, options of binds and names of interfaces reach the servic
     },
     { Type: 'bind', Source: '/b', Target: '/b' },
     { Type: 'tmpfs', Target: '/run' },
+    { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 30 } },
     {
       Type: 'tmpfs',
       Target: '/tmp',
@@ -318,22 +320,39 @@ test('tmpfs, shm_size, options of binds and names of interfaces reach the servic
       ReadOnly: true,
       TmpfsOptions: { Options: [['size', '50%']] },
     },
-    { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 30 } },
   ]);
   t.deepEqual(Networks?.[0]?.DriverOpts, { 'com.docker.network.endpoint.ifname': 'app' });
 });
 
-test('writeStack() keeps the options of mounts and networks', (t) => {
-  const sorted = ([service]: readonly ServiceSpec[]) => {
-    const { ContainerSpec, Networks } = service?.TaskTemplate ?? {};
-    return [
-      Networks,
-      ContainerSpec?.Mounts?.toSorted((a, b) => String(a.Target).localeCompare(String(b.Target))),
-    ];
-  };
-  const { services } = stackOf(MOUNTING);
-  const written = yamlText(writeStack(services, 'shop', (id) => id));
-  t.deepEqual(sorted(stackOf(written).services), sorted(services));
+const NAMED_VOLUMES = `services: {a: {image: a, volumes: ["one:/1", "two:/2", "three:/3"]}}
+volumes:
+  one: {name: "data_{{.Task.Slot}}", driver: shared}
+  two: {name: plain}
+  three: {name: theirs, external: true}
+`;
+
+test('writeStack() keeps options of mounts and networks, and volumes with names of their own', (t) => {
+  for (const file of [MOUNTING, NAMED_VOLUMES]) {
+    const { services } = stackOf(file);
+    const written = yamlText(writeStack(services, 'shop', (id) => id));
+    t.deepEqual(stackOf(written).services, services);
+  }
+});
+
+test('differenceOf() sees no change in another order of labels and options', (t) => {
+  const stackWith = (map: string) =>
+    stackOf(`services:
+  a:
+    image: a
+    labels: ${map}
+    sysctls: ${map}
+    logging: {options: ${map}}
+    deploy: {labels: ${map}}
+    volumes: ["v:/v"]
+volumes: {v: {driver: x, driver_opts: ${map}}}`);
+  const before = stackWith('{a: 1, b: 2}');
+  t.deepEqual(differenceOf(before, stackWith('{b: 2, a: 1}'), 'shop'), []);
+  t.notDeepEqual(differenceOf(before, stackWith('{b: 1, a: 2}'), 'shop'), []);
 });
 
 test('a wrong tmpfs is named by its place', (t) => {
