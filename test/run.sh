@@ -82,8 +82,15 @@ check 'types' tsc
 check 'types of the dashboard' tsc -p web
 check 'generated code' sh proto/gen.sh --check
 check 'dead code' knip --no-progress
-suite 'unit, property, simulation and real-part tests'
-[ -n "$quick" ] || suite 'end to end' --config test/e2e/ava.config.js
+# Each file has a process of its own, which spends half of its time on loading modules without the cache. Many wait for sockets
+# and timers, so one more runs than there are cores.
+NODE_COMPILE_CACHE="$out/compiled" suite 'unit, property, simulation and real-part tests' --concurrency $(($(nproc) + 1))
+if [ -z "$quick" ]; then
+  # These load the processor, measure it, or count the requests that fail in time.
+  alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust,upgrade}.test.ts)
+  suite 'end to end, two clusters at a time' --config test/e2e/ava.config.js --concurrency 2 'test/e2e/*.test.ts' "${alone[@]/#/!}"
+  suite 'end to end, one cluster at a time' --config test/e2e/ava.config.js "${alone[@]}"
+fi
 echo
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -1,4 +1,4 @@
-// Whole clusters of real hosts: one test file at a time, each with a cluster of its own.
+// Whole clusters of real hosts: each test file has a cluster of its own. `../run.sh` runs most of them two at a time.
 import { observeRun } from '../support/tally.ts';
 
 export default {
