@@ -7,6 +7,7 @@ import { type AttachedTask, clusterMtu } from './facts.ts';
 import type { Kernel } from './kernel.ts';
 import type { ContainerPlan } from './local.ts';
 import {
+  isIpv4,
   NETWORK_NAMESPACE_PREFIX,
   networkNamespace,
   TASK_NAMESPACE_PREFIX,
@@ -136,6 +137,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
   attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
     if (signal.aborted) return Promise.reject(signal.reason);
     if (this.#stopped) return Promise.reject(stoppedError());
+    const { hostAddress } = this.#deps;
+    if (!isIpv4(hostAddress)) return Promise.reject(noIpv4Error(hostAddress));
     const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'making');
     entry.task = task;
     if (entry.state === 'broken') entry.state = 'making';
@@ -485,6 +488,13 @@ export class NetworkController implements DataPlane, TrafficMeter {
 /** Without a view the networks of before may be in use. */
 function isServing(view: NetworkView | undefined): boolean {
   return view === undefined || view.vips.size + view.endpoints.size > 0;
+}
+
+function noIpv4Error(address: string): ShoalError {
+  return new ShoalError(
+    'failed-precondition',
+    `networks of tasks need IPv4 between hosts, and this one has ${address}: let it join again with an IPv4 --data-path-addr`,
+  );
 }
 
 function stoppedError(): ShoalError {

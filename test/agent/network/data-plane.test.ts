@@ -59,12 +59,16 @@ const task = (taskId: string, address?: string, ports: number[] = []): LocalTask
   })),
 });
 
-async function make(kernel = new ModelKernel(), adopted: LocalTask[] | null = []) {
+async function make(
+  kernel = new ModelKernel(),
+  adopted: LocalTask[] | null = [],
+  hostAddress = '192.0.2.1',
+) {
   const clock = new ManualClock();
   const ports = new FakePorts();
   const plane = new NetworkController({
     nodeId: 'node1',
-    hostAddress: '192.0.2.1',
+    hostAddress,
     kernel,
     ports,
     clock,
@@ -116,6 +120,14 @@ test('a view becomes namespaces, and its revision is told when it is applied', a
     [...(kernel.space(undefined).sets?.get('nodes')?.keys() ?? [])],
     ['192.0.2.1', '192.0.2.2'],
   );
+});
+
+test('a host whose data path has an IPv6 address rejects tasks with advice', async (t) => {
+  const { plane } = await make(new ModelKernel(), [], 'fd00::2');
+  await t.throwsAsync(plane.attach(task('web1', '10.0.1.11'), new AbortController().signal), {
+    code: 'failed-precondition',
+    message: /has fd00::2: let it join again with an IPv4 --data-path-addr$/,
+  });
 });
 
 test('a host that cannot encrypt serves its other networks, and says why', async (t) => {
