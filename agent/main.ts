@@ -37,7 +37,7 @@ import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
 import { engineRoutes } from './engine/routes/all.ts';
 import { metricsRoutes } from './engine/routes/metrics.ts';
 import { plainHostWarnings, tcpHostUrl } from './engine/tcp-host.ts';
-import { publishContainerEnds } from './events/container-events.ts';
+import { publishContainerLives } from './events/container-events.ts';
 import { FileTool } from './file-tool/io/file-tool.ts';
 import { ImageCollector } from './image/collector.ts';
 import { lastUsesFile } from './image/io/last-uses-file.ts';
@@ -242,7 +242,7 @@ async function main(): Promise<void> {
       return over;
     });
   };
-  inBackground(publishContainerEnds({ runtime, events }, stop.signal), 'events of containers end');
+  inBackground(publishContainerLives({ runtime, events }, stop.signal), 'events of containers end');
   const mounts = container.resolve(MOUNTED_VOLUMES);
   inBackground(mounts.follow(runtime.events(stop.signal)), 'volumes stay mounted');
   const networks = container.resolve(HOST_NETWORKS);

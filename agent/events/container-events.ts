@@ -39,13 +39,14 @@ export async function publishHealth(
   }
 }
 
-/** Tells ends of containers, which only the runtime sees. Runs until the signal aborts. */
-export async function publishContainerEnds(
+/** Publishes starts and ends of containers: only the runtime knows their order. Runs until the signal aborts. */
+export async function publishContainerLives(
   { runtime, events }: Readonly<{ runtime: Pick<Runtime, 'events'>; events: EventBus }>,
   signal: AbortSignal,
 ): Promise<void> {
   for await (const event of runtime.events(signal)) {
-    if (event.kind === 'oom') events.publish(containerEvent(event.config, 'oom'));
+    if (event.kind === 'start' || event.kind === 'oom')
+      events.publish(containerEvent(event.config, event.kind));
     if (event.kind !== 'exit') continue;
     const { exitCode, startedAtMs, atMs } = event;
     events.publish(

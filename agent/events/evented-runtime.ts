@@ -2,7 +2,7 @@ import type { Runtime } from '../runtime/types.ts';
 import { containerEvent } from './container-events.ts';
 import type { EventBus } from './events.ts';
 
-/** The runtime as tasks use it, each step told as an event; the ends are told by `publishContainerEnds`. */
+/** The runtime as tasks use it, with an event for each step; `publishContainerLives` has starts and ends. */
 export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
   const tell = async (id: string, action: string, extra: Readonly<Record<string, string>> = {}) => {
     const container = await runtime.get(id);
@@ -13,11 +13,7 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
       await runtime.create(config, image, files, signal);
       events.publish(containerEvent(config, 'create'));
     },
-    async start(id, signal, change) {
-      const started = await runtime.start(id, signal, change);
-      await tell(id, 'start');
-      return started;
-    },
+    start: (id, signal, change) => runtime.start(id, signal, change),
     async kill(id, signal) {
       await runtime.kill(id, signal);
       await tell(id, 'kill', { signal: String(signal) });

@@ -82,8 +82,7 @@ export class Starter {
       signal.throwIfAborted();
       const startedAtMs = this.#parts.clock.now();
       await this.#parts.store.startTask(id);
-      entry.began(pid, startedAtMs);
-      this.#parts.folders.noteLife(id, entry.life);
+      this.#parts.table.began(entry, pid, startedAtMs);
       return { pid, startedAtMs };
     } catch (error) {
       throw await this.#startFailed(entry, error, signal);

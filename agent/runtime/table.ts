@@ -327,6 +327,14 @@ export class ContainerTable {
     this.#doubtful.set(entry, this.#options.clock.after(LOOK_AGAIN_MS, look));
   }
 
+  /** Called in the entry's turn, so that the event comes before that of its end. */
+  began(entry: Entry, pid: number, startedAtMs: number): void {
+    const { config } = entry;
+    entry.began(pid, startedAtMs);
+    this.#options.folders.noteLife(config.id, entry.life);
+    this.#events.emit({ kind: 'start', id: config.id, config });
+  }
+
   /** How it ended is on disk before containerd may forget it, and told before the cleaning up. */
   async #finish(entry: Entry, exitCode: number, atMs: number): Promise<void> {
     const { id } = entry.config;

@@ -247,7 +247,8 @@ export type RuntimeEvent =
       atMs: number;
       config: ContainerConfig;
     }>
-  | Readonly<{ kind: 'oom'; id: string; config: ContainerConfig }>
+  /** A start comes before the exit of the same life, however short that is. */
+  | Readonly<{ kind: 'start' | 'oom'; id: string; config: ContainerConfig }>
   /** containerd came back: list again, events may have been missed. */
   | Readonly<{ kind: 'resync' }>;
 

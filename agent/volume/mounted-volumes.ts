@@ -65,7 +65,8 @@ export class MountedVolumes implements VolumeHolder {
   /** At start, and after each end of a container, until the events end. */
   async follow(events: AsyncIterable<RuntimeEvent>): Promise<void> {
     await this.settle();
-    for await (const event of events) if (event.kind !== 'oom') await this.settle();
+    for await (const { kind } of events)
+      if (kind === 'exit' || kind === 'resync') await this.settle();
   }
 
   async #unmountUnused(name: string): Promise<void> {

@@ -436,24 +436,31 @@ test.serial('a kill for lack of memory is seen, also of a child', async (t) => {
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial('ends are told as events, and to those who wait', async (t) => {
-  const stop = new AbortController();
-  const events = host.runtime.events(stop.signal);
-  const id = await host.create('exit 9');
-  const next = host.runtime.wait(id, soon());
-  await host.runtime.start(id, soon());
-  t.is((await next).exitCode, 9);
-  for await (const event of events) {
-    if (event.kind !== 'exit' || event.id !== id) continue;
-    t.is(event.exitCode, 9);
-    stop.abort();
-  }
-  const waiting = await host.create('true');
-  const gone = host.runtime.wait(waiting, soon());
-  await host.runtime.remove(waiting, { force: false });
-  await t.throwsAsync(gone, { message: /No such container/ });
-  await host.runtime.remove(id, { force: false });
-});
+test.serial(
+  'a start and its end are events in that order, and the end reaches those who wait',
+  async (t) => {
+    const stop = new AbortController();
+    const events = host.runtime.events(stop.signal);
+    const id = await host.create('exit 9');
+    const next = host.runtime.wait(id, soon());
+    await host.runtime.start(id, soon());
+    t.is((await next).exitCode, 9);
+    const kinds: string[] = [];
+    for await (const event of events) {
+      if (event.kind === 'resync' || event.id !== id) continue;
+      kinds.push(event.kind);
+      if (event.kind !== 'exit') continue;
+      t.is(event.exitCode, 9);
+      stop.abort();
+    }
+    t.deepEqual(kinds, ['start', 'exit']);
+    const waiting = await host.create('true');
+    const gone = host.runtime.wait(waiting, soon());
+    await host.runtime.remove(waiting, { force: false });
+    await t.throwsAsync(gone, { message: /No such container/ });
+    await host.runtime.remove(id, { force: false });
+  },
+);
 
 test.serial('a terminal has one stream and keeps a shell alive', async (t) => {
   const tty = await host.outputOf('tty; echo err >&2; exit 0', { tty: true });
