@@ -101,6 +101,10 @@ function checkVolume({ source, target, volume }: Mount): void {
     } catch (error) {
       throw invalid(`mount ${target}: ${messageOf(error)}`);
     }
+  } else if (/^[a-z0-9][\w.-]*[/:][\w./:-]{1,200}$/.test(driver)) {
+    throw unimplemented(
+      `mount ${target}: volume driver ${JSON.stringify(driver)} comes by "docker plugin install", which is not supported yet: run the plugin on each host, and use the name of its socket`,
+    );
   } else if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,199}$/.test(driver)) {
     throw invalid(
       `mount ${target}: volume driver ${JSON.stringify(driver)} is not a plugin's name`,
