@@ -10,7 +10,7 @@ import { type Need, readStack, type Stack, type StackFile } from '../shared/comp
 import { writeStack } from '../shared/compose/write-stack.ts';
 import { parseAutoscaleLabels } from '../shared/model/autoscale-labels.ts';
 import { parseCronLabels } from '../shared/model/cron-labels.ts';
-import { withTag } from '../shared/model/image-digest.ts';
+import { isSameImageName } from '../shared/model/image-digest.ts';
 import { labelWarnings } from '../shared/model/service-labels.ts';
 import { buildsOfCompose } from './compose-file.ts';
 import {
@@ -225,14 +225,18 @@ async function withWantedImages(
     after.services.map(async (spec) => {
       const image = imageOf(spec);
       const now = live.get(spec.Name);
-      const isNamedSo = now !== undefined && withTag(imageOf(now).replace(/@.*/, '')) === image;
+      const isNamedSo =
+        now !== undefined &&
+        [imageOf(now), imageOf(now).replace(/@.*/, '')].some((name) =>
+          isSameImageName(name, image),
+        );
       if (resolve === 'never' || (resolve === 'changed' && isNamedSo)) {
         return isNamedSo ? withImage(spec, imageOf(now)) : spec;
       }
       const asked = images.get(image) ?? findImage(engine, image);
       images.set(image, asked);
       const found = await asked;
-      if (isNamedSo && (found === undefined || found.name === imageOf(now))) {
+      if (isNamedSo && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
         return withImage(spec, imageOf(now));
       }
       return found === undefined ? spec : withFoundImage(spec, found);

@@ -1,4 +1,4 @@
-import { withTag } from '../model/image-digest.ts';
+import { isSameImageName, withTag } from '../model/image-digest.ts';
 import { escaped } from './interpolate.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
@@ -92,7 +92,8 @@ function serviceTree(
   const container = task.ContainerSpec ?? {};
   const networks = (task.Networks ?? []).map(({ Target = '', Aliases = [], DriverOpts }) => {
     const key = parts.keyOf('networks', networkName(Target));
-    const aliases = Aliases.filter((alias) => alias !== name);
+    // Clients add the service's name after the file's aliases, which may have it too.
+    const aliases = Aliases.filter((_, index) => index !== Aliases.lastIndexOf(name));
     return [key, tree({ aliases, driver_opts: DriverOpts })] as const;
   });
   const isDefault = networks.length === 1 && networks[0]?.[0] === 'default';
@@ -117,7 +118,8 @@ function serviceTree(
 function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
   const named = Labels?.[IMAGE_LABEL];
   const live = TaskTemplate.ContainerSpec?.Image?.replace(/@sha256:.*$/, '');
-  const isSame = named !== undefined && withTag(named).replace(/@sha256:.*$/, '') === live;
+  const isSame =
+    named !== undefined && isSameImageName(withTag(named).replace(/@sha256:.*$/, ''), live ?? '');
   return isSame ? named : live;
 }
 

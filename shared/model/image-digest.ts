@@ -7,3 +7,12 @@ export function digestOfName(image: string): string | undefined {
 export function withTag(image: string): string {
   return /@|:[^/]*$/.test(image) ? image : `${image}:latest`;
 }
+
+/** `docker.io/library/web` is `web:latest`: the docker client sends the short form, whatever a file says. */
+export function isSameImageName(a: string, b: string): boolean {
+  const short = (image: string) =>
+    withTag(image)
+      .replace(/^(index\.)?docker\.io\//, '')
+      .replace(/^library\/(?=[^/]*$)/, '');
+  return short(a) === short(b);
+}

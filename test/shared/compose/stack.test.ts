@@ -331,8 +331,12 @@ volumes:
   three: {name: theirs, external: true}
 `;
 
-test('writeStack() keeps options of mounts and networks, and volumes with names of their own', (t) => {
-  for (const file of [MOUNTING, NAMED_VOLUMES]) {
+test('writeStack() keeps options of mounts and networks, aliases, and volumes with names of their own', (t) => {
+  for (const file of [
+    MOUNTING,
+    NAMED_VOLUMES,
+    'services: {a: {image: a, networks: {default: {aliases: [a, b]}}}}',
+  ]) {
     const { services } = stackOf(file);
     const written = yamlText(writeStack(services, 'shop', (id) => id));
     t.deepEqual(stackOf(written).services, services);
