@@ -123,7 +123,8 @@ function readOnlyOptions({
   submounts = 'writable',
 }: Extract<ContainerMount, { type: 'bind' }>): string[] {
   if (!readOnly) return [];
-  return [submounts === 'writable' ? READ_ONLY : 'rro'];
+  // Both: runc before 1.1 ignores `rro`, and would leave the whole bind writable.
+  return submounts === 'writable' ? [READ_ONLY] : [READ_ONLY, 'rro'];
 }
 
 function bind(source: string, target: string, readOnly: boolean): OciMount {

@@ -210,7 +210,7 @@ test('mounts that others shall see make the root folder pass them on', (t) => {
   t.is(of('rslave').linux.rootfsPropagation, 'rslave');
   t.is(of('rprivate').linux.rootfsPropagation, undefined);
   const bound = of('rslave').mounts.find(({ destination }) => destination === '/a');
-  t.deepEqual(bound?.options, ['rbind', 'rslave', 'rro']);
+  t.deepEqual(bound?.options, ['rbind', 'rslave', 'ro', 'rro']);
 });
 
 test('a named resource of a task is the CDI device of its class and name, if there is one', (t) => {
