@@ -5,6 +5,7 @@ import { errorText } from './io/file-error.ts';
 import { printText, warn } from './io/output.ts';
 
 const DEFAULT_HOST = 'unix:///run/shoal/shoal.sock';
+const ENDED_BY_SIGPIPE = 141;
 
 async function run(args: readonly string[]): Promise<void> {
   const request = readCommandLine(args, COMMANDS);
@@ -17,6 +18,11 @@ async function run(args: readonly string[]): Promise<void> {
   const address = flags.host ?? process.env.DOCKER_HOST ?? DEFAULT_HOST;
   await command.run({ engine: new Engine(address, flags.stale === true), flags, rest });
 }
+
+// A reader such as `head` has left. Other programs end by SIGPIPE then; Node ignores that signal, and would print a stack.
+process.on('uncaughtExceptionMonitor', ({ code }: NodeJS.ErrnoException) => {
+  if (code === 'EPIPE') process.exit(ENDED_BY_SIGPIPE);
+});
 
 try {
   await run(process.argv.slice(2));

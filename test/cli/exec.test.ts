@@ -1,6 +1,8 @@
 // `shoal exec` against the API of a manager, with tasks here and on another host. Commands are processes of this machine.
+
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import anyTest, { type TestFn } from 'ava';
 import { ShoalError } from '../../shared/errors.ts';
@@ -123,4 +125,15 @@ test('tasks are found without a leader, and what is not found is no fault of its
   host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
   t.like(await run(host, ['db', 'true']), { code: 0, stderr: '' });
   t.regex((await run(host, ['other', 'true'])).stderr, /no leader/);
+});
+
+test('a reader that leaves, as head does, ends the command without a word', async (t) => {
+  const child = start(t.context.host, t.context.far, 'head', '-c', '50000000', '/dev/zero');
+  let stderr = '';
+  child.stderr.on('data', (data: Buffer) => {
+    stderr += data;
+  });
+  child.stdout.once('data', () => child.stdout.destroy());
+  const [code] = await once(child, 'close');
+  t.deepEqual({ code, stderr }, { code: 141, stderr: '' });
 });
