@@ -40,9 +40,12 @@ function shortTmpfs(entry: Entry): MountSpec {
   const Options = [...options]
     .filter(([name]) => !taken.includes(name))
     .map(([name, value]) => (value === undefined ? [name] : [name, value]));
+  const SizeBytes = isFixed ? new Entry(options.get('size'), entry.path).bytes : 0;
+  const Mode = options.has('mode') ? fileMode(new Entry(options.get('mode'), entry.path)) : 0;
+  // In the API 0 is the default, and managers do not keep it.
   const fields = {
-    ...(isFixed && { SizeBytes: new Entry(options.get('size'), entry.path).bytes }),
-    ...new Entry(options.get('mode'), entry.path).as('Mode', fileMode),
+    ...(SizeBytes > 0 && { SizeBytes }),
+    ...(Mode > 0 && { Mode }),
     ...(Options.length > 0 && { Options }),
   };
   return {

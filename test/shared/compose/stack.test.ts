@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
+import fc from 'fast-check';
 import { noteText } from '../../../shared/compose/check.ts';
 import { differenceOf } from '../../../shared/compose/io/difference.ts';
 import { yamlText } from '../../../shared/compose/io/yaml.ts';
@@ -372,4 +374,41 @@ test('a wrong tmpfs is named by its place', (t) => {
       value,
     );
   }
+});
+
+test('any tmpfs is refused by its place, or stays the same when it is written and read again', (t) => {
+  const word = fc.oneof(
+    fc.constantFrom(
+      'ro',
+      'rw',
+      'exec',
+      'noexec',
+      'uid=7',
+      'size=2m',
+      'size=9%',
+      'size=0',
+      'mode=755',
+      'mode=0',
+      '',
+    ),
+    fc.string({ maxLength: 4 }).map((text) => `size=${text}`),
+    fc.string({ maxLength: 4 }),
+  );
+  const read = (file: string) => stackOf(file).services;
+  let accepted = 0;
+  fc.assert(
+    fc.property(fc.array(word, { maxLength: 4 }), (words) => {
+      const line = JSON.stringify(`/t:${words.join(',')}`.replaceAll('$', '$$$$'));
+      let services: readonly ServiceSpec[];
+      try {
+        services = read(`services: {a: {image: a, tmpfs: ${line}}}`);
+      } catch (error) {
+        return /services\.a\.tmpfs/.test(String(error));
+      }
+      accepted += 1;
+      return isDeepStrictEqual(read(yamlText(writeStack(services, 'shop', (id) => id))), services);
+    }),
+    { seed: 1, numRuns: 400 },
+  );
+  t.true(accepted > 50);
 });
