@@ -39,6 +39,7 @@ import { explainService } from './explain-service.ts';
 import { createFile, removeFile, updateFile } from './files.ts';
 import { countTasks, listObjects } from './list.ts';
 import { createNetwork, removeNetwork } from './networks.ts';
+import { NodeVersions } from './node-versions.ts';
 import { removeNode, updateNode, withManagerState } from './nodes.ts';
 import { planService } from './plan-service.ts';
 import { rebalance } from './rebalance.ts';
@@ -84,11 +85,13 @@ export class Control {
   /** They take a while in a large cluster. */
   readonly #plans = new Turns(16);
   readonly #recent: RecentChanges;
+  readonly #nodeVersions: NodeVersions;
   readonly #encoded = new EncodedObjects();
 
   constructor(deps: ControlDeps) {
     this.#deps = deps;
     this.#recent = new RecentChanges(deps.store);
+    this.#nodeVersions = new NodeVersions(deps.store);
   }
 
   async get(request: GetRequest, signal?: AbortSignal): Promise<GetResponse> {
@@ -186,7 +189,7 @@ export class Control {
       }
       case 'node': {
         const spec = required(kind.value.spec, 'node');
-        const update = () => updateNode(this.#deps, id, version, spec, signal);
+        const update = () => updateNode(this.#deps, this.#nodeVersions, id, version, spec, signal);
         return this.#answer('node', await this.#turns.alone(update, signal));
       }
       case 'secret':

@@ -1,3 +1,4 @@
+import { isShoalError } from '../../shared/errors.ts';
 import {
   type Node,
   NodeAvailability,
@@ -17,23 +18,34 @@ import { removeAction, taskStatusAction, updateAction } from '../store/tables.ts
 import type { ReadView } from '../store/types.ts';
 import { splitActions } from '../store/writer.ts';
 import type { ControlDeps } from './deps.ts';
+import type { NodeVersions } from './node-versions.ts';
+
+/** A write loses only to another one of the same node that was under way already. */
+const UPDATE_TRIES = 5;
 
 /** Availability, labels and role. A change of role is a wish: the node's own supervisor carries it out. */
 export async function updateNode(
   { store, writer, consensus, clock }: ControlDeps,
+  versions: NodeVersions,
   reference: string,
   version: number,
   given: NodeSpec,
   signal?: AbortSignal,
 ): Promise<string> {
-  const stored = find(store, 'node', reference);
-  if (stored.meta?.version !== version) throw outOfSequence();
-  checkNodeSpec(given);
-  const spec = withDrainEnd(given, stored.spec, clock.now());
-  const demoted = stored.spec?.role === NodeRole.MANAGER && spec.role === NodeRole.WORKER;
-  if (demoted) checkDemotion(store, stored, consensus.status());
-  await writer.write([updateAction('node', { ...stored, spec })], signal);
-  return stored.id;
+  for (let tries = 1; ; tries += 1) {
+    const stored = find(store, 'node', reference);
+    if (!versions.hasPresentSpec(stored, version)) throw outOfSequence();
+    checkNodeSpec(given);
+    const spec = withDrainEnd(given, stored.spec, clock.now());
+    const demoted = stored.spec?.role === NodeRole.MANAGER && spec.role === NodeRole.WORKER;
+    if (demoted) checkDemotion(store, stored, consensus.status());
+    try {
+      await writer.write([updateAction('node', { ...stored, spec })], signal);
+      return stored.id;
+    } catch (error) {
+      if (tries === UPDATE_TRIES || !isShoalError(error, 'out-of-sequence')) throw error;
+    }
+  }
 }
 
 /** Replacements have so long to be ready before a drained node's tasks stop. */

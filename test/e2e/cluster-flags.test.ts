@@ -61,7 +61,6 @@ const CLUSTER = (): readonly Row[] => [
   ['swarm ca', /BEGIN CERTIFICATE/],
   ['swarm ca --rotate --detach --cert-expiry 96h', /^$/],
   ['swarm ca --quiet', /BEGIN CERTIFICATE/],
-  // The renewal writes the node: an update at the same time would be out of sequence.
   ['info --format {{.Swarm.Cluster.RootRotationInProgress}}', /^false$/],
   ['node update --availability active --label-add zone=a --label-add rack=1 h1', /^h1$/],
   ['node update --label-rm rack h1', /^h1$/],

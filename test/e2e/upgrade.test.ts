@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
-import { type Host, IMAGE, OVERTAKEN, PAGE, TestCluster, until } from './support/cluster.ts';
+import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** Made by test/support/released-version.sh. */
@@ -59,8 +59,7 @@ test.after.always(() => cluster.down());
     await cluster.running(h1, 'web', 6);
     await underRequests(async () => {
       await restart(h3, ROOT);
-      // A host that has just started writes its node several times: its description, then its manager's state.
-      await cluster.okOnceLet(h1, [OVERTAKEN], 'node update --availability active h3');
+      await cluster.ok(h1, 'node update --availability active h3');
       await cluster.ok(h1, 'service update -d --force --update-order start-first web');
       await until('the update to be completed', async () => {
         const state = await cluster.ok(h1, 'service inspect web -f {{.UpdateStatus.State}}');

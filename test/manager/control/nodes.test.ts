@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { ConsensusStatus } from '../../../manager/raft/client/consensus.ts';
+import { updateAction } from '../../../manager/store/tables.ts';
 import {
   NodeAvailability,
   NodeRole,
@@ -152,4 +153,29 @@ test('nodes are shown with who leads and who is reachable', async (t) => {
   const heard = members(['1', 'm1', true], ['2', 'm2', true], ['3', 'm3', false]);
   consensus.setStatus({ isLeader: false, members: heard });
   t.deepEqual((await shown())[2], [false, true]);
+});
+
+test('an update of a node is out of sequence only after a change of its spec', async (t) => {
+  const node = nodeFixture();
+  const { updateObject, store, writer } = await controlFixture({ node: [node] });
+  const stored = () => store.get('node', node.id) ?? node;
+  const version = () => stored().meta?.version ?? 0;
+  const describe = (hostname: string) => {
+    const { description } = nodeFixture({ description: { hostname } });
+    return writer.write([updateAction('node', { ...stored(), description })]);
+  };
+  const label = (read: number, zone: string) =>
+    updateObject('node', node.id, read, { spec: { labels: { zone } } });
+
+  const first = version();
+  await describe('one');
+  await describe('two');
+  await label(first, 'a');
+  await t.throwsAsync(label(first, 'b'), { message: 'update out of sequence' });
+  await t.throwsAsync(label(version() + 1, 'b'), { message: 'update out of sequence' });
+  t.like(stored(), { spec: { labels: { zone: 'a' } }, description: { hostname: 'two' } });
+
+  // The host's write is under way when the operator's is made.
+  await Promise.all([describe('three'), label(version(), 'c')]);
+  t.like(stored(), { spec: { labels: { zone: 'c' } }, description: { hostname: 'three' } });
 });
