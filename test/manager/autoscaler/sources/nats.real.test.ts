@@ -321,12 +321,11 @@ ${seedOf(user)}
 
 *************************************************************
 `;
-  bench.store.secrets
-    .set('creds', file(userJwt))
-    .set('expired', file(`${userJwt.slice(0, -3)}AAA`));
+  const forged = userJwt.replace(/[^.]+$/, operatorJwt.replace(/.*\./, ''));
+  bench.store.secrets.set('creds', file(userJwt)).set('forged', file(forged));
   const source = (credentialsSecret: string) => bench.source({ auth: { credentialsSecret } });
   t.regex(await failure(source('creds')), /stream not found/, 'it was let in');
-  t.regex(await failure(source('expired')), /authorization violation/i);
+  t.regex(await failure(source('forged')), /authorization violation/i);
 });
 
 test('a certificate of this side is shown where the server asks for one', async (t) => {
