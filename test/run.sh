@@ -12,6 +12,7 @@ mkdir "$out/tmp"
 clusters() { find "${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}" -mindepth 1 -maxdepth 1 -name 'e2e-*' -printf '%f\n' 2>/dev/null; }
 # Clusters that were there before belong to somebody else.
 others=$(clusters)
+[ -e /var/lib/docker ] && had_docker=yes || had_docker=''
 running=''
 # Tests clean up after themselves; one that hung, or was ended, could not.
 clean_up() {
@@ -30,6 +31,8 @@ clean_up() {
     rm -rf "/dev/shm/$name"
     find /sys/fs/cgroup -maxdepth 2 -name "$name" -exec find {} -depth -type d -delete \;
   done 2>/dev/null
+  # The dockerd of migrate.test.ts writes these outside of its data-root.
+  [ -n "$had_docker" ] || { rm -rf /var/lib/docker/network/files; rmdir /var/lib/docker/network /var/lib/docker; } 2>/dev/null
   rm -rf --one-file-system "$out"
 }
 trap clean_up EXIT
