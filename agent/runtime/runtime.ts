@@ -89,7 +89,7 @@ export type RuntimeOptions = Readonly<{
   sharedFolders?: readonly string[];
   /** `DockerRootDir` of the API, where monitors look for records of containers. */
   dockerRoot?: string;
-  /** What a bind mounts; default its source. */
+  /** Returns the path that a bind mounts; by default its source. */
   bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
   /** Undefined: volumes are folders that are always there. */
   volumes?: VolumeHolder;

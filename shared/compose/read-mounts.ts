@@ -1,10 +1,9 @@
 import { messageOf } from '../errors.ts';
+import { PROPAGATIONS } from '../model/propagation.ts';
 import { tmpfsOptions } from '../model/tmpfs-options.ts';
-import { Entry, PlaceError, wrong } from './reader.ts';
+import { Entry, filled, PlaceError, wrong } from './reader.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions, type MountSpec } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
-
-const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
 
 /** `volumes`, `tmpfs` and `shm_size` of a service. For one target `volumes` wins: docker reads only that key. */
 export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
@@ -150,11 +149,4 @@ function checkFolder(source: Entry): void {
 
 function volumeOptions(name: string, around: Surroundings, own: MountSpec['VolumeOptions']) {
   return filled('VolumeOptions', { ...own, ...around.volume(name) });
-}
-
-function filled<Name extends string, T extends object>(
-  name: Name,
-  fields: T,
-): { [key in Name]?: T } {
-  return Object.keys(fields).length > 0 ? ({ [name]: fields } as { [key in Name]?: T }) : {};
 }

@@ -5,7 +5,7 @@ import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
-import { Entry, PlaceError, wrong } from './reader.ts';
+import { Entry, filled, isFilled, PlaceError, wrong } from './reader.ts';
 import {
   type ContainerSpec,
   type FileReference,
@@ -75,8 +75,6 @@ export function readService(name: string, service: Entry, around: Surroundings):
     }),
   };
 }
-
-const isFilled = (fields: object) => Object.keys(fields).length > 0;
 
 /** Without what is as if it was not given: managers do not keep it either. */
 function sparse<T extends object>(fields: T, ...kept: readonly (keyof T)[]): T {
@@ -363,7 +361,7 @@ function networks(name: string, entry: Entry, around: Surroundings) {
       return {
         Target: target,
         ...(all.length > 0 && { Aliases: all }),
-        ...(isFilled(driverOptions) && { DriverOpts: driverOptions }),
+        ...filled('DriverOpts', driverOptions),
       };
     })
     .sort((a, b) => compare(a.Target, b.Target));

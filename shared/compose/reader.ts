@@ -155,3 +155,13 @@ export function words(text: string, path: string): readonly string[] {
   if (quote !== '') throw wrong(path, `a command whose ${quote} is closed`, text);
   return word === undefined ? found : [...found, word];
 }
+
+export const isFilled = (fields: object) => Object.keys(fields).length > 0;
+
+/** The fields as an entry of an object; none where they are empty. */
+export function filled<Name extends string, T extends object>(
+  name: Name,
+  fields: T,
+): { [key in Name]?: T } {
+  return isFilled(fields) ? ({ [name]: fields } as { [key in Name]?: T }) : {};
+}

@@ -1,7 +1,7 @@
 import type { Entry } from './reader.ts';
 import type { MountSpec } from './spec.ts';
 
-/** What a service of a file needs to know of the rest of it. */
+/** The rest of a file, as far as one of its services refers to it. */
 export type Surroundings = Readonly<{
   /** Empty: the service is in no stack, and its name is whole. */
   stack: string;

@@ -1,4 +1,5 @@
 import { ShoalError } from '../errors.ts';
+import { PROPAGATIONS } from './propagation.ts';
 
 /** Switches of a mount, with what each takes back. */
 const SWITCHES: readonly (readonly [on: string, off: string])[] = [
@@ -14,7 +15,6 @@ const SWITCHES: readonly (readonly [on: string, off: string])[] = [
   ['mand', 'nomand'],
 ];
 const SINGLE = ['dirsync'];
-const PROPAGATION = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave', 'unbindable'];
 const VALUES = ['size', 'mode', 'uid', 'gid', 'nr_inodes', 'nr_blocks', 'mpol'];
 
 /** Options of a tmpfs without those that a later one takes back. Throws `invalid-argument` in Docker's words. */
@@ -34,10 +34,10 @@ export function tmpfsOptions(options: readonly string[]): string[] {
 }
 
 export function isPropagation(option: string): boolean {
-  return PROPAGATION.includes(option);
+  return PROPAGATIONS.includes(option) || option === 'unbindable';
 }
 
-/** What an option decides. */
+/** Options with the same subject exclude each other. */
 function subjectOf(option: string): string | undefined {
   const pair = SWITCHES.find((each) => each.includes(option));
   if (pair !== undefined) return pair[0];

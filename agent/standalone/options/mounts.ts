@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { PROPAGATIONS } from '../../../shared/model/propagation.ts';
 import { tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume-name.ts';
 import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
@@ -143,7 +144,6 @@ function plannedBind(bind: string, driver: string): PlannedMount {
   };
 }
 
-const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
 /** For file systems between machines, as Docker Desktop has them; the kernel's own are always consistent. */
 const CONSISTENCIES = ['consistent', 'cached', 'delegated', 'default'];
 /** Of each kind only one. */

@@ -1,12 +1,12 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/shoal/v1/objects.ts';
+import { PROPAGATIONS } from '../../../shared/model/propagation.ts';
 import { isPropagation, tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume-name.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 
 const TYPES = ['bind', 'volume', 'tmpfs'];
-const PROPAGATIONS = ['', 'rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'];
 const CONSISTENCIES = ['', 'default', 'consistent', 'cached', 'delegated'];
 const MAX_FILE_MODE = 0o7777;
 
@@ -71,9 +71,9 @@ function checkBind({ source, target, bind }: Mount): void {
     throw invalid(`invalid bind mount source, must be an absolute path: ${source}`);
   }
   const propagation = bind?.propagation ?? '';
-  if (!PROPAGATIONS.includes(propagation)) {
+  if (propagation !== '' && !PROPAGATIONS.includes(propagation)) {
     throw invalid(
-      `mount ${target}: unknown bind propagation ${JSON.stringify(propagation)}: expected one of ${PROPAGATIONS.filter((word) => word !== '').join(', ')}`,
+      `mount ${target}: unknown bind propagation ${JSON.stringify(propagation)}: expected one of ${PROPAGATIONS.join(', ')}`,
     );
   }
   if (bind?.readOnlyNonRecursive && bind.readOnlyForceRecursive) {
