@@ -176,13 +176,13 @@ async function updateBy(deps: EngineDeps, call: Call) {
   const body = await call.json();
   const given = withCredentials(serviceSpec.decode(body, ''), call);
   const version = versionOf(call, 'service');
-  const rollback = call.query.get('rollback') ?? '';
-  if (rollback !== '' && rollback !== 'previous') {
+  const rollback = call.query.get('rollback') || 'none';
+  if (rollback !== 'none' && rollback !== 'previous') {
     throw new HttpError(400, `unrecognized rollback option ${rollback}`);
   }
   const before = await deps.access.control(call.caller).get('service', call.params.id ?? '');
   const { id } = before;
-  if (rollback === '') checkTemplates(given);
+  if (rollback === 'none') checkTemplates(given);
   const spec = await withOneImage(deps, given, authOf(call), call.signal, before);
   const request: UpdateRequest = {
     id,
