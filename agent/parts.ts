@@ -36,6 +36,7 @@ import { LogForwarders } from './logs/drivers/forwarders.ts';
 import { cloudAddresses } from './logs/drivers/http/addresses.ts';
 import type { HttpDestinations } from './logs/drivers/http/io/http-destinations.ts';
 import { destinationOf } from './logs/drivers/io/destination.ts';
+import { ContainerNames } from './network/bridge/container-names.ts';
 import { LinuxHostNetworks } from './network/bridge/io/linux-host-networks.ts';
 import { ClusterLinks } from './network/guests/cluster-links.ts';
 import { ContainerNetworks } from './network/guests/container-networks.ts';
@@ -104,6 +105,7 @@ export const BUILDER = token<EngineBuilder>('Builder');
 const HOST_PORTS = token<SocketPortHolder>('HostPorts');
 export const RULE_WATCH = token<RuleWatch>('RuleWatch');
 export const CLUSTER_LINKS = token<ClusterLinks>('ClusterLinks');
+const CONTAINER_NAMES = token<ContainerNames>('ContainerNames');
 export const HOST_NETWORKS = token<ContainerNetworks>('HostNetworks');
 export const EVENTS = token<EventBus>('Events');
 export const HEALTH = token<HealthBook>('Health');
@@ -340,6 +342,12 @@ container.register(CLUSTER_LINKS, {
       }),
   ),
 });
+container.register(CONTAINER_NAMES, {
+  useFactory: once((c) => {
+    const links = c.resolve(CLUSTER_LINKS);
+    return new ContainerNames((containerId, question) => links.lookup(containerId, question));
+  }),
+});
 container.register(HOST_NETWORKS, {
   useFactory: once((c) => {
     const links = c.resolve(CLUSTER_LINKS);
@@ -351,7 +359,7 @@ container.register(HOST_NETWORKS, {
       ports: c.resolve(HOST_PORTS),
       rules: c.resolve(RULE_WATCH),
       definitionFile: join(c.resolve(FLAGS).stateDir, 'networks.json'),
-      clusterNames: (containerId, question) => links.lookup(containerId, question),
+      names: c.resolve(CONTAINER_NAMES),
       onChange: (change) => c.resolve(EVENTS).publish(networkEvent(change)),
     });
     return new ContainerNetworks({
@@ -506,6 +514,7 @@ function hostParts(): HostParts {
     events: container.resolve(EVENTS),
     health: container.resolve(HEALTH),
     networks: container.resolve(HOST_NETWORKS),
+    containerNames: container.resolve(CONTAINER_NAMES),
     guests: container.resolve(CLUSTER_LINKS),
     ports: container.resolve(HOST_PORTS),
     rules: container.resolve(RULE_WATCH),

@@ -2,6 +2,7 @@
 // The data plane owns the namespace, the resolver and the host ports, unless the task is on node-local networks alone.
 import { ShoalError } from '../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isId } from '../../shared/ids.ts';
 import { withoutPrefix } from '../../shared/model/cidr.ts';
 import { isLocalDriver } from '../../shared/model/node-local.ts';
 import { taskName } from '../../shared/model/task-name.ts';
@@ -142,7 +143,10 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
       if (!isNodeLocalEnd(endpoint)) return [];
       return {
         network: endpoint.networkId,
-        aliases: [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases],
+        // On a network that `docker network connect` added, the service has no name.
+        aliases: isId(endpoint.networkId)
+          ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
+          : endpoint.aliases,
         ...addressesOf(endpoint),
         ...named(endpoint.interfaceName, isShared ? index : undefined),
       };

@@ -186,3 +186,29 @@ test.serial('services are on macvlan and bridge networks that each host makes', 
   await cluster.ok(manager, 'service rm alone mixed bridged');
   await cluster.okOnceLet(worker, [/is in use by network lan/], 'network rm range');
 });
+
+test.serial('docker network connect attaches a task to a bridge network of its host', async (t) => {
+  const host = cluster.host(1);
+  await cluster.ok(host, 'network create project');
+  await cluster.ok(host, `run -d --pull never --name app --network project ${IMAGE}`);
+  await cluster.create(host, 'proxy', '-q --no-resolve-image --constraint node.hostname==h1');
+  const id = await cluster.ok(host, 'ps -q --filter label=com.docker.swarm.service.name=proxy');
+  const fetches = async (from: string, name: string) =>
+    (await cluster.docker(host, `exec ${from} timeout 5 wget -qO- http://${name}${PAGE}`)).code ===
+    0;
+  const networks = () => cluster.ok(host, 'inspect --format {{.NetworkSettings.Networks}}', id);
+  await cluster.ok(host, `network connect --alias front project ${id}`);
+  t.true(await fetches(id, 'app'));
+  t.true(await fetches('app', 'front'));
+  t.regex((await cluster.docker(host, `network connect project ${id}`)).stderr, /already exists/);
+  await cluster.local('restart', '--host', host.name);
+  await until('the task to reach the container after a restart', () => fetches(id, 'app'));
+  t.regex(await networks(), /project/);
+  await cluster.ok(host, `network disconnect project ${id}`);
+  t.notRegex(await networks(), /project/);
+  t.false(await fetches(id, 'app'));
+  await cluster.ok(host, `network connect project ${id}`);
+  await cluster.okOnceLet(host, [/leader|not up/], 'service rm proxy');
+  await cluster.ok(host, 'rm -f app');
+  await cluster.okOnceLet(host, [/has active endpoints/], 'network rm project');
+});

@@ -15,6 +15,7 @@ import { type Call, empty, HttpError, type Reply } from '../http.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 import { findNetwork } from './find-network.ts';
+import { connectTask, disconnectTask } from './task-networks.ts';
 
 const connectBody = struct<{ container: string; settings: EndpointConfig }>({
   container: ['Container', text],
@@ -37,8 +38,15 @@ export function networkMemberRoutes(deps: EngineDeps): Route[] {
 async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
   const { container, settings } = connectBody.decode(await call.json(), '');
   const network = await joinable(deps, call);
-  const { config, record } = await memberOf(deps, container);
+  const found = await findContainer(deps.runtime, container);
+  const { config } = found;
+  const { standalone: record } = config;
   const request = endpointRequest(network.id, settings);
+  if (record === undefined) {
+    await connectTask(deps, found, network, request, call.signal);
+    return empty(200);
+  }
+  checkNetworkMode(record);
   if (deps.networks.wiring(config.id) === undefined) {
     if (isOn(config, record, network)) {
       throw new HttpError(
@@ -56,7 +64,14 @@ async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
 async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {
   const { container } = disconnectBody.decode(await call.json(), '');
   const network = await joinable(deps, call);
-  const { config, record } = await memberOf(deps, container);
+  const found = await findContainer(deps.runtime, container);
+  const { config } = found;
+  const { standalone: record } = config;
+  if (record === undefined) {
+    await disconnectTask(deps, found, network);
+    return empty(200);
+  }
+  checkNetworkMode(record);
   if (deps.networks.wiring(config.id) === undefined) {
     if (!isOn(config, record, network)) {
       throw new HttpError(
@@ -98,19 +113,8 @@ async function joinable(deps: EngineDeps, call: Call): Promise<Joinable> {
   );
 }
 
-/** A container that may have networks of its own choice. */
-async function memberOf(
-  deps: EngineDeps,
-  name: string,
-): Promise<{ config: ContainerConfig; record: StandaloneRecord }> {
-  const { config } = await findContainer(deps.runtime, name);
-  const { standalone: record } = config;
-  if (record === undefined) {
-    throw new HttpError(
-      403,
-      `container ${config.name} is a task of a service: change the networks of the service`,
-    );
-  }
+/** Throws unless the container has a network namespace of its own. */
+function checkNetworkMode(record: StandaloneRecord): void {
   const mode = String(record.hostConfig.NetworkMode ?? '');
   if (mode === 'host' || mode.startsWith('container:')) {
     throw new HttpError(
@@ -124,7 +128,6 @@ async function memberOf(
       'container cannot be connected to multiple networks with one of the networks in private (none) mode',
     );
   }
-  return { config, record };
 }
 
 function isOn(config: ContainerConfig, record: StandaloneRecord, { id, name }: Joinable): boolean {

@@ -15,6 +15,8 @@ export type NamedContainer = Readonly<{
   containerId: string;
   name: string;
   nameservers: readonly string[] | undefined;
+  /** Set for a task, whose queries go to the DNS server of the data plane. */
+  sharedNamespace?: string | undefined;
   /** On internal networks only: it must not reach the outside by questions for names either. */
   isInside: boolean;
   endpoints: readonly Readonly<{
@@ -36,7 +38,7 @@ type Zone = Readonly<{
 }>;
 
 /** What a container finds on networks of the cluster; undefined: the name is none of theirs. */
-export type ClusterNames = (
+type ClusterNames = (
   containerId: string,
   question: Readonly<{ name: string; type: string }>,
 ) => Answer | undefined;
@@ -49,6 +51,7 @@ export class ContainerNames implements NameSource {
   readonly #clusterNames: ClusterNames;
   #containers: readonly NamedContainer[] = [];
   #askers = new Map<string, NamedContainer>();
+  #sharers = new Map<string | undefined, NamedContainer>();
   readonly #zones = new Map<string, Zone>();
 
   constructor(clusterNames: ClusterNames = () => undefined) {
@@ -64,6 +67,7 @@ export class ContainerNames implements NameSource {
         ),
       ),
     );
+    this.#sharers = new Map(containers.map((each) => [each.sharedNamespace, each]));
     this.#zones.clear();
   }
 
@@ -79,6 +83,15 @@ export class ContainerNames implements NameSource {
       this.#clusterNames(asker.containerId, question) ??
       forwardFor(asker)
     );
+  }
+
+  /** Answers a task from the networks of this host that it is attached to. Returns undefined for other names. */
+  lookupShared(
+    namespace: string,
+    question: Readonly<{ name: string; type: string }>,
+  ): Answer | undefined {
+    const asker = this.#sharers.get(namespace);
+    return asker && this.#lookupHere(asker, question);
   }
 
   #lookupHere(

@@ -253,11 +253,12 @@ export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
 }
 
 export function namesOf({ attachment, places }: Attached): NamedContainer {
-  const { containerId, name, nameservers } = attachment;
+  const { containerId, name, nameservers, sharedNamespace } = attachment;
   return {
     containerId,
     name,
     nameservers,
+    sharedNamespace,
     isInside: gatewayOf(places) === undefined,
     endpoints: places.map(({ endpoint, request }) => ({
       networkId: endpoint.networkId,

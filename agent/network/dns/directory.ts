@@ -28,6 +28,12 @@ export interface NameSource {
   lookup(source: string, question: Readonly<{ name: string; type: string }>): Answer;
 }
 
+/** Answers a task from the networks of its host. Returns undefined for other names. */
+export type LocalNames = (
+  taskId: string,
+  question: Readonly<{ name: string; type: string }>,
+) => Answer | undefined;
+
 type Zone = Readonly<{
   name: string;
   /** Lower-case name -> addresses. */
@@ -46,6 +52,11 @@ export class Directory implements NameSource {
   #tasks: readonly AttachedTask[] = [];
   #askers = new Map<string, AttachedTask>();
   readonly #zones = new Map<string, Zone>();
+  readonly #localNames: LocalNames;
+
+  constructor(localNames: LocalNames = () => undefined) {
+    this.#localNames = localNames;
+  }
 
   update(view: NetworkView | undefined, tasks: readonly AttachedTask[]): void {
     const slices = view === undefined ? new Map<string, NetworkSlice>() : sliceView(view);
@@ -80,10 +91,11 @@ export class Directory implements NameSource {
     const zones = asker.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const reverse = reverseAddress(name);
-    const forward = forwardTo(asker.task.nameservers);
-    if (reverse !== undefined) return lookupReverse(zones, reverse, question.type) ?? forward;
+    const elsewhere = () =>
+      this.#localNames(asker.task.taskId, question) ?? forwardTo(asker.task.nameservers);
+    if (reverse !== undefined) return lookupReverse(zones, reverse, question.type) ?? elsewhere();
     const found = find(zones, name);
-    if (found === undefined) return forward;
+    if (found === undefined) return elsewhere();
     const addresses = found.addresses.filter((address) => isOfType(address, question.type));
     if (addresses.length === 0) return { kind: 'no-data' };
     return { kind: 'addresses', addresses, ttlSeconds: found.ttlSeconds };

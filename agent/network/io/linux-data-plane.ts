@@ -3,7 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
 import { NetworkController } from '../data-plane.ts';
-import { type Answer, Directory } from '../dns/directory.ts';
+import { type Answer, Directory, type LocalNames } from '../dns/directory.ts';
 import { CONTAINER_NAMESERVER, EGRESS_POOL, HOST_INNER_ADDRESS } from '../names.ts';
 import type { RuleChanges } from '../rule-changes.ts';
 import type { LocalTask, NetworkView, Wiring } from '../types.ts';
@@ -29,6 +29,7 @@ export type LinuxDataPlaneOptions = Readonly<{
   ports?: SocketPortHolder | undefined;
   /** Without it, changes that other programs make to packet filters are found once a minute. */
   rules?: RuleChanges | undefined;
+  localNames?: LocalNames | undefined;
   /** Name servers for names that are not ours; those in /etc/resolv.conf when absent. */
   dnsForwarders?: readonly string[] | undefined;
   /** For tests: the forwarders' port. */
@@ -51,7 +52,7 @@ export class LinuxDataPlane extends NetworkController {
 
   constructor(options: LinuxDataPlaneOptions) {
     const { nodeId, hostAddress, clock, random, log, ports = new SocketPortHolder() } = options;
-    const directory = new Directory();
+    const directory = new Directory(options.localNames);
     const forwarder = new DnsForwarder({
       clock,
       servers: options.dnsForwarders,

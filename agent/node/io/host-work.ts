@@ -11,10 +11,12 @@ import { eventedRuntime } from '../../events/evented-runtime.ts';
 import type { EventBus } from '../../events/events.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ImageNeighbours } from '../../image/peers/types.ts';
+import type { ContainerNames } from '../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { SocketPortHolder } from '../../network/io/host-ports.ts';
 import { LinuxDataPlane } from '../../network/io/linux-data-plane.ts';
+import { taskNamespace } from '../../network/names.ts';
 import type { RuleChanges } from '../../network/rule-changes.ts';
 import type { ContainerdRuntime } from '../../runtime/runtime.ts';
 import type { AgentFlags } from '../../settings/flags.ts';
@@ -40,6 +42,7 @@ export type HostParts = Readonly<{
   /** Of containers that no service made, on networks of the cluster. */
   guests: ClusterLinks;
   networks: HostNetworks;
+  containerNames: ContainerNames;
   /** Of all that publishes ports on this host. */
   ports: SocketPortHolder;
   /** Changes of packet filters by other programs. */
@@ -67,6 +70,8 @@ export function hostWork(
     random: systemRandom,
     ports: parts.ports,
     rules: parts.rules,
+    localNames: (taskId, question) =>
+      parts.containerNames.lookupShared(taskNamespace(taskId), question),
     log: log.with({ part: 'network' }),
   });
   const tasks = new TaskManager({

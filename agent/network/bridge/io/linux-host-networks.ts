@@ -7,7 +7,7 @@ import { DnsServer } from '../../io/dns-server.ts';
 import { SocketPortHolder } from '../../io/host-ports.ts';
 import { CONTAINER_NAMESERVER } from '../../names.ts';
 import type { RuleChanges } from '../../rule-changes.ts';
-import { type ClusterNames, ContainerNames } from '../container-names.ts';
+import { ContainerNames } from '../container-names.ts';
 import type { NetworkSettings } from '../definitions.ts';
 import { HostNetworkController } from '../host-networks.ts';
 import { NAMESERVER_ADDRESS, NAMESERVER_PORT } from '../names.ts';
@@ -27,8 +27,8 @@ export type LinuxHostNetworksOptions = Readonly<{
   settings?: NetworkSettings | undefined;
   /** For the networks that users make. */
   definitionFile: string;
-  /** For containers that are on networks of the cluster, too. */
-  clusterNames?: ClusterNames | undefined;
+  /** Receives the names of the containers. The data plane reads it too. */
+  names?: ContainerNames | undefined;
   /** Name servers for names that are not containers'; those in /etc/resolv.conf when absent. */
   dnsForwarders?: readonly string[] | undefined;
   /** For tests: the forwarders' port. */
@@ -44,8 +44,7 @@ export class LinuxHostNetworks extends HostNetworkController {
   readonly #unlisten: (() => void) | undefined;
 
   constructor(options: LinuxHostNetworksOptions) {
-    const { clock, random, log } = options;
-    const names = new ContainerNames(options.clusterNames);
+    const { clock, random, log, names = new ContainerNames() } = options;
     const dns = new DnsServer({
       address: NAMESERVER_ADDRESS,
       port: NAMESERVER_PORT,
