@@ -21,8 +21,9 @@ import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.t
 import { MIB, NANO_CPUS_PER_CPU } from '../../shared/model/units.ts';
 import { missingFeature } from '../model/network-needs.ts';
 import type { Filter, Seen } from './filter.ts';
+import { reservedNames } from './generic.ts';
 import { type NeighbourRule, neighbourFilter } from './neighbours.ts';
-import { type Claim, claimOf, genericUnits } from './usage.ts';
+import { type Claim, claimOf, genericUnits, nameKey } from './usage.ts';
 
 /** What `filtersOf` needs besides the task: plugins that its networks and volumes are served by. */
 export type FilterOptions = Readonly<{
@@ -43,6 +44,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const filters: Filter[] = [readyFilter];
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
+  for (const name of reservedNames(task)) filters.push(namedFilter(name));
   if (plugins.length > 0) filters.push(pluginFilter(plugins));
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
   if (partitionPolicyOf(task.serviceLabels).kind === 'stop-after') filters.push(partitionFilter);
@@ -99,6 +101,18 @@ function genericFilter(kind: string, needed: number): Filter {
     passes: (seen) => needed <= free(seen),
     explain: (count) => `insufficient resources on ${nodes(count)}: ${kind}`,
     detail: (seen) => `insufficient ${kind} (needs ${needed}, ${Math.max(0, free(seen))} free)`,
+  };
+}
+
+/** Passes nodes that have the named resource (`kind=name`) and have not assigned it to another task. */
+function namedFilter(name: string): Filter {
+  const has = ({ node }: Seen) =>
+    node.description?.resources?.generic.some((resource) => nameKey(resource) === name) ?? false;
+  return {
+    changes: true,
+    passes: (seen) => has(seen) && !seen.usage.names.has(name),
+    explain: (count) => `insufficient resources on ${nodes(count)}: ${name}`,
+    detail: (seen) => (has(seen) ? `${name} is in use` : `no resource ${name}`),
   };
 }
 

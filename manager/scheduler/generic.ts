@@ -2,16 +2,25 @@ import type { GenericResource, Node, Task } from '../../shared/gen/shoal/v1/obje
 import { genericUnits, type NodeUsage, nameKey } from './usage.ts';
 
 /**
- * What the task gets of the node's generic resources: where the node names them, names that no other task holds. Expects
- * a node that passed the filters.
+ * What the task gets of the node's generic resources: where the node names them, names that no other task holds,
+ * starting with those that the task reserves by name. Expects a node that passed the filters.
  */
 export function chooseGeneric(task: Task, node: Node, usage: NodeUsage): GenericResource[] {
   const wanted = genericUnits(task.spec?.resources?.reservations);
+  const reserved = new Set(reservedNames(task));
+  const rank = (resource: GenericResource) => (reserved.has(nameKey(resource)) ? 0 : 1);
   return wanted.flatMap(([kind, units]): GenericResource[] => {
     if (units === 0) return [];
     const has = node.description?.resources?.generic.filter((resource) => resource.kind === kind);
     const named = has?.filter(({ value }) => value?.$case === 'named') ?? [];
     if (named.length === 0) return [{ kind, value: { $case: 'discrete', value: units } }];
-    return named.filter((resource) => !usage.names.has(nameKey(resource))).slice(0, units);
+    const free = named.filter((resource) => !usage.names.has(nameKey(resource)));
+    return free.sort((a, b) => rank(a) - rank(b)).slice(0, units);
   });
+}
+
+/** Returns the resources that the task reserves by name, as `kind=name`. */
+export function reservedNames(task: Task): string[] {
+  const generic = task.spec?.resources?.reservations?.generic ?? [];
+  return generic.filter(({ value }) => value?.$case === 'named').map(nameKey);
 }

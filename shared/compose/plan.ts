@@ -3,6 +3,7 @@ import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
 import type { ServiceSpec } from './spec.ts';
 import type { NetworkBody, Stack, StackFile } from './stack.ts';
+import { withoutDefaults } from './without-defaults.ts';
 
 /** The body of `POST /secrets/create` and of `POST /configs/create`. */
 export type FileBody = Readonly<{
@@ -37,7 +38,7 @@ export function planOf(
   after: Stack,
   existingNetworks: ReadonlySet<string>,
 ): readonly Step[] {
-  const old = new Map((before?.services ?? []).map((spec) => [spec.Name, spec]));
+  const old = new Map((before?.services ?? []).map((spec) => [spec.Name, withoutDefaults(spec)]));
   const wanted = new Set(after.services.map(({ Name }) => Name));
   return [
     ...after.networks
@@ -47,9 +48,10 @@ export function planOf(
     ...[...old.keys()]
       .filter((name) => !wanted.has(name))
       .map((name): Step => ({ kind: 'remove', name })),
-    ...after.services.flatMap((spec): readonly Step[] => {
-      const was = old.get(spec.Name);
-      if (was === undefined) return [{ kind: 'create', name: spec.Name, spec }];
+    ...after.services.flatMap((given): readonly Step[] => {
+      const was = old.get(given.Name);
+      if (was === undefined) return [{ kind: 'create', name: given.Name, spec: given }];
+      const spec = withoutDefaults(given);
       if (sameValue(was, spec)) return [];
       const change = (live: ServiceSpec) =>
         merged(live as unknown as Tree, was as unknown as Tree, spec as unknown as Tree);

@@ -16,6 +16,7 @@ import {
   type UpdateSpec,
   type Words,
 } from './spec.ts';
+import { withoutDefaults } from './without-defaults.ts';
 
 /**
  * The compose file that describes services as they run: `readStack` makes the same specs of it again, but for what compose
@@ -27,7 +28,7 @@ export function writeStack(
   networkName: (id: string) => string,
 ): Tree {
   const parts = new Parts(stack);
-  const written = services.map((spec) => {
+  const written = services.map(withoutDefaults).map((spec) => {
     const name = shortName(spec.Name, stack);
     return [name, serviceTree(name, spec, parts, networkName)] as const;
   });

@@ -520,7 +520,6 @@ const REFUSED: readonly (readonly [flags: string, says: RegExp])[] = [
   ['--limit-memory 1m', /at least 4MiB/],
   ['--limit-cpu 0.0001', /at least 0.001/],
   ['--oom-score-adj 1001', /between -1000 and 1000/],
-  ['--isolation hyperv', /not possible on Linux/],
   ['--constraint node.role>a', /one operator from ==, !=/],
   ['--constraint node.zone==a', /key 'node.zone' is invalid/],
   ['--env A={{.Nope}}', /cannot expand the variable A: .*Nope/],

@@ -25,18 +25,19 @@ import type {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { cronOf } from '../../../shared/model/cron-labels.ts';
 import { nextRunMs } from '../../../shared/model/cron-runs.ts';
-import { isJob, jobIterationOf } from '../../../shared/model/jobs.ts';
+import { jobIterationOf } from '../../../shared/model/jobs.ts';
 import { autoscaleSpec } from './autoscale.ts';
 import { type CronField, cronField, cronJson, withCron } from './cron.ts';
 import { metaFields, rfc3339 } from './meta.ts';
-import { networkAttachmentConfig, taskSpec } from './task-spec.ts';
+import { shownSpec, withDefaults } from './service-defaults.ts';
+import { anyCase, networkAttachmentConfig, taskSpec } from './task-spec.ts';
 
 export const portConfig = struct<PortConfig>({
   name: ['Name', sparse(text)],
-  protocol: ['Protocol', sparse(text)],
+  protocol: ['Protocol', sparse(anyCase)],
   targetPort: ['TargetPort', sparse(uint32)],
   publishedPort: ['PublishedPort', sparse(uint32)],
-  publishMode: ['PublishMode', sparse(text)],
+  publishMode: ['PublishMode', sparse(anyCase)],
 });
 
 const endpointSpec = struct<EndpointSpec>({
@@ -152,52 +153,6 @@ export const serviceSpec: Codec<ServiceSpec> = via(
   }),
 );
 
-const SECOND_NS = 1_000_000_000;
-
-/** Fills what the operator left out with the values that hold then: for `inspect`, not for storing. */
-export function withDefaults(spec: ServiceSpec): ServiceSpec {
-  const task = spec.task ?? taskSpec.decode(undefined, '');
-  const container = task.container;
-  const filled: ServiceSpec = {
-    ...spec,
-    task: {
-      ...task,
-      container: container && {
-        ...container,
-        stopGracePeriodNs: container.stopGracePeriodNs ?? 10 * SECOND_NS,
-        dns: container.dns ?? { nameservers: [], search: [], options: [] },
-      },
-      restart: {
-        condition: task.restart?.condition || (isJob(spec) ? 'on-failure' : 'any'),
-        delayNs: task.restart?.delayNs ?? 5 * SECOND_NS,
-        maxAttempts: task.restart?.maxAttempts ?? 0,
-        windowNs: task.restart?.windowNs,
-      },
-      resources: task.resources ?? { limits: undefined, reservations: undefined },
-      placement: task.placement ?? {
-        constraints: [],
-        spreadOver: [],
-        maxReplicasPerNode: 0,
-        platforms: [],
-      },
-    },
-    endpoint: { mode: spec.endpoint?.mode || 'vip', ports: spec.endpoint?.ports ?? [] },
-  };
-  if (isJob(spec)) return filled; // a job is never rolled
-  return { ...filled, update: filledUpdate(spec.update), rollback: filledUpdate(spec.rollback) };
-}
-
-function filledUpdate(config: UpdateConfig | undefined): UpdateConfig {
-  return {
-    parallelism: config?.parallelism ?? 1,
-    delayNs: config?.delayNs ?? 0,
-    failureAction: config?.failureAction || 'pause',
-    monitorNs: config?.monitorNs ?? 5 * SECOND_NS,
-    maxFailureRatio: config?.maxFailureRatio ?? 0,
-    order: config?.order || 'stop-first',
-  };
-}
-
 /** A service as `GET /services/{id}` shows it. */
 export function serviceJson(service: Service, insertDefaults = false): Record<string, unknown> {
   const spec = service.spec ?? serviceSpec.decode(undefined, '');
@@ -206,9 +161,11 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
   const nextMs = nextRunMs(service);
   return {
     ...metaFields(service),
-    Spec: serviceSpec.encode(insertDefaults ? withDefaults(spec) : spec),
-    ...(service.previousSpec && { PreviousSpec: serviceSpec.encode(service.previousSpec) }),
-    Endpoint: endpointJson(service.endpoint, spec.endpoint),
+    Spec: serviceSpec.encode(insertDefaults ? withDefaults(spec) : shownSpec(spec)),
+    ...(service.previousSpec && {
+      PreviousSpec: serviceSpec.encode(shownSpec(service.previousSpec)),
+    }),
+    Endpoint: endpointJson(service.endpoint, spec),
     ...(service.updateStatus && { UpdateStatus: updateStatusJson(service.updateStatus) }),
     ...(iteration !== undefined && {
       JobStatus: {
@@ -227,18 +184,20 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
   };
 }
 
-function endpointJson(endpoint: ServiceEndpoint | undefined, spec: EndpointSpec | undefined) {
+/** With dnsrr the allocator records each network without an address. Clients expect an address in every entry. */
+function endpointJson(endpoint: ServiceEndpoint | undefined, spec: ServiceSpec) {
+  const { ports = [], virtualIps = [] } = endpoint ?? {};
+  const allocated = virtualIps.filter(({ address }) => address !== '');
+  const shown = shownSpec(spec).endpoint;
   return {
-    Spec: spec === undefined ? {} : endpointSpec.encode(spec),
-    ...(endpoint &&
-      endpoint.ports.length > 0 && { Ports: endpoint.ports.map((p) => portConfig.encode(p)) }),
-    ...(endpoint &&
-      endpoint.virtualIps.length > 0 && {
-        VirtualIPs: endpoint.virtualIps.map(({ networkId, address }) => ({
-          NetworkID: networkId,
-          ...(address !== '' && { Addr: address }),
-        })),
-      }),
+    Spec: shown === undefined ? {} : endpointSpec.encode(shown),
+    ...(ports.length > 0 && { Ports: ports.map((port) => portConfig.encode(port)) }),
+    ...(allocated.length > 0 && {
+      VirtualIPs: allocated.map(({ networkId, address }) => ({
+        NetworkID: networkId,
+        Addr: address,
+      })),
+    }),
   };
 }
 

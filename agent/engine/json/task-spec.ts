@@ -39,8 +39,15 @@ import { driverConfig, healthcheck, ulimit } from '../../container/docker-json.t
 
 /** What a task is made from, as Docker's `TaskTemplate`. Judging values is the managers' work. */
 
+/** An enum value, which Docker accepts in any case. */
+export const anyCase: Codec<string> = via(
+  text,
+  (value) => value.toLowerCase(),
+  (value) => value,
+);
+
 const bindOptions = struct<BindOptions>({
-  propagation: ['Propagation', sparse(text)],
+  propagation: ['Propagation', sparse(anyCase)],
   nonRecursive: ['NonRecursive', sparse(flag)],
   createMountpoint: ['CreateMountpoint', sparse(flag)],
   readOnlyNonRecursive: ['ReadOnlyNonRecursive', sparse(flag)],
@@ -84,9 +91,16 @@ const tmpfsOptions = struct<TmpfsOptions>({
   options: ['Options', sparse(list(tmpfsOption))],
 });
 
+/** In Swarm, unlike in `docker run --mount`, the default type is bind. */
+const mountType: Codec<string> = via(
+  anyCase,
+  (type) => type || 'bind',
+  (type) => type,
+);
+
 const mount = struct<Mount>(
   {
-    type: ['Type', sparse(text)],
+    type: ['Type', sparse(mountType)],
     source: ['Source', sparse(text)],
     target: ['Target', sparse(text)],
     readOnly: ['ReadOnly', sparse(flag)],

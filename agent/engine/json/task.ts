@@ -10,6 +10,7 @@ import { shownDesiredState, shownSlot } from '../../../shared/model/jobs.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';
+import { shownTaskSpec } from './service-defaults.ts';
 import { genericResource, taskSpec } from './task-spec.ts';
 
 export const taskState: Codec<TaskState> = words<TaskState>({
@@ -31,7 +32,7 @@ export const taskState: Codec<TaskState> = words<TaskState>({
 
 /** A task as `GET /tasks/{id}` shows it; `networkOf` finds the networks it is attached to. */
 export function taskJson(task: Task, networkOf: (id: string) => Network | undefined) {
-  const spec = taskSpec.encode(task.spec ?? taskSpec.decode(undefined, ''));
+  const spec = taskSpec.encode(shownTaskSpec(task.spec ?? taskSpec.decode(undefined, '')));
   return {
     ...metaFields(task),
     Labels: {},

@@ -29,9 +29,11 @@ import {
   jsonTexts,
   type Reply,
 } from '../http.ts';
+import { ignoredSettingWarnings, withoutIgnoredSettings } from '../ignored-settings.ts';
 import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
+import { withStoredParts } from '../json/service-defaults.ts';
 import { registryAuth } from '../registry-auth.ts';
 import { Rendered } from '../rendered.ts';
 import type { Route } from '../router.ts';
@@ -136,27 +138,27 @@ async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Ca
 }
 
 async function create(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { spec, object } = await createdBy(deps, call);
+  const { given, object } = await createdBy(deps, call);
   const created = await deps.access.control(call.caller).create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
-  return json({ ID: service.id, Warnings: warningsOf(spec, undefined, service) }, 201);
+  return json({ ID: service.id, Warnings: warningsOf(given, undefined, service) }, 201);
 }
 
 async function createdBy(deps: EngineDeps, call: Call) {
   const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
   checkTemplates(given);
-  const spec = await withOneImage(deps, given, authOf(call), call.signal);
+  const spec = await withOneImage(deps, withoutIgnoredSettings(given), authOf(call), call.signal);
   const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
-  return { spec, object };
+  return { given, object };
 }
 
 async function update(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { spec, before, request } = await updateBy(deps, call);
+  const { given, before, request } = await updateBy(deps, call);
   const updated = await deps.access.control(call.caller).update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   const isTold = after !== undefined && !request.rollback;
-  return json({ Warnings: isTold ? warningsOf(spec, before, after) : null });
+  return json({ Warnings: isTold ? warningsOf(given, before, after) : null });
 }
 
 function warningsOf(
@@ -166,6 +168,7 @@ function warningsOf(
 ): string[] | null {
   const all = [
     ...(autoscaleWarnings(spec, before, after) ?? []),
+    ...ignoredSettingWarnings(spec),
     ...labelWarnings(spec.labels, spec.task?.container?.labels),
     ...(spec.task?.networks ?? []).flatMap(({ driverOptions }) => endpointWarnings(driverOptions)),
   ];
@@ -183,7 +186,14 @@ async function updateBy(deps: EngineDeps, call: Call) {
   const before = await deps.access.control(call.caller).get('service', call.params.id ?? '');
   const { id } = before;
   if (rollback === 'none') checkTemplates(given);
-  const spec = await withOneImage(deps, given, authOf(call), call.signal, before);
+  const pinned = await withOneImage(
+    deps,
+    withoutIgnoredSettings(given),
+    authOf(call),
+    call.signal,
+    before,
+  );
+  const spec = withStoredParts(pinned, before.spec);
   const request: UpdateRequest = {
     id,
     version,
@@ -192,7 +202,7 @@ async function updateBy(deps: EngineDeps, call: Call) {
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
     removeAutoscale: saysNull(body, 'autoscale'),
   };
-  return { spec, before, request };
+  return { given, before, request };
 }
 
 async function explain(deps: EngineDeps, call: Call): Promise<Reply> {

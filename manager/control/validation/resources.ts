@@ -23,16 +23,19 @@ export function checkResources(requirements: ResourceRequirements | undefined): 
     if (limits.generic.length > 0) {
       throw invalid('TaskSpec: resources.limits.generic: generic resources can only be reserved');
     }
-    if (limits.pids < 0) {
-      throw invalid(`invalid pids limit ${limits.pids}: must be 0 (unlimited) or more`);
+    if (limits.pids < -1) {
+      throw invalid(
+        `invalid pids limit ${limits.pids}: must be positive, or 0 or -1 for unlimited`,
+      );
     }
   }
   if (reservations !== undefined) {
     checkAmounts(reservations);
     for (const { kind, value } of reservations.generic) {
-      if (kind === '' || value?.$case !== 'discrete' || value.value < 0) {
+      const isValid = value?.$case === 'discrete' ? value.value >= 0 : Boolean(value?.value);
+      if (kind === '' || !isValid) {
         throw invalid(
-          `invalid argument for resource ${JSON.stringify(kind)}: expected how many, like gpu=2`,
+          `invalid argument for resource ${JSON.stringify(kind)}: expected a count or a name, like gpu=2`,
         );
       }
     }

@@ -1,11 +1,12 @@
 import {
   ContainerSpec,
   Placement,
+  type PortConfig,
   type ServiceSpec,
   type TaskSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { checkAllowFrom } from '../../../shared/model/allow-from.ts';
-import { parseConstraints, parseSpreadSubject } from '../../../shared/model/constraint.ts';
+import { parseConstraints } from '../../../shared/model/constraint.ts';
 import { parseCronLabels } from '../../../shared/model/cron-labels.ts';
 import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/drain-delay.ts';
 import {
@@ -180,13 +181,6 @@ function checkNetworkOptions(networks: TaskSpec['networks']): void {
 
 function checkPlacement(placement: Placement): void {
   parseConstraints(placement.constraints);
-  for (const descriptor of placement.spreadOver) {
-    if (parseSpreadSubject(descriptor) === undefined) {
-      throw invalid(
-        `TaskSpec: placement preference ${JSON.stringify(descriptor)} is invalid: spread over node.labels.<label>, engine.labels.<label> or node.hostname`,
-      );
-    }
-  }
   if (placement.maxReplicasPerNode < 0) {
     throw invalid('TaskSpec: replicas-max-per-node cannot be negative');
   }
@@ -200,7 +194,9 @@ function checkHostNetwork(spec: ServiceSpec): void {
     if (targets.length > 1) {
       throw invalid(`TaskSpec: network ${local} cannot be combined with other networks`);
     }
-    if ((spec.endpoint?.ports.length ?? 0) > 0) {
+    // On the host network a port in host mode only reserves its number, as in Swarm.
+    const isHarmless = ({ publishMode }: PortConfig) => local === 'host' && publishMode === 'host';
+    if (!(spec.endpoint?.ports ?? []).every(isHarmless)) {
       throw invalid(`EndpointSpec: ports cannot be published with network ${local}`);
     }
   }

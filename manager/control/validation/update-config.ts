@@ -2,8 +2,7 @@ import type { RestartPolicy, UpdateConfig } from '../../../shared/gen/shoal/v1/o
 import { invalid } from '../../model/refuse.ts';
 
 const ORDERS = ['', 'stop-first', 'start-first'];
-const UPDATE_ACTIONS = ['', 'pause', 'continue', 'rollback'];
-const ROLLBACK_ACTIONS = ['', 'pause', 'continue'];
+const FAILURE_ACTIONS = ['', 'pause', 'continue', 'rollback'];
 const RESTART_CONDITIONS = ['', 'none', 'on-failure', 'any'];
 
 export function checkUpdateConfig(
@@ -19,8 +18,7 @@ export function checkUpdateConfig(
   if (!(maxFailureRatio >= 0 && maxFailureRatio <= 1)) {
     throw invalid(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`);
   }
-  const actions = kind === 'update' ? UPDATE_ACTIONS : ROLLBACK_ACTIONS;
-  checkWord(`${kind}-failure-action`, failureAction, actions);
+  checkWord(`${kind}-failure-action`, failureAction, FAILURE_ACTIONS);
   checkWord(`${kind}-order`, order, ORDERS);
 }
 

@@ -224,6 +224,15 @@ test('plan() counts generic resources, and says what is missing', (t) => {
   t.is(refused?.message, 'pending task scheduling: 1 node: insufficient gpu (needs 2, 1 free)');
 });
 
+test('plan() gives a resource that is reserved by name to one task, on a node that has it', (t) => {
+  const generic = parseGenericResources(['gpu=b']);
+  const wanting = group(2, { resources: { reservations: { generic } } });
+  const decisions = plan(cluster([withGpus('gpu=a', 'gpu=b', 'gpu=c')]), [wanting]);
+  t.deepEqual(got(decisions), [['b']]);
+  t.is(waiting(decisions)[0]?.message, 'pending task scheduling: 1 node: gpu=b is in use');
+  t.deepEqual(got(plan(cluster([withGpus('gpu=a')]), [wanting])), []);
+});
+
 test('plan() gives each named resource to one task at a time', (t) => {
   const node = withGpus('gpu=a', 'gpu=b', 'gpu=c', 'gpu=d');
   const first = gpus(1, 1, {

@@ -213,6 +213,21 @@ test('planOf() carries over what changed and leaves the rest of a live service a
   t.deepEqual(planOf(after, after, new Set(['shop_default'])), []);
 });
 
+test('planOf() does not take a default that the file names for a change', (t) => {
+  const bare = stackOf(
+    'services: {a: {image: x, volumes: ["/a:/a"], deploy: {update_config: {}}}}',
+  );
+  const named = stackOf(`services:
+  a:
+    image: x
+    volumes: ["/a:/a:rprivate"]
+    deploy:
+      restart_policy: {condition: any, max_attempts: 0}
+      update_config: {order: stop-first, failure_action: pause}`);
+  t.deepEqual(planOf(bare, named, new Set(['shop_default'])), []);
+  t.deepEqual(planOf(named, bare, new Set(['shop_default'])), []);
+});
+
 test('settings that say what holds anyway make no difference to what runs', (t) => {
   const bare = stackOf(
     'services:\n  a: {image: x, healthcheck: {test: a}, deploy: {update_config: {}}}',

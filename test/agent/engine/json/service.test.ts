@@ -1,5 +1,6 @@
 import test from 'ava';
-import { serviceJson, serviceSpec, withDefaults } from '../../../../agent/engine/json/service.ts';
+import { serviceJson, serviceSpec } from '../../../../agent/engine/json/service.ts';
+import { withDefaults } from '../../../../agent/engine/json/service-defaults.ts';
 import type {
   GenericResource,
   Mount,
@@ -13,6 +14,7 @@ import fc from '../../../support/properties.ts';
 
 const maybe = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined });
 const text = fc.string({ maxLength: 8 });
+const enumValue = text.map((value) => value.toLowerCase());
 const texts = fc.array(text, { maxLength: 3 });
 const textMap = fc.dictionary(text, text, { maxKeys: 3, noNullPrototype: true });
 const size = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
@@ -27,7 +29,7 @@ const mount: fc.Arbitrary<Mount> = fc.record({
   consistency: text,
   bind: maybe(
     fc.record({
-      propagation: text,
+      propagation: enumValue,
       nonRecursive: fc.boolean(),
       createMountpoint: fc.boolean(),
       readOnlyNonRecursive: fc.boolean(),
@@ -176,10 +178,10 @@ const spec: fc.Arbitrary<ServiceSpec> = fc.record({
       ports: fc.array(
         fc.record({
           name: text,
-          protocol: text,
+          protocol: enumValue,
           targetPort: mode,
           publishedPort: mode,
-          publishMode: text,
+          publishMode: enumValue,
         }),
         { maxLength: 2 },
       ),
@@ -300,7 +302,6 @@ test('withDefaults() fills what holds when nothing is said, and keeps what was s
   t.is(filled.task?.restart?.condition, 'any');
   t.is(filled.task?.restart?.delayNs, 5e9);
   t.is(filled.task?.container?.stopGracePeriodNs, 10e9);
-  t.is(filled.endpoint?.mode, 'vip');
 });
 
 test('a job shows which run it is in, and since when; other services have no such status', (t) => {
@@ -334,5 +335,5 @@ test('a job shows which run it is in, and since when; other services have no suc
 test('withDefaults() gives jobs no update policy: they are never rolled', (t) => {
   const filled = withDefaults(serviceSpec.decode({ Mode: { ReplicatedJob: {} } }, ''));
   t.is(filled.update, undefined);
-  t.is(filled.task?.restart?.condition, 'on-failure');
+  t.is(filled.task?.restart?.condition, 'any');
 });

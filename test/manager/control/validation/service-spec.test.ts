@@ -299,8 +299,8 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'invalid memory swappiness 101: must be from 0 to 100',
   ],
   [
-    withTask({ resources: { limits: { pids: -1 } } }),
-    'invalid pids limit -1: must be 0 (unlimited) or more',
+    withTask({ resources: { limits: { pids: -2 } } }),
+    'invalid pids limit -2: must be positive, or 0 or -1 for unlimited',
   ],
   [
     withTask({ resources: { reservations: { pids: 1 } } }),
@@ -308,7 +308,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withTask({ resources: { reservations: { generic: [{ kind: 'gpu' }] } } }),
-    'invalid argument for resource "gpu": expected how many, like gpu=2',
+    'invalid argument for resource "gpu": expected a count or a name, like gpu=2',
   ],
   [
     withTask({ restart: { condition: 'sometimes' } }),
@@ -322,10 +322,6 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'constraint expected one operator from ==, !=: got "node.role=manager"',
   ],
   [withTask({ placement: { constraints: ['==x'] } }), "key '' is invalid"],
-  [
-    withTask({ placement: { spreadOver: ['zone'] } }),
-    'TaskSpec: placement preference "zone" is invalid: spread over node.labels.<label>, engine.labels.<label> or node.hostname',
-  ],
   [
     withTask({ placement: { maxReplicasPerNode: -1 } }),
     'TaskSpec: replicas-max-per-node cannot be negative',
@@ -352,8 +348,8 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'TaskSpec: update-failure-action "panic" is unknown: expected one of pause, continue, rollback',
   ],
   [
-    spec({ rollback: { failureAction: 'rollback' } }),
-    'TaskSpec: rollback-failure-action "rollback" is unknown: expected one of pause, continue',
+    spec({ rollback: { failureAction: 'retry' } }),
+    'TaskSpec: rollback-failure-action "retry" is unknown: expected one of pause, continue, rollback',
   ],
   [
     spec({ update: { order: 'any' } }),

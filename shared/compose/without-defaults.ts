@@ -1,0 +1,41 @@
+import type { MountSpec, ServiceSpec, UpdateSpec } from './spec.ts';
+
+/**
+ * Returns the spec without the default values that the API shows whether or not a file named them. Two specs that differ only in
+ * those values describe the same service.
+ */
+export function withoutDefaults(spec: ServiceSpec): ServiceSpec {
+  const { ContainerSpec: container, RestartPolicy: restart } = spec.TaskTemplate;
+  const mounts = container?.Mounts?.map(mountWithoutDefaults);
+  const task = {
+    ...spec.TaskTemplate,
+    ...(mounts && { ContainerSpec: { ...container, Mounts: mounts } }),
+  };
+  const { UpdateConfig: update, RollbackConfig: rollback } = spec;
+  return {
+    ...spec,
+    TaskTemplate: replaced(task, 'RestartPolicy', without(restart, RESTART)),
+    ...(update && { UpdateConfig: without(update, UPDATE) }),
+    ...(rollback && { RollbackConfig: without(rollback, UPDATE) }),
+  };
+}
+
+const RESTART = { Condition: 'any', MaxAttempts: 0 };
+const UPDATE: UpdateSpec = { FailureAction: 'pause', Order: 'stop-first' };
+
+function mountWithoutDefaults(mount: MountSpec): MountSpec {
+  return replaced(mount, 'BindOptions', without(mount.BindOptions, { Propagation: 'rprivate' }));
+}
+
+function without<T extends object>(fields: T | undefined, defaults: Partial<T>): T {
+  const given = Object.entries(fields ?? {});
+  return Object.fromEntries(
+    given.filter(([name, value]) => value !== undefined && value !== defaults[name as keyof T]),
+  ) as T;
+}
+
+/** Returns `owner` with another value for one field, or without the field if the value is empty. */
+function replaced<T extends object>(owner: T, name: keyof T, value: object): T {
+  const { [name]: _, ...others } = owner;
+  return (Object.keys(value).length > 0 ? { ...owner, [name]: value } : others) as T;
+}
