@@ -1,22 +1,27 @@
 // Flags of the docker commands for a cluster and what is in it, one after the other; services have a table of their own.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
+import {
+  CLUSTER,
+  COMPOSE_KEYS,
+  DROPPED_KEYS,
+  FILES,
+  FILTERS,
+  JOINING,
+  LEAVING,
+  OBJECTS,
+  OF_STACK,
+  UNMET_KEYS,
+  wordsOf,
+  writeFiles,
+} from './tables/cluster-flags.ts';
 
 const cluster = new TestCluster('e2e-cfl');
-const FILES = mkdtempSync(join(tmpdir(), 'shoal-e2e-cluster-flags-'));
 let first: Host;
 let second: Host;
 test.before(async () => {
-  writeFileSync(`${FILES}/text`, 'on {{.Node.Hostname}}');
-  writeFileSync(
-    `${FILES}/stack.yaml`,
-    `services: {one: {image: "${IMAGE}", command: sleep 1d}, two: {image: "${IMAGE}", command: sleep 1d}}`,
-  );
-  writeFileSync(`${FILES}/less.yaml`, `services: {one: {image: "${IMAGE}", command: sleep 1d}}`);
-  writeFileSync(`${FILES}/big`, Buffer.alloc(1_024_000));
+  writeFiles();
   first = await cluster.alone('h1');
   second = await cluster.add('h2');
 });
@@ -24,201 +29,6 @@ test.after.always(async () => {
   await cluster.down();
   rmSync(FILES, { recursive: true, force: true });
 });
-
-/** What a command of the docker client says, with what goes wrong. Asked again until it fits: tasks take their time. */
-type Row = readonly [command: string, says: RegExp];
-
-const SPEC = 'info --format {{json .Swarm.Cluster}}';
-const CLUSTER = (): readonly Row[] => [
-  [
-    `swarm init --advertise-addr ${first.address} --listen-addr 0.0.0.0:2377 --data-path-addr ${first.address}
-     --data-path-port 4790 --default-addr-pool 10.55.0.0/16 --default-addr-pool-mask-length 26 --availability drain
-     --cert-expiry 48h --dispatcher-heartbeat 7s --max-snapshots 2 --snapshot-interval 5000 --task-history-limit 3 --autolock`,
-    /Swarm initialized: current node .* is now a manager/,
-  ],
-  [SPEC, /"DataPathPort":4790/],
-  [SPEC, /"DefaultAddrPool":\["10.55.0.0\/16"\],"SubnetSize":26/],
-  [SPEC, /"NodeCertExpiry":172800000000000/],
-  [SPEC, /"HeartbeatPeriod":7000000000/],
-  [SPEC, /"SnapshotInterval":5000,"KeepOldSnapshots":2/],
-  [SPEC, /"TaskHistoryRetentionLimit":3/],
-  [SPEC, /"AutoLockManagers":true/],
-  ['node inspect self --format {{.Spec.Availability}}', /^drain$/],
-  [
-    `swarm update --autolock=false --cert-expiry 72h --dispatcher-heartbeat 5s --max-snapshots 0 --snapshot-interval 10000
-     --task-history-limit 4`,
-    /Swarm updated/,
-  ],
-  [
-    SPEC,
-    /"TaskHistoryRetentionLimit":4.*"HeartbeatPeriod":5000000000.*"NodeCertExpiry":259200000000000/,
-  ],
-  ['swarm update --external-ca protocol=cfssl,url=http://127.0.0.1:1', /external/i],
-  ['swarm unlock-key --quiet', /no unlock key is set/],
-  ['swarm join-token worker', /docker swarm join --token SWMTKN-1-/],
-  ['swarm join-token --quiet worker', /^SWMTKN-1-\S+$/],
-  ['swarm join-token --rotate --quiet manager', /^SWMTKN-1-\S+$/],
-  ['swarm ca', /BEGIN CERTIFICATE/],
-  ['swarm ca --rotate --detach --cert-expiry 96h', /^$/],
-  ['swarm ca --quiet', /BEGIN CERTIFICATE/],
-  ['info --format {{.Swarm.Cluster.RootRotationInProgress}}', /^false$/],
-  ['node update --availability active --label-add zone=a --label-add rack=1 h1', /^h1$/],
-  ['node update --label-rm rack h1', /^h1$/],
-  ['node inspect self --format {{json .Spec.Labels}}', /^{"zone":"a"}$/],
-  ['node inspect --pretty self', /Hostname:\s+h1/],
-  ['node ls --filter node.label=zone=a --quiet', /^\w{25}$/],
-  [
-    'node ls --filter membership=accepted --filter name=h1 --format {{.ManagerStatus}},{{.TLSStatus}}',
-    /^Leader,Ready$/,
-  ],
-  ['node ls --filter label=zone=a --quiet', /^$/],
-  ['node promote h1', /already a manager/],
-  ['node rm h1', /must be demoted/],
-  ['swarm update --cert-expiry 1m', /minimum certificate expiry/],
-  ['node ls --filter role=worker --format {{.Hostname}}', /^$/],
-];
-
-const OBJECTS: readonly Row[] = [
-  [
-    `network create --driver overlay --scope swarm --attachable --internal --ipv4 --subnet 10.70.0.0/24 --gateway 10.70.0.1
-     --ip-range 10.70.0.128/25 --aux-address router=10.70.0.2 --ipam-driver default --label a=b
-     --opt com.docker.network.driver.mtu=1300 flags`,
-    /^\w{25}$/,
-  ],
-  ['network inspect flags --format {{json .}}', /"Internal":true,"Attachable":true/],
-  ['network inspect flags --format {{json .IPAM.Config}}', /"10.70.0.128\/25".*"10.70.0.1"/],
-  ['network inspect flags --format {{json .Options}}', /"com.docker.network.driver.mtu":"1300"/],
-  ['network inspect --verbose flags', /"Name": "flags"/],
-  ['network create --driver overlay --ipv6 six', /^\w{25}$/],
-  ['network ls --filter label=a=b --no-trunc --quiet', /^\w{25}$/],
-  ['network ls --filter driver=overlay --format {{.Name}}', /flags\n(.*\n)*six/],
-  [
-    'run --detach --pull never --name one --network flags --ip 10.70.0.200 web sleep 1d',
-    /^\w{64}$/,
-  ],
-  ['network disconnect --force flags one', /^$/],
-  ['network connect --ip 10.70.0.201 --alias uno --gw-priority 5 flags one', /^$/],
-  ['exec one nslookup uno.', /10\.70\.0\.201/],
-  [
-    'network create --config-only --ipv6 --subnet 10.71.0.0/24 --subnet fd00:71::/64 conf',
-    /^\w{64}$/,
-  ],
-  ['network create --config-from conf made', /^\w{64}$/],
-  ['network inspect made --format {{json .}}', /10\.71\.0\.0.*"ConfigFrom":{"Network":"conf"}/],
-  [
-    `network connect --ip6 fd00:71::7 --link one:myself --link-local-ip 169.254.9.9
-     --driver-opt com.docker.network.endpoint.ifname=made0 made one`,
-    /^$/,
-  ],
-  ['exec one ip -6 address show made0', /fd00:71::7/],
-  ['exec one ip -4 address show made0', /169\.254\.9\.9/],
-  ['exec one nslookup myself.', /10\.71\.0\.2/],
-  ['rm --force one', /^one$/],
-  ['network ls --filter scope=local --filter type=custom --format {{.Name}}', /^conf\nmade$/],
-  ['network rm conf', /is in use by network made/],
-  ['network rm --force made conf missing', /^made\nconf$/],
-  ['network create --driver overlay --ingress second', /ingress network .* is already present/],
-  ['network create --driver overlay --ipv4=false --ipv6 other', /not supported yet.*IPv4/],
-  ['network create --driver overlay --opt encrypt other', /did you mean "encrypted"/],
-  ['network create --driver overlay --opt dsr direct', /^\w{25}$/],
-  [
-    'network create --driver overlay --opt com.docker.network.driver.overlay.vxlanid_list=5001 numbered',
-    /^\w{25}$/,
-  ],
-  ['network inspect numbered --format {{json .Options}}', /vxlanid_list":"5001"/],
-  ['network rm direct numbered', /^direct\nnumbered$/],
-  ['network create --driver overlay --ipam-opt a=b other', /not supported yet: IPAM.Options/],
-  ['volume create --driver local --opt type=tmpfs --opt device=tmpfs --label a=b kept', /^kept$/],
-  ['volume ls --filter dangling=true --filter driver=local --filter name=kept --quiet', /^kept$/],
-  ['volume ls --cluster', /^VOLUME NAME +GROUP.*STATUS$/],
-  ['volume ls --format {{.Name}}', /^kept$/],
-  ['volume update --availability drain kept', /can only update cluster volumes/],
-  ['volume rm --force kept', /^kept$/],
-  ['volume create --label a=b unused', /^unused$/],
-  ['volume prune --all --force --filter label=a=b', /Deleted Volumes:\nunused/],
-  ...[
-    '--group a',
-    '--scope multi',
-    '--sharing all',
-    '--type mount',
-    '--availability pause',
-    '--required-bytes 1m',
-    '--limit-bytes 1m',
-    '--group a --topology-required a=b',
-    '--group a --topology-preferred a=b',
-    '--group a --secret a=b',
-  ].map((flag): Row => [`volume create ${flag} csi`, /not supported yet: ClusterVolumeSpec/]),
-  [`secret create big ${FILES}/big`, /less than 512000 bytes/],
-  [`config create big ${FILES}/big`, /less than 1024000 bytes/],
-  [`config create ${'a'.repeat(65)} ${FILES}/text`, /only 64/],
-  ['network prune --force --filter label=a=b', /Deleted Networks:\nflags/],
-  [`secret create --label a=b --template-driver golang text ${FILES}/text`, /^\w{25}$/],
-  [`config create --label a=b --template-driver golang text ${FILES}/text`, /^\w{25}$/],
-  [`secret create --driver vault other ${FILES}/text`, /vault|driver/],
-  ['secret ls --filter label=a=b --format {{.Name}}', /^text$/],
-  ['secret ls --quiet', /^\w{25}$/],
-  ['config ls --filter name=text --format {{.Name}}', /^text$/],
-  ['config ls --quiet', /^\w{25}$/],
-  [
-    `service create --quiet --no-resolve-image --name reads --secret text --config text web
-     sh -c cat</run/secrets/text;echo;cat</text;echo;exec\${IFS}sleep\${IFS}1d`,
-    /^\w{25}$/,
-  ],
-  ['service logs --raw --tail all reads', /on h1\non h1/],
-  [
-    'service logs --timestamps --no-task-ids --no-trunc --no-resolve --details --since 1h reads',
-    /^20\d\d-/,
-  ],
-  ['service inspect --pretty reads', /Name:\s+reads/],
-  ['service inspect --format {{.Spec.Name}} reads', /^reads$/],
-  ['service ls --filter mode=replicated --format {{.Name}}', /^reads$/],
-  ['service ls --quiet', /^\w+$/],
-  ['service ps --filter desired-state=running --no-trunc --format {{.Node}} reads', /^h1$/],
-  ['service ps --no-resolve --quiet reads', /^\w+$/],
-  ['service scale --detach reads=0', /reads scaled to 0/],
-  ['service rollback --detach --quiet reads', /^reads$/],
-  ['service inspect --format {{.Spec.Mode.Replicated.Replicas}} reads', /^1$/],
-  ['secret inspect --pretty text', /Name:\s+text/],
-  ['secret inspect --format {{len .Spec.Data}} text', /^0$/],
-  ['config inspect --pretty text', /on {{.Node.Hostname}}/],
-  ['config inspect --format {{.Spec.Templating.Name}} text', /^golang$/],
-  ['secret rm text', /in use by .*reads/],
-  ['config rm text', /in use by .*reads/],
-  ['service rm reads', /^reads$/],
-  [`stack config --skip-interpolation --compose-file ${FILES}/less.yaml`, /services:\n +one:/],
-  [
-    `stack deploy --detach=false --quiet --resolve-image never --compose-file ${FILES}/stack.yaml s`,
-    /^/,
-  ],
-  ['stack services --filter name=s_two --format {{.Replicas}} s', /^1\/1/],
-  ['stack services --quiet s', /^\w+\n\w+$/],
-  [
-    `stack deploy --detach --prune --with-registry-auth --resolve-image never --compose-file ${FILES}/less.yaml s`,
-    /Removing service s_two/,
-  ],
-  ['stack ps --filter desired-state=running --no-trunc --format {{.Name}} s', /^s_one\.1$/],
-  ['stack ps --no-resolve --quiet s', /^\w+/],
-  ['stack ls --format {{.Name}}', /^s$/],
-  ['stack rm --detach=false s', /Removing/],
-];
-
-const JOINING = (token: string): readonly Row[] => [
-  [
-    `swarm join --token ${token} --advertise-addr ${second.address} --listen-addr 0.0.0.0:2377 --data-path-addr ${second.address}
-     --availability pause ${first.address}:2377`,
-    /This node joined a swarm as a worker/,
-  ],
-];
-const LEAVING: readonly Row[] = [
-  ['node update --role worker h2', /h2/],
-  ['node inspect h2 --format {{.Spec.Availability}}', /^pause$/],
-  ['node ps --filter desired-state=running --no-resolve --no-trunc --quiet h2', /^$/],
-  ['node ps --format {{.Name}} h2', /^$/],
-  ['node demote h1', /last manager/],
-  ['node rm --force h2', /^h2$/],
-  ['swarm leave', /--force/],
-  ['swarm leave --force', /Node left the swarm/],
-];
 
 /** Flags with tests of their own; `service create` has a table. */
 const ELSEWHERE: Readonly<Record<string, readonly string[]>> = {
@@ -229,8 +39,7 @@ const ELSEWHERE: Readonly<Record<string, readonly string[]>> = {
 };
 
 const said = async (host: Host, command: string): Promise<string> => {
-  const [verb = '', ...words] =
-    command.replace(/\bweb\b/, IMAGE).match(/(?:\{\{.*?\}\}|\S)+/g) ?? [];
+  const [verb = '', ...words] = wordsOf(command);
   const { stdout, stderr } = await cluster.docker(host, verb, ...words);
   return `${stdout}${stderr}`.trim();
 };
@@ -239,7 +48,7 @@ const said = async (host: Host, command: string): Promise<string> => {
 const ASKED_AGAIN = /^(info|.* (inspect|ls|ps|logs|services|ca)|exec)\b/;
 
 for (const [title, host, rows] of [
-  ['swarm and node', () => first, CLUSTER],
+  ['swarm and node', () => first, () => CLUSTER(first)],
   ['networks, secrets, configs, services and stacks', () => first, () => OBJECTS],
 ] as const) {
   test.serial(`flags of ${title}`, async (t) => {
@@ -256,85 +65,12 @@ for (const [title, host, rows] of [
   });
 }
 
-/** The keys of a service that `docker stack deploy` sends, and what the cluster then has in the service's spec. */
-const COMPOSE_KEYS: readonly Row[] = [
-  ['cap_add: [NET_ADMIN]', /"CapabilityAdd":\["CAP_NET_ADMIN"/],
-  ['cap_drop: [MKNOD]', /"CapabilityDrop":\["CAP_MKNOD"/],
-  ['entrypoint: [sleep]', /"Command":\["sleep"/],
-  ['command: [1d]', /"Args":\["1d"/],
-  ['configs: [c]', /"ConfigName":"k_c"/],
-  ['secrets: [s]', /"SecretName":"k_s"/],
-  ['dns: [127.0.0.9]', /"Nameservers":\["127.0.0.9"/],
-  ['dns_search: [a.test]', /"Search":\["a.test"/],
-  ['env_file: [env]', /"FROM_FILE=1"/],
-  ['environment: {A: b}', /"A=b"/],
-  ['extra_hosts: ["db:127.0.0.8"]', /"Hosts":\["127.0.0.8 db"/],
-  [
-    'healthcheck: {test: "true", interval: 1s, start_period: 9s, start_interval: 1s}',
-    /"StartInterval":1000000000/,
-  ],
-  ['hostname: named', /"Hostname":"named"/],
-  [`image: "${IMAGE}"`, new RegExp(`"Image":"${IMAGE}`)],
-  ['init: true', /"Init":true/],
-  ['isolation: default', /"Isolation":"default"/],
-  ['labels: {of: container}', /"of":"container"/],
-  ['logging: {driver: local}', /"LogDriver":{"Name":"local"/],
-  ['networks: {net: {aliases: [other]}}', /"Aliases":\["other"/],
-  [
-    'ports: [{target: 80, published: 8099, mode: host}]',
-    /"PublishedPort":8099,"PublishMode":"host"/,
-  ],
-  ['read_only: true', /"ReadOnly":true/],
-  ['stdin_open: true', /"OpenStdin":true/],
-  ['stop_grace_period: 1s', /"StopGracePeriod":1000000000,/],
-  ['stop_signal: SIGINT', /"StopSignal":"SIGINT"/],
-  ['sysctls: {net.core.somaxconn: 99}', /"net.core.somaxconn":"99"/],
-  ['tty: true', /"TTY":true/],
-  ['ulimits: {nofile: 999}', /"Name":"nofile","Hard":999/],
-  ['user: "7"', /"User":"7"/],
-  ['volumes: ["vol:/v", {type: tmpfs, target: /t}]', /"Source":"k_vol".*"Type":"tmpfs"/],
-  ['working_dir: /t', /"Dir":"\/t"/],
-  ['deploy:\n      mode: replicated', /"Mode":{"Replicated"/],
-  ['  replicas: 1', /"Replicas":1/],
-  ['  endpoint_mode: dnsrr', /"Mode":"dnsrr"/],
-  ['  labels: {of: service}', /"of":"service"/],
-  ['  update_config: {parallelism: 3}', /"UpdateConfig":{"Parallelism":3/],
-  ['  rollback_config: {parallelism: 4}', /"RollbackConfig":{"Parallelism":4/],
-  ['  restart_policy: {condition: on-failure}', /"Condition":"on-failure"/],
-  [
-    '  resources:\n        limits: {cpus: "1", memory: 64M, pids: 50}',
-    /"Limits":{"NanoCPUs":1000000000,"MemoryBytes":67108864,"Pids":50/,
-  ],
-  [
-    '    reservations: {cpus: "0.1", memory: 8M}',
-    /"Reservations":{"NanoCPUs":100000000,"MemoryBytes":8388608/,
-  ],
-  [
-    '  placement:\n        constraints: [node.role==manager]',
-    /"Constraints":\["node.role==manager"/,
-  ],
-  ['    preferences: [{spread: node.labels.zone}]', /"SpreadDescriptor":"node.labels.zone"/],
-  ['    max_replicas_per_node: 2', /"MaxReplicas":2/],
-];
-
 test.serial('keys of compose files', async (t) => {
-  const keys = COMPOSE_KEYS.map(([key]) => `    ${key}\n`).join('');
-  const rest =
-    'networks: {net: {}}\nvolumes: {vol: {}}\nconfigs: {c: {file: text}}\nsecrets: {s: {file: text}}';
-  writeFileSync(`${FILES}/env`, 'FROM_FILE=1\n');
-  writeFileSync(`${FILES}/keys.yaml`, `services:\n  all:\n${keys}${rest}`);
   await cluster.ok(first, `stack deploy --detach --resolve-image never -c ${FILES}/keys.yaml k`);
   await cluster.running(first, 'k_all', 1);
   const spec = await said(first, 'service inspect --format {{json .Spec}} k_all');
   for (const [key, says] of COMPOSE_KEYS) t.regex(spec, says, key);
 });
-
-/** Keys that `docker stack deploy` drops, with what `shoal stack deploy` makes of them in a task. */
-const DROPPED_KEYS: readonly (readonly [key: string, script: string, says: RegExp])[] = [
-  ['tmpfs: ["/t:size=2m,uid=7"]', 'grep " /t " /proc/mounts', /^tmpfs .*size=2048k.*uid=7/],
-  ['shm_size: 3m', 'grep " /dev/shm " /proc/mounts', /size=3072k/],
-  ['oom_score_adj: 300', 'cat /proc/1/oom_score_adj', /^300$/],
-];
 
 test.serial('keys of compose files that docker drops', async (t) => {
   const keys = DROPPED_KEYS.map(([key]) => key).join(', ');
@@ -352,21 +88,6 @@ test.serial('keys of compose files that docker drops', async (t) => {
   await cluster.ok(first, 'stack rm --detach=false d');
 });
 
-/** Files that give no running task, and the reason: of the deployment, or else of the task. */
-const UNMET_KEYS: readonly (readonly [ofService: string, ofFile: string, says: RegExp])[] = [
-  ['credential_spec: {file: spec.json}', '', /not supported yet: .*CredentialSpec/],
-  [
-    'deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: gpu, value: 1}}]}}}',
-    '',
-    /insufficient resources on 1 node: gpu/,
-  ],
-  [
-    'volumes: [{type: cluster, source: v, target: /v}]',
-    'volumes: {v: {x-cluster-spec: {group: g}}}',
-    /mount type "cluster"/,
-  ],
-];
-
 test.serial('keys of compose files that this cluster cannot meet', async (t) => {
   for (const [ofService, ofFile, says] of UNMET_KEYS) {
     const file = `${FILES}/unmet.yaml`;
@@ -380,34 +101,6 @@ test.serial('keys of compose files that this cluster cannot meet', async (t) => 
     await cluster.ok(first, 'stack rm --detach=false u');
   }
 });
-
-const OF_STACK = 'label=com.docker.stack.namespace=k';
-/** A list, and filters that choose the same one of its rows; after `|` a value that does not, where "nothing" is no valid one. */
-const FILTERS: readonly (readonly [list: string, ...filters: string[]])[] = [
-  [
-    'node ls',
-    'name=h1',
-    'id',
-    'node.label=zone',
-    'role=manager|worker',
-    'membership=accepted|pending',
-  ],
-  ['node ps', 'name=k_all', 'id', 'desired-state=running|shutdown'],
-  ['service ls', 'name=k_all', 'id', OF_STACK, 'mode=replicated|global'],
-  ['service ps k_all', 'name=k_all', 'id', 'desired-state=running|shutdown'],
-  ['secret ls', 'name=k_s', 'id', OF_STACK],
-  ['config ls', 'name=k_c', 'id', OF_STACK],
-  [
-    'network ls',
-    'name=k_net',
-    'id',
-    OF_STACK,
-    'driver=overlay',
-    'scope=swarm|local',
-    'type=custom|builtin',
-  ],
-  ['volume ls', 'name=k_v', OF_STACK, 'driver=local', 'dangling=false|true'],
-];
 
 test.serial('keys of filters', async (t) => {
   for (const [list, ...filters] of FILTERS) {
@@ -428,12 +121,13 @@ test.serial('keys of filters', async (t) => {
 
 test.serial('flags of joining and leaving', async (t) => {
   const token = await cluster.ok(first, 'swarm join-token --quiet worker');
-  for (const [command, says] of JOINING(token)) t.regex(await said(second, command), says, command);
+  for (const [command, says] of JOINING(token, first, second))
+    t.regex(await said(second, command), says, command);
   for (const [command, says] of LEAVING) t.regex(await said(first, command), says, command);
 });
 
 test.serial('the tables have each flag of these commands', async (t) => {
-  const rows = [...CLUSTER(), ...OBJECTS, ...JOINING('token'), ...LEAVING].map(
+  const rows = [...CLUSTER(first), ...OBJECTS, ...JOINING('token', first, second), ...LEAVING].map(
     ([command]) => command,
   );
   const commands = new Set(
