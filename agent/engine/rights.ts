@@ -30,6 +30,7 @@ export const OPEN_ROUTES: ReadonlySet<string> = new Set([
   'POST /users/{name}/update',
   'DELETE /users/{name}',
   'POST /users/{name}/link',
+  'POST /users/{name}/unbind',
   'GET /tokens',
   'POST /tokens/create',
   'DELETE /tokens/{id}',

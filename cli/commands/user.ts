@@ -142,8 +142,21 @@ const link = command({
   },
 });
 
+const unbind = command({
+  name: 'unbind',
+  about: 'Let another OpenID Connect account sign in as these users, and end their sessions',
+  takes: 'NAME...',
+  examples: ['shoal user unbind ann@example.org'],
+  async run({ engine, rest }) {
+    for (const name of some(rest, 'at least one name')) {
+      await engine.post(`${path(name)}/unbind`);
+      printLine(name);
+    }
+  },
+});
+
 export const user: Group = {
   name: 'user',
   about: 'Say who may use the cluster, on a manager',
-  commands: [add, ls, rm, role, password, link],
+  commands: [add, ls, rm, role, password, link, unbind],
 };

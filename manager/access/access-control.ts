@@ -32,6 +32,7 @@ import {
 import type { AccessDeps } from './deps.ts';
 import { Failures } from './failures.ts';
 import type { ProviderSignIn } from './provider.ts';
+import { bindActions, userOfAccount } from './provider-account.ts';
 import { createUser, findUser, removeUser, shownUser, updateUser } from './users.ts';
 
 export type AccessControlDeps = AccessDeps &
@@ -88,7 +89,7 @@ export class AccessControl {
   ): Promise<NewCredential> {
     const user = await this.#userWith(current ?? { name: '', password: '' }, from);
     if (wanted === '') throw invalid('the new password is empty');
-    await this.updateUser({ user: user.id, spec: undefined, password: wanted }, signal);
+    await this.updateUser({ user: user.id, password: wanted, unbind: false }, signal);
     return await this.#begin(user, signal);
   }
 
@@ -160,18 +161,20 @@ export class AccessControl {
 
   /** Where the provider tells groups with rights, they are the user's from now on. */
   async #beginOfProvider(answer: ProviderAnswer, signal?: AbortSignal): Promise<NewCredential> {
-    const { name, rights } = await this.#deps.provider.finish(answer, signal);
+    const { name: claimed, account, rights } = await this.#deps.provider.finish(answer, signal);
     return await this.#writes.run(async () => {
       const { store } = this.#deps;
-      const known = store.byName('user', name);
+      const known = userOfAccount(store, account, claimed);
+      const name = known?.spec?.name ?? claimed;
       if (rights !== undefined) {
         const spec = { ...rights, name };
         if (known === undefined) await createUser(this.#deps, { spec, password: '' }, signal);
         else if (!sameValue(known.spec, spec)) {
-          await updateUser(this.#deps, { user: known.id, spec, password: undefined }, signal);
+          await updateUser(this.#deps, { user: known.id, spec, unbind: false }, signal);
         }
       }
-      return await this.#write(findUser(store, name), [], signal);
+      const user = findUser(store, name);
+      return await this.#write(user, bindActions(store, user, account), signal);
     }, signal);
   }
 

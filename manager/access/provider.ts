@@ -1,11 +1,13 @@
 import { exact, flag, list, text, texts } from '../../shared/codec.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/access.ts';
-import type { UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ProviderAccount, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { precondition } from '../model/refuse.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
+import { CLIENT_AUTH_METHODS, type ClientAuthMethod } from './client-auth.ts';
+import { userBoundTo } from './provider-account.ts';
 import { checkedSpec } from './users.ts';
 
 /** A config of the cluster with this label names the provider of identities (OpenID Connect). */
@@ -14,13 +16,19 @@ export const PROVIDER_LABEL = 'shoal.sign-in';
 type GroupRights = Readonly<{ group: string; rights: UserSpec }>;
 
 /** `rights`: as the provider's groups give them; undefined: those that the user has. */
-export type ProvedIdentity = Readonly<{ name: string; rights: UserSpec | undefined }>;
+export type ProvedIdentity = Readonly<{
+  name: string;
+  account: ProviderAccount;
+  rights: UserSpec | undefined;
+}>;
 
 export type ProviderSettings = Readonly<{
   issuer: string;
   clientId: string;
   /** Name of a secret of the cluster; empty: a client without one. */
   clientSecret: string;
+  /** How the client secret is sent. If undefined, the provider's discovery document decides. */
+  clientAuth: ClientAuthMethod | undefined;
   /** Of the identity: its value is the name of a user. */
   claim: string;
   /** Of the identity: the groups that it is in. */
@@ -46,7 +54,15 @@ export interface OidcClient {
   ): Promise<Readonly<Record<string, unknown>>>;
 }
 
-const KEYS = ['issuer', 'client-id', 'client-secret', 'claim', 'groups-claim', 'groups'];
+const KEYS = [
+  'issuer',
+  'client-id',
+  'client-secret',
+  'client-auth',
+  'claim',
+  'groups-claim',
+  'groups',
+];
 
 /** Signs users in who have proved their identity to the provider of the cluster. */
 export class ProviderSignIn {
@@ -75,14 +91,22 @@ export class ProviderSignIn {
     if (typeof name !== 'string' || name === '') {
       throw unauthenticated(`the provider does not tell the claim ${settings.claim}`);
     }
+    const { iss: issuer = settings.issuer, sub: subject } = claims;
+    if (typeof issuer !== 'string' || typeof subject !== 'string' || subject === '') {
+      throw unauthenticated('the ID token of the provider has no issuer or no subject');
+    }
+    const account = { issuer, subject };
     // Where people choose their address of mail themselves, they could choose another one's.
-    if (settings.claim === 'email' && claims.email_verified !== true) {
+    if (settings.claim === 'email' && !isTrue(claims.email_verified)) {
       throw unauthenticated(
         `the provider has not verified the address ${name}: use another claim, for example preferred_username`,
       );
     }
-    if (settings.groups.length > 0) return { name, rights: rightsOf(settings, claims, name) };
-    if (this.#view.byName('user', name) !== undefined) return { name, rights: undefined };
+    if (settings.groups.length > 0) {
+      return { name, account, rights: rightsOf(settings, claims, name) };
+    }
+    const user = userBoundTo(this.#view, account) ?? this.#view.byName('user', name);
+    if (user !== undefined) return { name, account, rights: undefined };
     throw unauthenticated(
       `the provider knows you as ${name}, and the cluster has no such user: ask an administrator to add it`,
     );
@@ -120,10 +144,15 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
     if (typeof value === 'string' && (value !== '' || fallback === '')) return value;
     throw wrong(key, 'use a text that is not empty');
   };
+  const clientAuth = CLIENT_AUTH_METHODS.find((method) => method === values['client-auth']);
+  if (clientAuth === undefined && values['client-auth'] !== undefined) {
+    throw wrong('client-auth', `use ${CLIENT_AUTH_METHODS.join(' or ')}`);
+  }
   return {
     issuer: checkIssuer(word('issuer')),
     clientId: word('client-id'),
     clientSecret: word('client-secret', ''),
+    clientAuth,
     claim: word('claim', 'email'),
     groupsClaim: word('groups-claim', 'groups'),
     groups,
@@ -167,6 +196,11 @@ function rightsOf(
   throw unauthenticated(
     `the provider knows you as ${name}, and none of your groups may use this cluster`,
   );
+}
+
+/** Some providers send boolean claims as strings. */
+function isTrue(claim: unknown): boolean {
+  return claim === true || claim === 'true';
 }
 
 function checkIssuer(issuer: string): string {

@@ -41,10 +41,10 @@ export async function createUser(
   return shownUser(store.get('user', user.id) ?? user);
 }
 
-/** A new password ends the sessions of before: it may be set because the old one was lost. */
+/** Setting a password or unbinding the account ends the user's sessions, which could belong to someone else. */
 export async function updateUser(
   { store, writer, secrets }: AccessDeps,
-  { user: reference, spec: given, password }: UpdateUserRequest,
+  { user: reference, spec: given, password, unbind }: UpdateUserRequest,
   signal?: AbortSignal,
 ): Promise<User> {
   const stored = findUser(store, reference);
@@ -59,11 +59,13 @@ export async function updateUser(
       : password === ''
         ? ''
         : await secrets.hashPassword(password);
-  const ended = password === undefined ? [] : credentialsOf(store, stored.id, ['session', 'link']);
+  const providerAccount = unbind ? undefined : stored.providerAccount;
+  const ended =
+    password === undefined && !unbind ? [] : credentialsOf(store, stored.id, ['session', 'link']);
   await writer.write(
     [
       requireAction(USERS_FEATURE),
-      updateAction('user', { ...stored, spec, passwordHash }),
+      updateAction('user', { ...stored, spec, passwordHash, providerAccount }),
       ...ended.map(({ id }) => removeAction('credential', id)),
     ],
     signal,

@@ -6,11 +6,15 @@ export interface BackupStore {
   put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
   /** Names that begin with `start`. */
   list(start: string, signal: AbortSignal): Promise<string[]>;
-  remove(name: string, signal: AbortSignal): Promise<void>;
+  /** Resolves with `locked` if a retention lock of the store still protects the file. */
+  remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
 }
 
-/** Names of the cluster's secrets are looked up at each use. */
-export type OpenBackupStore = (
-  target: BackupTarget,
-  secrets: Readonly<{ credentialsSecret: string; caSecret: string }>,
-) => BackupStore;
+/** Names of the cluster's secrets, which are looked up at each use. */
+export type StoreSecrets = Readonly<{
+  credentialsSecret: string;
+  credentialsProfile?: string;
+  caSecret: string;
+}>;
+
+export type OpenBackupStore = (target: BackupTarget, secrets: StoreSecrets) => BackupStore;

@@ -22,29 +22,35 @@ function timeOf(name: string, clusterId: string): number | undefined {
     /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/.exec(name.slice(start.length, -ENDING.length)) ??
     [];
   const atMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
-  return Number.isNaN(atMs) ? undefined : atMs;
+  // Date.parse() accepts February 30 and 24:00, which would give one time several names.
+  return !Number.isNaN(atMs) && backupName(clusterId, atMs) === name ? atMs : undefined;
 }
 
+/** Retention limits. 0 means no limit. */
+export type Limits = Readonly<{ keepCount: number; keepForMs: number }>;
+
 /**
- * The backups of a cluster that are one too many or too old. The newest is never among them, nor is a file with
- * another name. 0: any number, any age.
+ * Returns the backups of a cluster that exceed the limits, oldest first. `names` can have any order, duplicates and
+ * unrelated files. The newest backup up to `latestMs` is always kept. Later backups are kept and not counted, so a
+ * backup with a future date cannot displace a real one.
  */
 export function expired(
   names: readonly string[],
   clusterId: string,
-  limits: Readonly<{ keepCount: number; keepForMs: number }>,
+  { keepCount, keepForMs }: Limits,
   nowMs: number,
+  latestMs = nowMs,
 ): string[] {
-  const { keepCount, keepForMs } = limits;
-  return names
+  return [...new Set(names)]
     .flatMap((name) => {
       const atMs = timeOf(name, clusterId);
-      return atMs === undefined ? [] : [{ name, atMs }];
+      return atMs === undefined || atMs > latestMs ? [] : [{ name, atMs }];
     })
     .sort((a, b) => b.atMs - a.atMs)
     .filter(({ atMs }, place) => {
       const isTooMany = keepCount > 0 && place >= keepCount;
       return place > 0 && (isTooMany || (keepForMs > 0 && nowMs - atMs > keepForMs));
     })
-    .map(({ name }) => name);
+    .map(({ name }) => name)
+    .reverse();
 }

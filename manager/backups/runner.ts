@@ -14,7 +14,8 @@ import { secretData } from '../model/secret-data.ts';
 import { updateAction } from '../store/tables.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
-import { backupName, backupsOf, expired } from './names.ts';
+import { backupName } from './names.ts';
+import { applyRetention } from './retention.ts';
 
 export type BackupsDeps = LeaderDeps &
   BackupDeps &
@@ -89,8 +90,9 @@ async function make(
     const made = { doneUntilMs: forMs, requests, madeAtMs: clock.now(), name, bytes };
     log.info('a backup is made', { name, bytes });
     try {
-      const all = await files.list(backupsOf(id), signal);
-      for (const old of expired(all, id, schedule, clock.now())) await files.remove(old, signal);
+      const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
+      const locked = await applyRetention(files, run, signal);
+      if (locked.length > 0) log.info('expired backups are still locked', { count: locked.length });
     } catch (error) {
       const message = `${name} is made, but older ones cannot be removed: ${messageOf(error)}`;
       return () => ({ ...made, ...failed(new Error(message)) });

@@ -7,8 +7,9 @@ import {
 import { nextTime, parseCron } from '../../shared/model/cron.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isTimeZone } from '../../shared/model/time-zone.ts';
-import { backupPassphrase, backupTarget, s3Keys } from '../model/backup-target.ts';
+import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
 import { invalid, notFound } from '../model/refuse.ts';
+import { checkS3Keys } from '../model/s3-keys.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -61,6 +62,9 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
     return found;
   };
   backupPassphrase(secret(schedule.passphraseSecret, 'the passphrase'));
-  if (target.kind === 's3') s3Keys(secret(schedule.credentialsSecret, "the store's credentials"));
+  if (target.kind === 's3') {
+    const credentials = secret(schedule.credentialsSecret, "the store's credentials");
+    checkS3Keys(credentials, schedule.credentialsProfile);
+  }
   if (schedule.caSecret !== '') secret(schedule.caSecret, 'root certificates');
 }

@@ -11,11 +11,10 @@ import {
   completeClusterSpec,
   DEFAULT_CLUSTER_SPEC,
 } from '../../shared/model/cluster-spec.ts';
-import { EXTERNAL_CA_FEATURE } from '../../shared/model/features.ts';
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';
-import { requireManagers } from '../model/features.ts';
+import { featuresOfCluster, requireManagers } from '../model/features.ts';
 import { outOfSequence } from '../model/refuse.ts';
 import { signingRoot } from '../model/trust.ts';
 import { requireAction, updateAction } from '../store/tables.ts';
@@ -59,10 +58,9 @@ export async function updateCluster(
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
-  const features = spec.externalCas.length > 0 ? [EXTERNAL_CA_FEATURE] : [];
-  if (before.externalCas.length === 0) {
-    for (const feature of features) requireManagers(store, feature);
-  }
+  const features = featuresOfCluster(spec);
+  const inUse = featuresOfCluster(before);
+  for (const feature of features) if (!inUse.includes(feature)) requireManagers(store, feature);
   const root = withNewSecrets(rootOf(stored), request, random);
   const { rootCa, externalCas } = await nextSigning(deps, root, { request, before, spec });
   const unlockKey = unlockKeyOf(spec, stored.unlockKey, request.rotateUnlockKey, random);

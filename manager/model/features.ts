@@ -1,4 +1,4 @@
-import { type NetworkSpec, NodeRole, type ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ClusterSpec, NetworkSpec, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { ALLOW_FROM_LABEL } from '../../shared/model/allow-from.ts';
 import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
@@ -9,13 +9,17 @@ import {
   NODE_LOCAL_FEATURE,
   PARTITION_FEATURE,
   POLICIES_FEATURE,
+  PROVIDER_ACCOUNTS_FEATURE,
+  S3_OPTIONS_FEATURE,
   SECRET_DRIVERS_FEATURE,
   TASK_OPTIONS_FEATURE,
   USERS_FEATURE,
 } from '../../shared/model/features.ts';
 import { isEncrypted } from '../../shared/model/network-options.ts';
 import { isNodeLocal } from '../../shared/model/node-local.ts';
+import { outdatedManager } from '../../shared/model/outdated-manager.ts';
 import { partitionPolicyOf } from '../../shared/model/partition.ts';
+import { S3_OPTIONS, usesS3Options } from '../../shared/model/s3-options.ts';
 import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
@@ -32,17 +36,25 @@ const NAMES: Readonly<Record<string, string>> = {
   [NODE_LOCAL_FEATURE]: 'bridge, macvlan and ipvlan networks of the cluster',
   [BRIDGED_FEATURE]: 'network bridge beside others',
   [TASK_OPTIONS_FEATURE]: TASK_OPTIONS,
+  [S3_OPTIONS_FEATURE]: S3_OPTIONS,
+  [PROVIDER_ACCOUNTS_FEATURE]: 'users that are bound to OpenID Connect accounts',
 };
 
 /** A manager of an earlier version would lose that part of the state: throws when there is one. */
 export function requireManagers(view: ReadView, feature: string): void {
-  for (const { id, spec, managerStatus, description } of view.all('node')) {
-    if (spec?.role !== NodeRole.MANAGER && managerStatus === undefined) continue;
-    if (description?.features.includes(feature)) continue;
-    throw precondition(
-      `manager ${description?.hostname || id} has an earlier version of Shoal, which knows no ${NAMES[feature]}: update it first`,
-    );
-  }
+  const manager = outdatedManager(view.all('node'), feature);
+  if (manager === undefined) return;
+  throw precondition(
+    `manager ${manager} has an earlier version of Shoal, which knows no ${NAMES[feature]}: update it first`,
+  );
+}
+
+/** Returns the features that all managers must support to store these cluster settings. */
+export function featuresOfCluster(spec: ClusterSpec | undefined): string[] {
+  return [
+    ...(spec?.externalCas.length ? [EXTERNAL_CA_FEATURE] : []),
+    ...(usesS3Options(spec?.backupSchedule) ? [S3_OPTIONS_FEATURE] : []),
+  ];
 }
 
 /** What managers must know to hold such a network. */
@@ -83,7 +95,9 @@ export function unknownFeature(view: ReadView, features: readonly string[]): str
     for (const feature of featuresOfService(spec)) used.add(feature);
   }
   for (const { spec } of view.all('secret')) if (spec?.driver) used.add(SECRET_DRIVERS_FEATURE);
-  if (view.cluster()?.spec?.externalCas.length) used.add(EXTERNAL_CA_FEATURE);
+  for (const user of view.all('user'))
+    if (user.providerAccount) used.add(PROVIDER_ACCOUNTS_FEATURE);
+  for (const feature of featuresOfCluster(view.cluster()?.spec)) used.add(feature);
   const unknown = [...used].find((feature) => !features.includes(feature));
   return unknown && NAMES[unknown];
 }

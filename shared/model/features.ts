@@ -17,6 +17,10 @@ export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
 export const NODE_LOCAL_FEATURE = 'node-local-networks';
 /** See `usesTaskOptions`. Hosts need it, too: one that does not know it would run the task without them. */
 export const TASK_OPTIONS_FEATURE = 'task-options';
+/** See `usesS3Options`. */
+export const S3_OPTIONS_FEATURE = 's3-options';
+/** Users that are bound to an OpenID Connect account. */
+export const PROVIDER_ACCOUNTS_FEATURE = 'provider-accounts';
 
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
@@ -30,4 +34,6 @@ export const FEATURES: readonly string[] = [
   BRIDGED_FEATURE,
   NODE_LOCAL_FEATURE,
   TASK_OPTIONS_FEATURE,
+  S3_OPTIONS_FEATURE,
+  PROVIDER_ACCOUNTS_FEATURE,
 ];

@@ -1,5 +1,14 @@
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../shared/backup.ts';
-import { int64, isObject, sparse, struct, text, texts, uint32 } from '../../../shared/codec.ts';
+import {
+  flag,
+  int64,
+  isObject,
+  sparse,
+  struct,
+  text,
+  texts,
+  uint32,
+} from '../../../shared/codec.ts';
 import { UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import {
   BackupSchedule,
@@ -8,7 +17,10 @@ import {
   type ClusterSpec,
   ImagePolicy,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { S3_OPTIONS_FEATURE } from '../../../shared/model/features.ts';
 import { DEFAULT_HOST_POOL } from '../../../shared/model/host-pool.ts';
+import { outdatedManager } from '../../../shared/model/outdated-manager.ts';
+import { S3_OPTIONS, usesS3Options } from '../../../shared/model/s3-options.ts';
 import { publicKey } from '../../trust/io/public-key.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../http.ts';
@@ -30,6 +42,8 @@ const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
   region: ['Region', text],
   passphraseSecret: ['PassphraseSecret', text],
   credentialsSecret: ['CredentialsSecret', text],
+  credentialsProfile: ['CredentialsProfile', text],
+  virtualHosted: ['VirtualHosted', flag],
   caSecret: ['CASecret', text],
   keepCount: ['KeepCount', uint32],
   keepForMs: ['KeepForMs', int64],
@@ -123,10 +137,19 @@ async function backupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
 /** Without a target there are none. */
 async function setBackupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = scheduleJson.decode(await call.json(), '');
+  if (usesS3Options(given)) await requireS3Options(deps, call);
   await changeCluster(deps, call, ({ backupSchedule: before }) => ({
     backupSchedule: { ...given, requests: before?.requests ?? 0 },
   }));
   return empty();
+}
+
+/** An up-to-date leader checks this too, but a leader of an earlier version would drop the options silently. */
+async function requireS3Options(deps: EngineDeps, call: Call): Promise<void> {
+  const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
+  const manager = outdatedManager(nodes, S3_OPTIONS_FEATURE);
+  if (manager === undefined) return;
+  throw new HttpError(400, `manager ${manager} does not support ${S3_OPTIONS}: upgrade it first`);
 }
 
 /** Answers with the number that the status has once the backup is made or failed. */

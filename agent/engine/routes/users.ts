@@ -21,6 +21,7 @@ export function userRoutes(deps: EngineDeps): Route[] {
     ['GET /users', (call) => list(deps, call)],
     ['POST /users/create', (call) => create(deps, call)],
     ['POST /users/{name}/update', (call) => update(deps, call)],
+    ['POST /users/{name}/unbind', (call) => unbind(deps, call)],
     ['POST /users/{name}/link', (call) => link(deps, call)],
     ['DELETE /users/{name}', (call) => remove(deps, call)],
     ['GET /tokens', (call) => listTokens(deps, call)],
@@ -78,12 +79,18 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   const updated = await deps.people(call.caller).updateUser(
     {
       user,
+      unbind: false,
       ...(hasRights && { spec: specOf({ ...given, name: user }) }),
       ...(names.includes('password') && { password }),
     },
     call.signal,
   );
   return json(userJson(updated));
+}
+
+async function unbind(deps: EngineDeps, call: Call): Promise<Reply> {
+  const request = { user: call.params.name ?? '', unbind: true };
+  return json(userJson(await deps.people(call.caller).updateUser(request, call.signal)));
 }
 
 async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
@@ -155,13 +162,14 @@ const limitJson = (limit: AccessLimit | undefined) => ({
 });
 const timeJson = (atMs: number) => (atMs === 0 ? null : new Date(atMs).toISOString());
 
-function userJson({ id, meta, spec }: User) {
+function userJson({ id, meta, spec, providerAccount: account }: User) {
   return {
     ID: id,
     Name: spec?.name ?? '',
     Role: spec?.role ?? '',
     ...limitJson(spec?.limit),
     Hosts: spec?.role === 'admin' || spec?.mayUseHosts === true,
+    ProviderAccount: account ? { Issuer: account.issuer, Subject: account.subject } : null,
     CreatedAt: timeJson(meta?.createdAtMs ?? 0),
   };
 }

@@ -1,4 +1,7 @@
+import type { Configuration } from 'openid-client';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { mergeClaims, needsUserInfo } from '../claims.ts';
+import { clientAuthMethods } from '../client-auth.ts';
 import { isLoopback, type OidcClient, type ProviderSettings } from '../provider.ts';
 
 /** In seconds, of each request to the provider. */
@@ -11,9 +14,9 @@ type Pending = Readonly<{ verifier: string; state: string; nonce: string }>;
 const library = () => import('openid-client');
 
 export const oidcClient: OidcClient = {
-  async begin(settings, secret, redirectUrl) {
+  async begin(settings, _secret, redirectUrl) {
     const oidc = await library();
-    const provider = await discover(settings, secret);
+    const provider = await discover(settings);
     const pending: Pending = {
       verifier: oidc.randomPKCECodeVerifier(),
       state: oidc.randomState(),
@@ -36,33 +39,71 @@ export const oidcClient: OidcClient = {
   async finish(settings, secret, { url, state }) {
     const oidc = await library();
     const { verifier, ...expected } = parsePending(state);
-    const provider = await discover(settings, secret);
+    const provider = await discover(settings);
     try {
-      const tokens = await oidc.authorizationCodeGrant(provider, new URL(url), {
-        pkceCodeVerifier: verifier,
-        expectedState: expected.state,
-        expectedNonce: expected.nonce,
-        idTokenExpected: true,
-      });
+      const tokens = await withClientAuth(provider, settings, secret, (client) =>
+        oidc.authorizationCodeGrant(client, new URL(url), {
+          pkceCodeVerifier: verifier,
+          expectedState: expected.state,
+          expectedNonce: expected.nonce,
+          idTokenExpected: true,
+        }),
+      );
       const proved = tokens.claims();
       if (proved === undefined) return {};
-      // Providers need not put more than the subject into the token itself.
-      const needed = [
-        settings.claim,
-        ...(settings.groups.length > 0 ? [settings.groupsClaim] : []),
-      ];
-      const isAll =
-        needed.every((claim) => proved[claim] !== undefined) ||
-        provider.serverMetadata().userinfo_endpoint === undefined;
-      if (isAll) return proved;
-      const more = await oidc.fetchUserInfo(provider, tokens.access_token, proved.sub);
-      return { ...more, ...proved };
+      const hasUserInfo = provider.serverMetadata().userinfo_endpoint !== undefined;
+      if (!hasUserInfo || !needsUserInfo(settings, proved)) return proved;
+      // fetchUserInfo() rejects a response whose subject differs from the ID token's.
+      const userInfo = await oidc.fetchUserInfo(provider, tokens.access_token, proved.sub);
+      return mergeClaims(proved, userInfo);
     } catch (cause) {
-      const why = `the provider did not confirm the sign-in: ${messageOf(cause)}`;
+      const { status, error } = rejectionOf(cause);
+      const detail = error ?? (status === undefined ? '' : `status ${status}`);
+      const why = `the provider did not confirm the sign-in: ${messageOf(cause)}${detail && ` (${detail})`}`;
       throw new ShoalError('unauthenticated', why, { cause });
     }
   },
 };
+
+/** Sends a token request. If the provider rejects the client, repeats it with the other authentication method. */
+async function withClientAuth<T>(
+  provider: Configuration,
+  { issuer, clientId, clientAuth }: ProviderSettings,
+  secret: string,
+  request: (client: Configuration) => Promise<T>,
+): Promise<T> {
+  if (secret === '') return await request(provider);
+  const oidc = await library();
+  const metadata = provider.serverMetadata();
+  const methods = clientAuth
+    ? [clientAuth]
+    : clientAuthMethods(metadata.token_endpoint_auth_methods_supported);
+  let firstError: unknown;
+  for (const method of methods) {
+    const auth = method === 'client_secret_basic' ? oidc.ClientSecretBasic : oidc.ClientSecretPost;
+    const client = new oidc.Configuration(metadata, clientId, secret, auth(secret));
+    client.timeout = TIMEOUT;
+    if (isLoopback(new URL(issuer))) oidc.allowInsecureRequests(client);
+    try {
+      return await request(client);
+    } catch (cause) {
+      const { status, error } = rejectionOf(cause);
+      if (![400, 401, 403].includes(status ?? 0) || error === 'invalid_grant') throw cause;
+      firstError ??= cause;
+    }
+  }
+  throw firstError;
+}
+
+/** Returns the HTTP status and OAuth error code that an error of openid-client carries, if any. */
+function rejectionOf(thrown: unknown): { status: number | undefined; error: string | undefined } {
+  if (!(thrown instanceof Error)) return { status: undefined, error: undefined };
+  const response = thrown.cause instanceof Response ? thrown.cause : thrown;
+  return {
+    status: 'status' in response ? Number(response.status) : undefined,
+    error: 'error' in thrown ? String(thrown.error).slice(0, 100) : undefined,
+  };
+}
 
 /** Some providers tell groups by a scope of their own; others refuse one that they do not know. */
 function scopeFor({ groups }: ProviderSettings, supported: readonly string[] = []): string {
@@ -71,17 +112,14 @@ function scopeFor({ groups }: ProviderSettings, supported: readonly string[] = [
 }
 
 /** Asked each time: a provider changes its keys. */
-async function discover({ issuer, clientId }: ProviderSettings, secret: string) {
+async function discover({ issuer, clientId }: ProviderSettings) {
   const oidc = await library();
   const url = new URL(issuer);
   try {
-    return await oidc.discovery(
-      url,
-      clientId,
-      secret === '' ? undefined : secret,
-      secret === '' ? oidc.None() : undefined,
-      { timeout: TIMEOUT, execute: isLoopback(url) ? [oidc.allowInsecureRequests] : [] },
-    );
+    return await oidc.discovery(url, clientId, undefined, oidc.None(), {
+      timeout: TIMEOUT,
+      execute: isLoopback(url) ? [oidc.allowInsecureRequests] : [],
+    });
   } catch (cause) {
     const why = `cannot reach the provider of identities at ${issuer}: ${messageOf(cause)}`;
     throw new ShoalError('unavailable', why, { cause });

@@ -48,8 +48,9 @@ export class FolderStore implements BackupStore {
     );
   }
 
-  async remove(name: string): Promise<void> {
+  async remove(name: string): Promise<'removed'> {
     await this.#told(() => rm(join(this.#path, name), { force: true }));
+    return 'removed';
   }
 
   async #told<T>(work: () => Promise<T>): Promise<T> {

@@ -11,8 +11,10 @@ import type { Credentials } from '../../autoscaler/sources/credentials.ts';
 import { type Access, sourceError } from '../../autoscaler/sources/io/access.ts';
 import { tlsOptions } from '../../autoscaler/sources/io/tls.ts';
 import { addressOf } from '../../model/address.ts';
-import { type BackupTarget, s3Keys } from '../../model/backup-target.ts';
-import type { BackupStore } from '../backup-store.ts';
+import type { BackupTarget } from '../../model/backup-target.ts';
+import { s3Keys } from '../../model/s3-keys.ts';
+import type { BackupStore, StoreSecrets } from '../backup-store.ts';
+import { errorText, isLocked, listKeys, type S3Query, type S3Response } from '../s3-responses.ts';
 
 export type S3Deps = Readonly<{
   access: Access;
@@ -22,24 +24,29 @@ export type S3Deps = Readonly<{
   /** Each backup is written here first: a store wants its length and its checksum before it. */
   partial: string;
 }>;
-export type S3Secrets = Readonly<{ credentialsSecret: string; caSecret: string }>;
 
-type Body = Readonly<{ path: string; length: number; hash: string }>;
-type Answer = Readonly<{ status: number; text: string }>;
+/** `hash` is the SHA-256 in hex, and `md5` is the value of the Content-MD5 header. */
+type Body = Readonly<{ path: string; length: number; hash: string; md5: string }>;
+type S3Request = Readonly<{
+  method: string;
+  key?: string;
+  query?: S3Query;
+  body?: Body;
+  /** Selects the error responses that are returned instead of thrown. */
+  tolerates?(response: S3Response): boolean;
+}>;
 
 /** A store that takes and gives nothing for so long is not going to. */
 const SILENT_MOST_MS = 60_000;
 const MAX_ANSWER_BYTES = 4 << 20;
-/** Of 1,000 names each. */
-const MAX_PAGES = 100;
 
-/** A bucket of a store with the API of S3, by requests that have its name in their path, as all such stores take them. */
+/** A bucket of an S3-compatible store. */
 export class S3Store implements BackupStore {
   readonly #target: Extract<BackupTarget, { kind: 's3' }>;
-  readonly #secrets: S3Secrets;
+  readonly #secrets: StoreSecrets;
   readonly #deps: S3Deps;
 
-  constructor(target: Extract<BackupTarget, { kind: 's3' }>, secrets: S3Secrets, deps: S3Deps) {
+  constructor(target: Extract<BackupTarget, { kind: 's3' }>, secrets: StoreSecrets, deps: S3Deps) {
     this.#target = target;
     this.#secrets = secrets;
     this.#deps = deps;
@@ -51,19 +58,22 @@ export class S3Store implements BackupStore {
     try {
       const file = await open(path, 'wx', 0o600);
       const hash = createHash('sha256');
+      // A bucket with Object Lock rejects uploads without a checksum header. Content-MD5 is the oldest of them.
+      const md5 = createHash('md5');
       let length = 0;
       try {
         for await (const part of parts) {
           signal.throwIfAborted();
           hash.update(part);
+          md5.update(part);
           length += part.length;
           await file.writeFile(part);
         }
       } finally {
         await file.close();
       }
-      const body = { path, length, hash: hash.digest('hex') };
-      await this.#ask('PUT', `${this.#target.prefix}${name}`, {}, signal, body);
+      const body = { path, length, hash: hash.digest('hex'), md5: md5.digest('base64') };
+      await this.#request({ method: 'PUT', key: `${this.#target.prefix}${name}`, body }, signal);
       return length;
     } finally {
       await rm(path, { force: true });
@@ -71,53 +81,56 @@ export class S3Store implements BackupStore {
   }
 
   async list(start: string, signal: AbortSignal): Promise<string[]> {
-    const prefix = `${this.#target.prefix}${start}`;
-    const names: string[] = [];
-    let next: string | undefined;
-    for (let page = 0; page < MAX_PAGES; page++) {
-      const { text } = await this.#ask(
-        'GET',
-        '',
-        { 'list-type': '2', prefix, ...(next !== undefined && { 'continuation-token': next }) },
-        signal,
-      );
-      for (const [, key = ''] of text.matchAll(/<Key>([^<]*)<\/Key>/g)) {
-        names.push(unescaped(key).slice(this.#target.prefix.length));
-      }
-      next = elementOf(text, 'NextContinuationToken');
-      if (next === undefined) break;
-    }
-    return names;
+    const { prefix } = this.#target;
+    const keys = await listKeys(
+      `${prefix}${start}`,
+      async (query) => (await this.#request({ method: 'GET', query }, signal)).text,
+    );
+    return keys.map((key) => key.slice(prefix.length));
   }
 
-  async remove(name: string, signal: AbortSignal): Promise<void> {
-    await this.#ask('DELETE', `${this.#target.prefix}${name}`, {}, signal);
+  async remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'> {
+    const key = `${this.#target.prefix}${name}`;
+    const tolerates = (response: S3Response) =>
+      isLocked(response) || errorText(response).startsWith('NoSuchKey');
+    const response = await this.#request({ method: 'DELETE', key, tolerates }, signal);
+    return isLocked(response) ? 'locked' : 'removed';
   }
 
-  async #ask(
-    method: string,
-    key: string,
-    query: Readonly<Record<string, string>>,
+  async #request(
+    { method, key, query = {}, body, tolerates }: S3Request,
     signal: AbortSignal,
-    body?: Body,
-  ): Promise<Answer> {
+  ): Promise<S3Response> {
     const { access, clock } = this.#deps;
-    const { endpoint, region, bucket } = this.#target;
-    const address = addressOf(endpoint);
+    const { endpoint, region, bucket, virtualHosted } = this.#target;
+    const url = new URL(endpoint);
+    if (virtualHosted && !url.hostname.startsWith(`${bucket}.`)) {
+      url.hostname = `${bucket}.${url.hostname}`;
+    }
+    // A name without dots, such as the name of a service, has no DNS records for its buckets.
+    const address = addressOf(endpoint.hostname.includes('.') ? url : endpoint);
     let known: Credentials | undefined;
     try {
-      const { caSecret } = this.#secrets;
-      const keys = s3Keys(this.#secret(this.#secrets.credentialsSecret));
+      const { caSecret, credentialsSecret, credentialsProfile } = this.#secrets;
+      const keys = s3Keys(this.#secret(credentialsSecret), credentialsProfile);
       // The key is hidden in what is told of an error, should a server repeat it.
       known = {
         ...access.credentials(SourceAuth.fromPartial({ caSecret })),
         password: keys.secret,
         token: keys.sessionToken,
       };
-      const bodyHash = body?.hash ?? EMPTY_HASH;
-      const path = `/${bucket}${key === '' ? '' : `/${key}`}`;
-      const request = { method, host: endpoint.host, path, query, bodyHash, atMs: clock.now() };
-      const { target, headers } = signed({ service: 's3', ...request }, region, keys);
+      const segments = [...(virtualHosted ? [] : [bucket]), ...(key === undefined ? [] : [key])];
+      const request = {
+        service: 's3',
+        method,
+        host: url.host,
+        path: `/${segments.join('/')}`,
+        query,
+        headers: body === undefined ? {} : { 'content-md5': body.md5 },
+        bodyHash: body?.hash ?? EMPTY_HASH,
+        atMs: clock.now(),
+      };
+      const { target, headers } = signed(request, region, keys);
       const dial = await access.dial(address);
       const isTls = endpoint.protocol === 'https:';
       const answer = await send(
@@ -130,12 +143,12 @@ export class S3Store implements BackupStore {
           signal,
           agent: false,
           headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
-          ...(isTls ? tlsOptions(dial.serverName, known) : {}),
+          ...(isTls ? tlsOptions(addressOf(url).host, known) : {}),
         },
         body,
       );
-      if (answer.status < 200 || answer.status > 299) throw refusal(answer);
-      return answer;
+      if ((answer.status >= 200 && answer.status <= 299) || tolerates?.(answer)) return answer;
+      throw refusal(answer);
     } catch (error) {
       throw sourceError(error, address, known, access.hintFor(address));
     }
@@ -152,9 +165,9 @@ async function send(
   isTls: boolean,
   options: RequestOptions,
   body: Body | undefined,
-): Promise<Answer> {
+): Promise<S3Response> {
   const { request } = isTls ? await import('node:https') : await import('node:http');
-  const { promise, resolve, reject } = Promise.withResolvers<Answer>();
+  const { promise, resolve, reject } = Promise.withResolvers<S3Response>();
   const sent = request(options);
   sent.setTimeout(SILENT_MOST_MS, () => sent.destroy(new Error('it does not go on')));
   sent.once('error', reject);
@@ -179,24 +192,8 @@ async function textOf(answer: IncomingMessage): Promise<string> {
   return Buffer.concat(parts).toString();
 }
 
-function refusal({ status, text }: Answer): ShoalError {
-  const why = [elementOf(text, 'Code'), elementOf(text, 'Message')].filter(Boolean).join(': ');
+function refusal(response: S3Response): ShoalError {
+  const why = errorText(response);
   const more = why === '' ? '' : ` (${why.slice(0, 300)})`;
-  return new ShoalError('failed-precondition', `it answers with status ${status}${more}`);
-}
-
-function elementOf(xml: string, name: string): string | undefined {
-  const found = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
-  return found === undefined ? undefined : unescaped(found);
-}
-
-const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', quot: '"', apos: "'" };
-
-function unescaped(text: string): string {
-  return text
-    .replace(/&(lt|gt|quot|apos);/g, (_, name: string) => ENTITIES[name] ?? '')
-    .replace(/&#(?:x([0-9a-fA-F]+)|(\d+));/g, (_, hex?: string, decimal?: string) =>
-      String.fromCodePoint(hex === undefined ? Number(decimal) : Number.parseInt(hex, 16)),
-    )
-    .replaceAll('&amp;', '&');
+  return new ShoalError('failed-precondition', `it answers with status ${response.status}${more}`);
 }

@@ -3,6 +3,7 @@ import { AccessControl } from '../../../manager/access/access-control.ts';
 import { callerOf } from '../../../manager/access/callers.ts';
 import type { Secrets } from '../../../manager/access/deps.ts';
 import { PROVIDER_LABEL, ProviderSignIn } from '../../../manager/access/provider.ts';
+import { unknownFeature } from '../../../manager/model/features.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Claim } from '../../../shared/access/claim.ts';
 import { type ErrorCode, isShoalError } from '../../../shared/errors.ts';
@@ -24,8 +25,8 @@ const secrets: Secrets = {
 const manager = (features: string[], id = 'm') =>
   nodeFixture({ id, spec: { role: NodeRole.MANAGER }, description: { hostname: id, features } });
 
-async function setUp() {
-  const fixture = await storeFixture({ node: [manager(['users'])] });
+async function setUp(features = ['users']) {
+  const fixture = await storeFixture({ node: [manager(features)] });
   const claims: { now: Record<string, unknown> } = { now: {} };
   const client = {
     begin: async () => ({ url: '', state: '' }),
@@ -149,7 +150,7 @@ test('a password begins a session, which ends by signing out, in time, and with 
   await the.access.signOut(first.secret);
   t.true(has('unauthenticated')(await t.throwsAsync(() => identify(first.secret))));
   const second = await the.byPassword('ann', 'correct horse');
-  await the.access.updateUser({ user: 'ann', password: 'battery staple' });
+  await the.access.updateUser({ user: 'ann', password: 'battery staple', unbind: false });
   t.true(has('unauthenticated')(await t.throwsAsync(() => identify(second.secret))));
   const third = await the.byPassword('ann', 'battery staple');
   await the.clock.advance(12 * 3_600_000);
@@ -202,6 +203,61 @@ test('groups of the provider make users, and say at each sign-in what they may',
   t.deepEqual(await enter({ groups: 'platform' }), ['admin', []]);
   t.is(the.store.byName('user', 'ann')?.meta?.version, version, 'the same rights are no change');
   t.regex(await refused({ groups: [] }), /none of your groups/);
+});
+
+async function withProvider(features: string[], more: object = {}) {
+  const the = await setUp(features);
+  const settings = { issuer: 'https://a.example', 'client-id': 'shoal', claim: 'name', ...more };
+  const data = Buffer.from(JSON.stringify(settings));
+  const spec = { name: 'p', labels: { [PROVIDER_LABEL]: '' }, data };
+  await the.writer.write([createAction('config', configFixture({ id: 'p', spec }))]);
+  await the.add('ann');
+  const enter = (claims: object) => {
+    the.claims.now = { iss: 'https://a.example', sub: '1', name: 'ann', ...claims };
+    return the.signIn({ $case: 'provider', value: { url: '', state: '' } });
+  };
+  return { ...the, enter, account: () => the.store.byName('user', 'ann')?.providerAccount };
+}
+
+const BINDING = ['users', 'provider-accounts'];
+
+test('a user is bound to issuer and subject at the next sign-in, until an admin unbinds it', async (t) => {
+  const the = await withProvider(BINDING);
+  const { secret } = await the.enter({});
+  t.deepEqual(the.account(), { issuer: 'https://a.example', subject: '1' });
+  t.regex(unknownFeature(the.store, ['users']) ?? '', /OpenID Connect accounts/);
+  await the.access.updateUser({ user: 'ann', unbind: false });
+  for (const other of [{ sub: '2' }, { iss: 'https://b.example' }]) {
+    await t.throwsAsync(the.enter(other), { message: /shoal user unbind ann/ });
+  }
+  await the.access.updateUser({ user: 'ann', unbind: true });
+  await t.throwsAsync(the.access.identify({ kind: 'session', secret }));
+  await the.enter({ sub: '2' });
+  await t.throwsAsync(the.enter({}), { message: /bound to another account/ });
+});
+
+test('a bound account keeps its user when its name claim changes', async (t) => {
+  const the = await withProvider(BINDING);
+  await the.add('root', { role: 'admin' });
+  await the.enter({});
+  for (const name of ['root', 'ann-married'])
+    t.is((await the.enter({ name })).identity?.name, 'ann');
+});
+
+test('the groups of another account do not change a bound user', async (t) => {
+  const groups = ['viewer', 'admin'].map((role) => ({ group: role, role }));
+  const the = await withProvider(BINDING, { groups });
+  await the.enter({ groups: ['viewer'] });
+  await t.throwsAsync(the.enter({ sub: '2', groups: ['admin'] }), { message: /another account/ });
+  t.is(the.store.byName('user', 'ann')?.spec?.role, 'viewer');
+  await the.enter({ sub: '2', name: 'ben', groups: ['admin'] });
+  t.is(the.store.byName('user', 'ben')?.providerAccount?.subject, '2');
+});
+
+test('users sign in without being bound while a manager has an earlier version', async (t) => {
+  const the = await withProvider(['users']);
+  t.is((await the.enter({})).identity?.name, 'ann');
+  t.is(the.account(), undefined);
 });
 
 test('a wrong password, an unknown name and a user without password are refused alike', async (t) => {
@@ -301,6 +357,10 @@ test('a new role does not keep what the old one had', async (t) => {
   await the.add('ann', { role: 'admin' });
   t.true(the.of({ name: 'ann' }).mayUseHosts);
   const stored = the.store.byName('user', 'ann')?.spec;
-  await the.access.updateUser({ user: 'ann', spec: { ...stored, role: 'viewer' } as UserSpec });
+  await the.access.updateUser({
+    user: 'ann',
+    spec: { ...stored, role: 'viewer' } as UserSpec,
+    unbind: false,
+  });
   t.false(the.of({ name: 'ann' }).mayUseHosts);
 });

@@ -1,11 +1,16 @@
 // Sign-in by OpenID Connect, with a certified provider on loopback.
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { oidcClient } from '../../../manager/access/io/oidc-client.ts';
 import { PROVIDER_LABEL, ProviderSignIn, parseProvider } from '../../../manager/access/provider.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { User } from '../../../shared/gen/shoal/v1/objects.ts';
 import { configFixture, secretFixture } from '../../support/objects.ts';
-import { CLIENT, LoopbackProvider, REDIRECT_URL } from '../../support/oidc-provider.ts';
+import {
+  CLIENT,
+  LoopbackProvider,
+  type ProviderOptions,
+  REDIRECT_URL,
+} from '../../support/oidc-provider.ts';
 import { storeFixture } from '../../support/store.ts';
 
 async function setUp(issuer: string, more: object = {}) {
@@ -56,6 +61,59 @@ test('another claim may name the user', async (t) => {
   t.is((await signIn.finish({ url: await provider.visit(url), state })).name, 'ben');
 });
 
+async function started(t: ExecutionContext, options: ProviderOptions, settings: object = {}) {
+  const provider = await LoopbackProvider.start(options);
+  t.teardown(() => provider.stop());
+  const signIn = await setUp(provider.issuer, settings);
+  const enter = async () => {
+    const { url, state } = await signIn.begin(REDIRECT_URL);
+    return await signIn.finish({ url: await provider.visit(url), state });
+  };
+  return { provider, enter };
+}
+
+const [BASIC, POST] = ['client_secret_basic', 'client_secret_post'] as const;
+const CLIENT_AUTH: readonly [string, ProviderOptions, object, string[]][] = [
+  ['supports only Basic', { advertised: [BASIC], registered: BASIC }, {}, [BASIC]],
+  ['supports only POST', { advertised: [POST], registered: POST }, {}, [POST]],
+  ['restricts the client to POST', { registered: POST }, {}, [POST]],
+  ['restricts the client to Basic', { registered: BASIC }, {}, [POST, BASIC]],
+  ['is configured with client-auth', { registered: BASIC }, { 'client-auth': BASIC }, [BASIC]],
+];
+for (const [title, options, settings, requests] of CLIENT_AUTH) {
+  test(`the client authenticates to a provider that ${title}`, async (t) => {
+    const { provider, enter } = await started(t, options, settings);
+    t.deepEqual((await enter()).account, { issuer: provider.issuer, subject: 'person-1' });
+    t.deepEqual(provider.tokenRequests, requests);
+  });
+}
+
+test('a rejected client is reported with the error code of the provider', async (t) => {
+  const { enter } = await started(t, { registered: BASIC }, { 'client-auth': POST });
+  await t.throwsAsync(enter, { message: /did not confirm.*\(invalid_client\)/ });
+});
+
+for (const idTokenClaims of [[], ['email'], ['email', 'email_verified'], ['email', 'groups']]) {
+  test(`UserInfo completes an ID token with the claims [${idTokenClaims}]`, async (t) => {
+    const groups = [{ group: 'platform', role: 'admin' }];
+    const { enter } = await started(t, { idTokenClaims }, { groups });
+    t.like(await enter(), { name: 'ann@example.org', rights: { role: 'admin' } });
+  });
+}
+
+test('UserInfo verifies only the address and the subject of the ID token', async (t) => {
+  const { provider, enter } = await started(t, { idTokenClaims: ['email'] });
+  const claims = { sub: 'person-1', email: 'ann@example.org', email_verified: 'true' };
+  provider.userInfo = claims;
+  t.is((await enter()).name, 'ann@example.org');
+  provider.userInfo = { ...claims, email_verified: 'false' };
+  await t.throwsAsync(enter, { message: /has not verified/ });
+  provider.userInfo = { ...claims, email: 'eve@example.org' };
+  await t.throwsAsync(enter, { message: /has not verified/ });
+  provider.userInfo = { ...claims, sub: 'person-2' };
+  await t.throwsAsync(enter, { message: /did not confirm/ });
+});
+
 test('without a provider there is no page to go to', async (t) => {
   const { store } = await storeFixture();
   t.deepEqual(await new ProviderSignIn(store, oidcClient).begin(REDIRECT_URL), {
@@ -69,6 +127,7 @@ const WRONG: readonly [string, RegExp][] = [
   ['', /not valid JSON/],
   ['[]', /JSON object/],
   ['{}', /issuer/],
+  ['{"issuer":"https://l.example","client-id":"a","client-auth":"jwt"}', /client-auth: use/],
   ['{"issuer":"x","client-id":"a"}', /issuer: use an address/],
   ['{"issuer":"http://login.example","client-id":"a"}', /issuer: use https/],
   ['{"issuer":"https://login.example"}', /client-id/],

@@ -1,7 +1,8 @@
 import test from 'ava';
 import { nextBackup, RETRY_MS } from '../../../manager/backups/due.ts';
 import { backupName, expired } from '../../../manager/backups/names.ts';
-import { backupPassphrase, backupTarget, s3Keys } from '../../../manager/model/backup-target.ts';
+import { backupPassphrase, backupTarget } from '../../../manager/model/backup-target.ts';
+import { s3Keys } from '../../../manager/model/s3-keys.ts';
 import { BackupSchedule, BackupStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 
 const at = (text: string) => Date.parse(`2026-05-${text}Z`);
@@ -105,6 +106,9 @@ test('backupTarget() knows folders and buckets', (t) => {
     [{ target: 'backups' }, /absolute path/],
     [{ target: '/a/../etc' }, /absolute path/],
     [{ target: '/a', region: 'x' }, /no region/],
+    [{ target: '/a', credentialsProfile: 'work' }, /only to S3 targets/],
+    [{ ...s3, endpoint: 'http://10.0.0.1:9000', virtualHosted: true }, /not an IP address/],
+    [{ ...s3, endpoint: 'http://[::1]:9000', virtualHosted: true }, /not an IP address/],
     [{ target: 's3://my-bucket' }, /needs its endpoint/],
     [{ ...s3, target: 's3://My_Bucket' }, /name of a bucket/],
     [{ ...s3, endpoint: 'https://s3.example/my-bucket' }, /has a path/],

@@ -9,11 +9,11 @@ import { runBackups } from '../../../manager/backups/runner.ts';
 import { managerMetrics } from '../../../manager/control/metrics.ts';
 import { eventsOf } from '../../../manager/events/cloud-event.ts';
 import { UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
-import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
+import { BackupSchedule, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
-import { secretFixture } from '../../support/objects.ts';
+import { nodeFixture, secretFixture } from '../../support/objects.ts';
 import { soon } from '../autoscaler/sources/support/servers.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
@@ -99,4 +99,24 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
   await t.throwsAsync(set({ ...none, requests: 2 }), { message: /none are set up/ });
   stop.abort();
   await ended;
+});
+
+test('S3 options are rejected while a manager of an earlier version would drop them', async (t) => {
+  const keys = secretFixture({ spec: { name: 'keys', data: Buffer.from('ID:KEY') } });
+  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'old' } });
+  const { control, store } = await controlFixture({ secret: [KEY, keys], node: [old] });
+  const set = (virtualHosted: boolean) => {
+    const { spec, meta } = store.cluster() ?? {};
+    const backupSchedule = {
+      target: 's3://backups',
+      endpoint: 'https://s3.example',
+      passphraseSecret: 'key',
+      credentialsSecret: 'keys',
+      virtualHosted,
+    };
+    const request = { version: meta?.version ?? 0, spec: { ...spec, backupSchedule } };
+    return control.updateCluster(UpdateClusterRequest.fromPartial(request));
+  };
+  await set(false);
+  await t.throwsAsync(set(true), { message: /manager old .* virtual-hosted addressing/ });
 });

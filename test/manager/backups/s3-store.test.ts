@@ -43,10 +43,12 @@ test('signed() gives the signature of the example of AWS', (t) => {
 /** A store with one bucket, which lists one name a page and takes signed requests only. */
 async function s3Server(t: ExecutionContext) {
   const objects = new Map<string, Buffer>();
+  const hostedRequests: string[] = [];
   const server = createServer(async (request, response) => {
     const body = await buffer(request);
     const url = new URL(request.url ?? '', 'http://s3');
     const time = String(request.headers['x-amz-date']);
+    const md5 = createHash('md5').update(body).digest('base64');
     const expected = signed(
       {
         service: 's3',
@@ -54,6 +56,7 @@ async function s3Server(t: ExecutionContext) {
         host: request.headers.host ?? '',
         path: decodeURIComponent(url.pathname),
         query: Object.fromEntries(url.searchParams),
+        headers: request.method === 'PUT' ? { 'content-md5': md5 } : {},
         bodyHash: createHash('sha256').update(body).digest('hex'),
         atMs: Date.parse(time.replace(/^(....)(..)(..T..)(..)/, '$1-$2-$3:$4:')),
       },
@@ -68,10 +71,15 @@ async function s3Server(t: ExecutionContext) {
       refuse(403, 'SignatureDoesNotMatch', `not with ${KEYS.secret}`);
       return;
     }
-    const [, bucket, ...rest] = decodeURIComponent(url.pathname).split('/');
+    const hosted = /^(.*)\.localhost:/.exec(request.headers.host ?? '')?.slice(1) ?? [];
+    const [bucket, ...rest] = [...hosted, ...decodeURIComponent(url.pathname).split('/').slice(1)];
+    if (hosted.length > 0) hostedRequests.push(`${request.method} ${url.pathname}`);
     const key = rest.join('/');
     if (bucket !== 'shoal') refuse(404, 'NoSuchBucket', 'The bucket &quot;x&quot; does not exist');
     else if (request.method === 'PUT') response.end(objects.set(key, body) && '');
+    else if (key === 'locked') refuse(403, 'AccessDenied', 'object protected by object lock');
+    else if (key === 'denied') refuse(403, 'AccessDenied', 'Access Denied');
+    else if (key === 'missing') refuse(404, 'NoSuchKey', 'The specified key does not exist.');
     else if (request.method === 'DELETE') response.writeHead(objects.delete(key) ? 204 : 404).end();
     else {
       const prefix = url.searchParams.get('prefix') ?? '';
@@ -87,31 +95,63 @@ async function s3Server(t: ExecutionContext) {
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
-  return { objects, endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  return {
+    objects,
+    hostedRequests,
+    endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+  };
 }
 
 async function* parts(...texts: string[]): AsyncGenerator<Uint8Array> {
   for (const text of texts) yield Buffer.from(text);
 }
 
-test('an S3 store takes, lists and removes backups, and says why it does not', async (t) => {
-  const { objects, endpoint } = await s3Server(t);
+async function setUp(t: ExecutionContext) {
+  const server = await s3Server(t);
   const folder = await mkdtemp(join(tmpdir(), 'shoal-s3-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const secret = (name: string, text: string) =>
     secretFixture({ spec: { name, data: Buffer.from(text) } });
+  const profile = (name: string, key: string) =>
+    `[${name}]\naws_access_key_id=${KEYS.id}\naws_secret_access_key=${key}\n`;
   const { store } = await storeFixture({
-    secret: [secret('keys', `${KEYS.id}:${KEYS.secret}\n`), secret('wrong', 'AKID:other')],
+    secret: [
+      secret('keys', `${KEYS.id}:${KEYS.secret}\n`),
+      secret('wrong', 'AKID:other'),
+      secret('file', profile('default', 'other') + profile('work', KEYS.secret)),
+    ],
   });
-  const open = (target: string, credentialsSecret = 'keys', url = endpoint) =>
-    backupStoreOpener(
-      store,
-      systemClock,
-      join(folder, 'partial'),
-    )(backupTarget(BackupSchedule.fromPartial({ target, endpoint: url, region: 'eu-1' })), {
-      credentialsSecret,
-      caSecret: '',
-    });
+  const opener = backupStoreOpener(store, systemClock, join(folder, 'partial'));
+  const open = (target: string, credentialsSecret = 'keys', more: Partial<BackupSchedule> = {}) => {
+    const given = { target, credentialsSecret, endpoint: server.endpoint, region: 'eu-1', ...more };
+    const schedule = BackupSchedule.fromPartial(given);
+    return opener(backupTarget(schedule), schedule);
+  };
+  return { ...server, folder, open };
+}
+
+test('an S3 store addresses its bucket by host name, with the keys of a profile', async (t) => {
+  const { open, endpoint, hostedRequests } = await setUp(t);
+  const files = open('s3://shoal/dir', 'file', {
+    endpoint: endpoint.replace('127.0.0.1', 'localhost'),
+    virtualHosted: true,
+    credentialsProfile: 'work',
+  });
+  await files.put('one', parts('x'), never);
+  t.deepEqual(await files.list('', never), ['one']);
+  t.is(await files.remove('one', never), 'removed');
+  t.deepEqual(hostedRequests, ['PUT /dir/one', 'GET /', 'DELETE /dir/one']);
+});
+
+test('an S3 store distinguishes a locked backup from a denied deletion', async (t) => {
+  const files = (await setUp(t)).open('s3://shoal');
+  t.is(await files.remove('locked', never), 'locked');
+  t.is(await files.remove('missing', never), 'removed');
+  await t.throwsAsync(files.remove('denied', never), { message: /403 \(AccessDenied/ });
+});
+
+test('an S3 store takes, lists and removes backups, and says why it does not', async (t) => {
+  const { objects, folder, open } = await setUp(t);
   const files = open("s3://shoal/of a&b's");
   t.is(await files.put('one', parts('first ', 'part'), never), 10);
   await files.put('two', parts(), never);

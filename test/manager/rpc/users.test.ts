@@ -67,7 +67,11 @@ test('the manager judges by its own copy of the users, whatever the host says of
     has('permission-denied')(await t.throwsAsync(() => the.control.by(claimed).create(object))),
   );
   t.true(has('permission-denied')(await t.throwsAsync(() => the.access.by(claimed).list())));
-  await the.people.updateUser({ user: 'vic', spec: { ...specOf('vic'), role: 'operator' } });
+  await the.people.updateUser({
+    user: 'vic',
+    spec: { ...specOf('vic'), role: 'operator' },
+    unbind: false,
+  });
   await the.control.by(viewer).create(object);
   const { lines } = await the.people.audit(AuditQuery.fromPartial({ who: 'vic' }));
   t.deepEqual(

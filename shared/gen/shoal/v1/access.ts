@@ -110,7 +110,11 @@ export interface UpdateUserRequest {
     | UserSpec
     | undefined;
   /** Absent: as before; empty: none any more. */
-  password?: string | undefined;
+  password?:
+    | string
+    | undefined;
+  /** Removes the binding to an OpenID Connect account and ends the user's sessions. */
+  unbind: boolean;
 }
 
 export interface RemoveUserRequest {
@@ -1076,7 +1080,7 @@ export const CreateUserRequest: MessageFns<CreateUserRequest> = {
 };
 
 function createBaseUpdateUserRequest(): UpdateUserRequest {
-  return { user: "", spec: undefined, password: undefined };
+  return { user: "", spec: undefined, password: undefined, unbind: false };
 }
 
 export const UpdateUserRequest: MessageFns<UpdateUserRequest> = {
@@ -1089,6 +1093,9 @@ export const UpdateUserRequest: MessageFns<UpdateUserRequest> = {
     }
     if (message.password !== undefined) {
       writer.uint32(26).string(message.password);
+    }
+    if (message.unbind !== false) {
+      writer.uint32(32).bool(message.unbind);
     }
     return writer;
   },
@@ -1130,6 +1137,14 @@ export const UpdateUserRequest: MessageFns<UpdateUserRequest> = {
             message.password = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.unbind = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1150,6 +1165,7 @@ export const UpdateUserRequest: MessageFns<UpdateUserRequest> = {
     message.user = object.user ?? "";
     message.spec = (object.spec !== undefined && object.spec !== null) ? UserSpec.fromPartial(object.spec) : undefined;
     message.password = object.password ?? undefined;
+    message.unbind = object.unbind ?? false;
     return message;
   },
 };

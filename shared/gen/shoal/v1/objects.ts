@@ -842,6 +842,10 @@ export interface BackupSchedule {
   keepForMs: number;
   /** Another number than before asks for a backup at once. */
   requests: number;
+  /** Profile to use in `credentials_secret`. Empty selects the default profile. */
+  credentialsProfile: string;
+  /** Puts the bucket name in the host name of S3 requests instead of in their path. */
+  virtualHosted: boolean;
 }
 
 /** What became of them; written by the leader. */
@@ -1019,6 +1023,14 @@ export interface User {
     | undefined;
   /** By scrypt, with its salt and cost; empty: no password. Never leaves the managers. */
   passwordHash: string;
+  /** The only OpenID Connect account that can sign in as this user. Set at the first sign-in through the provider. */
+  providerAccount?: ProviderAccount | undefined;
+}
+
+/** The `iss` and `sub` claims of an ID token, which together identify an account permanently. */
+export interface ProviderAccount {
+  issuer: string;
+  subject: string;
 }
 
 /** Secret by which a user is known: of a token, of a session in the browser, or of a link that begins one. */
@@ -9227,6 +9239,8 @@ function createBaseBackupSchedule(): BackupSchedule {
     keepCount: 0,
     keepForMs: 0,
     requests: 0,
+    credentialsProfile: "",
+    virtualHosted: false,
   };
 }
 
@@ -9264,6 +9278,12 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     if (message.requests !== 0) {
       writer.uint32(88).uint32(message.requests);
+    }
+    if (message.credentialsProfile !== "") {
+      writer.uint32(98).string(message.credentialsProfile);
+    }
+    if (message.virtualHosted !== false) {
+      writer.uint32(104).bool(message.virtualHosted);
     }
     return writer;
   },
@@ -9369,6 +9389,22 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.requests = reader.uint32();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.credentialsProfile = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.virtualHosted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9397,6 +9433,8 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     message.keepCount = object.keepCount ?? 0;
     message.keepForMs = object.keepForMs ?? 0;
     message.requests = object.requests ?? 0;
+    message.credentialsProfile = object.credentialsProfile ?? "";
+    message.virtualHosted = object.virtualHosted ?? false;
     return message;
   },
 };
@@ -10861,7 +10899,7 @@ export const UserSpec: MessageFns<UserSpec> = {
 };
 
 function createBaseUser(): User {
-  return { id: "", meta: undefined, spec: undefined, passwordHash: "" };
+  return { id: "", meta: undefined, spec: undefined, passwordHash: "", providerAccount: undefined };
 }
 
 export const User: MessageFns<User> = {
@@ -10877,6 +10915,9 @@ export const User: MessageFns<User> = {
     }
     if (message.passwordHash !== "") {
       writer.uint32(34).string(message.passwordHash);
+    }
+    if (message.providerAccount !== undefined) {
+      ProviderAccount.encode(message.providerAccount, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -10926,6 +10967,14 @@ export const User: MessageFns<User> = {
             message.passwordHash = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.providerAccount = ProviderAccount.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10947,6 +10996,76 @@ export const User: MessageFns<User> = {
     message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
     message.spec = (object.spec !== undefined && object.spec !== null) ? UserSpec.fromPartial(object.spec) : undefined;
     message.passwordHash = object.passwordHash ?? "";
+    message.providerAccount = (object.providerAccount !== undefined && object.providerAccount !== null)
+      ? ProviderAccount.fromPartial(object.providerAccount)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseProviderAccount(): ProviderAccount {
+  return { issuer: "", subject: "" };
+}
+
+export const ProviderAccount: MessageFns<ProviderAccount> = {
+  encode(message: ProviderAccount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.issuer !== "") {
+      writer.uint32(10).string(message.issuer);
+    }
+    if (message.subject !== "") {
+      writer.uint32(18).string(message.subject);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProviderAccount {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProviderAccount();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.issuer = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ProviderAccount>): ProviderAccount {
+    return ProviderAccount.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProviderAccount>): ProviderAccount {
+    const message = createBaseProviderAccount();
+    message.issuer = object.issuer ?? "";
+    message.subject = object.subject ?? "";
     return message;
   },
 };

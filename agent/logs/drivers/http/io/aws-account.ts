@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
+import { awsProfiles } from '../../../../../shared/aws-profiles.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { AwsKeys } from '../../../../../shared/io/aws-signature.ts';
 import { readTextFile } from '../../../../../shared/io/text-file.ts';
 import { textOf } from '../../../../../shared/json-fields.ts';
 import { below } from '../addresses.ts';
-import { awsProfile } from '../aws-profile.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
 import type { Answer } from './exchange.ts';
@@ -78,14 +78,11 @@ async function findRegion(host: CloudHost): Promise<Lease<string>> {
 
 async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string, string>> {
   const name = env.AWS_PROFILE || 'default';
-  const read = async (path: string, section: string) =>
-    existsSync(path) ? awsProfile((await readTextFile(path)).text, section) : [];
+  const read = async (path: string) =>
+    existsSync(path) ? (awsProfiles((await readTextFile(path)).text).get(name) ?? []) : [];
   return new Map([
-    ...(await read(
-      env.AWS_CONFIG_FILE || `${home}/.aws/config`,
-      name === 'default' ? name : `profile ${name}`,
-    )),
-    ...(await read(env.AWS_SHARED_CREDENTIALS_FILE || `${home}/.aws/credentials`, name)),
+    ...(await read(env.AWS_CONFIG_FILE || `${home}/.aws/config`)),
+    ...(await read(env.AWS_SHARED_CREDENTIALS_FILE || `${home}/.aws/credentials`)),
   ]);
 }
 

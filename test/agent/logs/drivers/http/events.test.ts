@@ -1,5 +1,4 @@
 import test from 'ava';
-import { awsProfile } from '../../../../../agent/logs/drivers/http/aws-profile.ts';
 import {
   AWS_EVENT_BYTES,
   awsBatches,
@@ -48,19 +47,6 @@ test('joined events keep every byte and their limit, wherever a read ends', (t) 
         given.map(([text, partial]) => (partial ? text : `${text}\n`)).join(''),
       );
       t.true(events(cut).every(({ length }) => length <= 20));
-    }),
-  );
-});
-
-test('awsProfile() finds its section after any text', (t) => {
-  fc.assert(
-    fc.property(fc.array(fc.string()), fc.base64String(), (noise, value) => {
-      t.is(
-        awsProfile([...noise, '[mine]', `Key = ${value}`, '[b]', 'key=no'].join('\n'), 'mine').get(
-          'key',
-        ),
-        value,
-      );
     }),
   );
 });
