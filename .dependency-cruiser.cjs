@@ -42,6 +42,13 @@ module.exports = {
       to: { path: '^(test|deploy)/' },
     },
     {
+      // Covers lazy imports. test/deploy/dependencies.test.ts checks that every dependency is in the packages.
+      name: 'programs-import-only-dependencies',
+      severity: 'error',
+      from: { path: '^(shared|manager|agent|cli|web)/' },
+      to: { dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'] },
+    },
+    {
       name: 'io-at-the-edge',
       severity: 'error',
       from: { path: '^(shared|manager|agent|cli)/', pathNot: edge },

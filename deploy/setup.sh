@@ -120,6 +120,8 @@ if [ ! -d /run/systemd/system ]; then
   exit 0
 fi
 wanted=$(sh deploy/systemd/unit.sh "$root")
+# The Debian package ships the same unit. A copy in /etc would hide later versions of it and survive a purge.
+if [ ! -e "$unit" ] && [ "$wanted" = "$(cat /lib/systemd/system/shoald.service 2>/dev/null)" ]; then unit=/lib/systemd/system/shoald.service; fi
 if [ "$wanted" != "$(cat "$unit" 2>/dev/null)" ]; then
   printf '%s\n' "$wanted" >"$unit"
   systemctl daemon-reload

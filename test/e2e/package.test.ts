@@ -1,13 +1,16 @@
 // The package as users install it: packed, installed into an empty folder with a blank in its name, a host and a
 // service run from there. The machine's own PATH is used: nothing of this checkout helps.
-import { execFile } from 'node:child_process';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { COMMANDS } from '../../cli/commands/all.ts';
 import { IMAGE, PAGE, until } from './support/cluster.ts';
+import { COMMAND_RUNS, INPUT_FILES } from './support/package-commands.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const NAME = 'e2e-pkg';
@@ -19,6 +22,9 @@ const ENV = {
 
 let folder = '';
 let prefix = '';
+/** Directory with the files of the Debian package. */
+let unpacked = '';
+let socket = '';
 const run = async (file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) => {
   const options = { cwd: ROOT, env: { ...ENV, ...env }, maxBuffer: 1 << 24, timeout: 500_000 };
   return (await promisify(execFile)(file, args, options)).stdout;
@@ -39,70 +45,136 @@ test.after.always(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-test('an installed package runs a host with a service, and writes nothing to its folder', async (t) => {
-  t.regex(await shoal(['--version']), /^shoal \d/);
-  t.regex(await run(join(prefix, 'bin/shoald'), ['--version']), /^shoald \d/);
-  const installed = join(folder, 'installed');
-  await writeFile(installed, '');
+test.serial(
+  'an installed package runs a host with a service, and writes nothing to its folder',
+  async (t) => {
+    t.regex(await shoal(['--version']), /^shoal \d/);
+    t.regex(await run(join(prefix, 'bin/shoald'), ['--version']), /^shoald \d/);
+    const installed = join(folder, 'installed');
+    await writeFile(installed, '');
 
-  const up = await shoal(['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME]);
-  const [, address, socket = ''] = up.trim().split(' ');
-  const here = { DOCKER_HOST: socket };
-  const image = join(folder, 'web.tar');
-  await run('sh', [join(ROOT, 'deploy/images/build.sh'), image, IMAGE]);
-  await shoal(['image', 'load', image], here);
-  await shoal(['service', 'create', '--name', 'web', '--publish', '8080:80', IMAGE], here);
-  const page = await until('the service to answer', async () => {
-    const answer = await fetch(`http://${address}:8080${PAGE}`);
-    return answer.ok ? answer.text() : undefined;
-  });
-  t.regex(page, /^Hello from/);
-  const talk = ['--name', 'talk', IMAGE, '--', 'sh', '-c', 'echo from the package; sleep 1000'];
-  await shoal(['service', 'create', ...talk], here);
-  const logs = await until('the output of a container', async () => {
-    const text = await shoal(['service', 'logs', 'talk'], here);
-    return text === '' ? undefined : text;
-  });
-  t.regex(logs, /from the package/);
+    const up = await shoal(['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME]);
+    const [, address, endpoint = ''] = up.trim().split(' ');
+    socket = endpoint;
+    const here = { DOCKER_HOST: socket };
+    const image = join(folder, 'web.tar');
+    await run('sh', [join(ROOT, 'deploy/images/build.sh'), image, IMAGE]);
+    await shoal(['image', 'load', image], here);
+    await shoal(['service', 'create', '--name', 'web', '--publish', '8080:80', IMAGE], here);
+    const page = await until('the service to answer', async () => {
+      const answer = await fetch(`http://${address}:8080${PAGE}`);
+      return answer.ok ? answer.text() : undefined;
+    });
+    t.regex(page, /^Hello from/);
+    const talk = ['--name', 'talk', IMAGE, '--', 'sh', '-c', 'echo from the package; sleep 1000'];
+    await shoal(['service', 'create', ...talk], here);
+    const logs = await until('the output of a container', async () => {
+      const text = await shoal(['service', 'logs', 'talk'], here);
+      return text === '' ? undefined : text;
+    });
+    t.regex(logs, /from the package/);
 
-  const pids = await shoal(['local', 'pids', '--host', 'h1', '--name', NAME]);
-  t.regex(pids, /^shoald \d+$/m);
-  t.regex(pids, /^shoal-manager \d+$/m);
-  t.is(await run('find', [prefix, '-newer', installed]), '');
+    const pids = await shoal(['local', 'pids', '--host', 'h1', '--name', NAME]);
+    t.regex(pids, /^shoald \d+$/m);
+    t.regex(pids, /^shoal-manager \d+$/m);
+    t.is(await run('find', [prefix, '-newer', installed]), '');
+  },
+);
+
+test.serial(
+  'the Debian package has programs that run, manuals, completions and its own settings',
+  async (t) => {
+    const made = join(folder, 'deb');
+    unpacked = join(folder, 'unpacked');
+    const fast = { SHOAL_DEB_COMPRESSION: 'none' };
+    await run('bash', [join(ROOT, 'deploy/debian/build.sh'), '', made], fast);
+    const [name = ''] = await readdir(made);
+    t.regex(name, /^shoal_[0-9.]+_(amd64|arm64)\.deb$/);
+    const deb = join(made, name);
+    await run('dpkg-deb', ['--extract', deb, unpacked]);
+    for (const program of ['shoal', 'shoald']) {
+      t.regex(await run(join(unpacked, 'usr/bin', program), ['--version']), /^shoald? \d/);
+    }
+    t.regex(await run('dpkg-deb', ['--field', deb, 'Depends']), /crun, iproute2, nftables/);
+    const files = await run('find', [unpacked, '-type', 'f', '-printf', '/%P\\n']);
+    for (const path of [
+      '/etc/shoal/shoald.yaml',
+      '/lib/systemd/system/shoald.service',
+      '/usr/share/man/man8/shoald.8.gz',
+      '/usr/share/zsh/vendor-completions/_shoal',
+      '/usr/share/fish/vendor_completions.d/shoal.fish',
+      '/usr/lib/shoal/dist/web/index.html',
+      '/usr/lib/shoal/dist/web/main.js',
+      '/usr/lib/shoal/node_modules/preact/dist/preact.mjs',
+      '/usr/lib/shoal/node_modules/uplot/dist/uPlot.esm.js',
+    ]) {
+      t.true(files.split('\n').includes(path), path);
+    }
+    const completions = join(unpacked, 'usr/share/bash-completion/completions/shoal');
+    const script = `. "$1"; COMP_WORDS=(shoal service au); COMP_CWORD=2; _shoal; echo "\${COMPREPLY[@]}"`;
+    t.is((await run('bash', ['-c', script, 'bash', completions])).trim(), 'autoscale');
+    t.regex(
+      await run('cat', [join(unpacked, 'usr/share/doc/shoal/copyright')]),
+      /==== @grpc\/grpc-js ====/,
+    );
+  },
+);
+
+test.serial('every dependency loads from the Debian package', async (t) => {
+  const lib = join(unpacked, 'usr/lib/shoal');
+  // The packages of the dashboard need a browser, so they are only resolved.
+  const script = `
+    import manifest from './package.json' with { type: 'json' };
+    for (const name of Object.keys(manifest.dependencies).filter((each) => each !== 'node').sort()) {
+      if (!/^(@xterm|uplot)/.test(name)) await import(name);
+      console.log(import.meta.resolve(name));
+    }`;
+  const node = join(lib, 'node_modules/node/bin/node');
+  const options = { cwd: lib, env: ENV };
+  const { stdout } = await promisify(execFile)(
+    node,
+    ['--input-type=module', '-e', script],
+    options,
+  );
+  for (const url of stdout.trim().split('\n')) t.true(fileURLToPath(url).startsWith(lib), url);
 });
 
-test('the Debian package has programs that run, manuals, completions and its own settings', async (t) => {
-  const made = join(folder, 'deb');
-  const unpacked = join(folder, 'unpacked');
-  const fast = { SHOAL_DEB_COMPRESSION: 'none' };
-  await run('bash', [join(ROOT, 'deploy/debian/build.sh'), '', made], fast);
-  const [name = ''] = await readdir(made);
-  t.regex(name, /^shoal_[0-9.]+_(amd64|arm64)\.deb$/);
-  const deb = join(made, name);
-  await run('dpkg-deb', ['--extract', deb, unpacked]);
-  for (const program of ['shoal', 'shoald']) {
-    t.regex(await run(join(unpacked, 'usr/bin', program), ['--version']), /^shoald? \d/);
-  }
-  t.regex(await run('dpkg-deb', ['--field', deb, 'Depends']), /crun, iproute2, nftables/);
-  const files = await run('find', [unpacked, '-type', 'f', '-printf', '/%P\\n']);
-  for (const path of [
-    '/etc/shoal/shoald.yaml',
-    '/lib/systemd/system/shoald.service',
-    '/usr/share/man/man8/shoald.8.gz',
-    '/usr/share/zsh/vendor-completions/_shoal',
-    '/usr/share/fish/vendor_completions.d/shoal.fish',
-    '/usr/lib/shoal/dist/web/index.html',
-    '/usr/lib/shoal/dist/web/main.js',
-    '/usr/lib/shoal/node_modules/preact/dist/preact.mjs',
-    '/usr/lib/shoal/node_modules/uplot/dist/uPlot.esm.js',
-  ]) {
-    t.true(files.split('\n').includes(path), path);
-  }
-  const completions = join(unpacked, 'usr/share/bash-completion/completions/shoal');
-  const script = `. "$1"; COMP_WORDS=(shoal service au); COMP_CWORD=2; _shoal; echo "\${COMPREPLY[@]}"`;
-  t.is((await run('bash', ['-c', script, 'bash', completions])).trim(), 'autoscale');
-  t.regex(
-    await run('cat', [join(unpacked, 'usr/share/doc/shoal/copyright')]),
-    /==== @grpc\/grpc-js ====/,
+test.serial('every command runs from the Debian package, against its daemon', async (t) => {
+  const names = COMMANDS.flatMap((entry) =>
+    'commands' in entry ? entry.commands.map(({ name }) => `${entry.name} ${name}`) : [entry.name],
   );
+  const isCovered = (name: string) =>
+    COMMAND_RUNS.some(([line]) => `${line} `.startsWith(`${name} `));
+  t.deepEqual(
+    names.filter((name) => !isCovered(name)),
+    [],
+    'add the new commands to support/package-commands.ts',
+  );
+
+  const cwd = join(folder, 'work');
+  await mkdir(cwd);
+  for (const [name, text] of Object.entries(INPUT_FILES)) await writeFile(join(cwd, name), text);
+  const program = join(unpacked, 'usr/bin/shoal');
+  const lib = join(unpacked, 'usr/lib/shoal');
+  await run(program, ['local', 'restart', '--host', 'h1', '--name', NAME, '--root', lib]);
+  const env = { ...ENV, DOCKER_HOST: socket };
+  await until('the manager to answer', () => run(program, ['node', 'ls'], env));
+
+  for (const [line, expected, outcome = 'succeeds'] of COMMAND_RUNS) {
+    const args = line.replace('$CLUSTER', NAME).split(' ');
+    const withPaths = args.map((word) => word.replace('$PWD', cwd));
+    const child = spawn(program, withPaths, { cwd, env, stdio: 'pipe', timeout: 120_000 });
+    child.stdin.end();
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on('data', (chunk: Buffer) => {
+        output += chunk;
+        if (outcome === 'keeps running' && expected.test(output)) child.kill();
+      });
+    }
+    const [code] = await once(child, 'close');
+    t.regex(output, expected, line);
+    if (outcome === 'succeeds') t.is(code, 0, `${line}: ${output}`);
+    if (outcome === 'is rejected') t.is(code, 1, `${line}: ${output}`);
+  }
 });

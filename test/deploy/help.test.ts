@@ -1,0 +1,30 @@
+// `setup` and `local` are shell scripts with their own argument handling.
+import { execFile } from 'node:child_process';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+
+const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
+const run = promisify(execFile);
+
+test('shoal local prints help for --help in any position, and creates nothing', async (t) => {
+  const state = await mkdtemp(join(tmpdir(), 'shoal-help-'));
+  t.teardown(() => rm(state, { recursive: true }));
+  const env = { ...process.env, SHOAL_LOCAL_STATE: state };
+  for (const line of ['--help', 'help', 'up --help', 'up --hosts 1 -h', 'exec --host h1 --help']) {
+    const { stdout } = await run(SHOAL, ['local', ...line.split(' ')], { env });
+    t.regex(stdout, /^Usage: shoal local .*--managers.*SHOAL_LOCAL_STATE/s, line);
+  }
+  t.deepEqual(await readdir(state), []);
+  await t.throwsAsync(run(SHOAL, ['local', 'status', '--name'], { env }), {
+    message: /--name needs a value/,
+  });
+});
+
+test('shoal setup prints help for --help after other words', async (t) => {
+  const { stdout } = await run(SHOAL, ['setup', 'now', '--help']);
+  t.regex(stdout, /^Usage: shoal setup/);
+});

@@ -1,0 +1,121 @@
+import { IMAGE } from './cluster.ts';
+
+/** `keeps running`: the test stops the command once it has printed the expected output. `reports`: any exit code is valid. */
+type Outcome = 'succeeds' | 'is rejected' | 'keeps running' | 'reports';
+
+/** Files in the working directory of the commands. */
+export const INPUT_FILES: Readonly<Record<string, string>> = {
+  passphrase: 'a passphrase that is long enough\n',
+  Dockerfile: `FROM ${IMAGE}\nLABEL built=yes\n`,
+  'spec.json': JSON.stringify({
+    Name: 'planned',
+    TaskTemplate: { ContainerSpec: { Image: IMAGE } },
+  }),
+  'build.yaml': 'services: {app: {build: .}}\n',
+  'compose.yaml': `
+services:
+  app:
+    image: ${IMAGE}
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+    secrets: [key]
+    configs: [site]
+  idle: {image: "${IMAGE}", deploy: {replicas: 0}, x-cron: "0 3 1 1 *", command: "true"}
+volumes: {data: }
+secrets: {key: {file: ./passphrase}}
+configs: {site: {content: first}}
+`,
+  'scaled.yaml': 'services: {app: {image: app, x-autoscale: {max: 3, cpu: 60%}}}\n',
+};
+
+/**
+ * One run of each `shoal` command, in order, against a cluster of one host with the services `web` and `talk`. A command that needs
+ * a second host or another daemon runs until the daemon rejects it. `setup` would change this machine, so it only prints help.
+ */
+export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, outcome?: Outcome])[] =
+  [
+    ['setup --help', /^Usage: shoal setup/],
+    ['local up --help', /^Usage: shoal local/],
+    ['local status --name $CLUSTER', /^h1 .* running active/],
+    ['info', /h1/],
+    ['doctor', /containerd/, 'reports'],
+    ['ps', /talk/],
+    ['top --no-stream', /web/],
+    ['node ls', /h1/],
+    ['migrate --from unix://$PWD/docker.sock --plan', /no Docker answers/, 'is rejected'],
+    ['dashboard', /http:\/\/127\.0\.0\.1/, 'keeps running'],
+
+    ['image load ../web.tar', /shoal-web/],
+    ['image build --tag built:1 .', /built:1/],
+    ['image ls', /built/],
+    ['image sbom built:1', /SPDX/],
+    ['image scan --db missing.zip built:1', /missing\.zip/, 'is rejected'],
+    ['image generate-key --passphrase-file passphrase', /cosign\.pub/],
+    ['image sign --key cosign.key --passphrase-file passphrase built:1', /sha256:/],
+    ['image verify --key cosign.pub built:1', /signed/],
+    ['compose build build.yaml', /work-app/],
+    ['compose autoscale scaled.yaml', /autoscale\.max/],
+
+    ['network create back', /\w/],
+    ['network ls', /back/],
+    ['network rm back', /back/],
+    [`service create --name idle --replicas 0 ${IMAGE}`, /\w/],
+    ['service ls', /idle/],
+    ['service ps web', /web\.1/],
+    ['service logs talk', /from the package/],
+    ['service scale idle=0', /idle/],
+    ['service update idle --image built:1', /idle/],
+    ['service pause idle', /update/, 'is rejected'],
+    ['service resume idle', /update/, 'is rejected'],
+    ['service promote idle', /update|canary/, 'is rejected'],
+    ['service abort web', /update|canary/, 'is rejected'],
+    ['service rebalance web', /web/],
+    ['service autoscale web --max 2 --cpu 90%', /web/],
+    ['service explain web', /cpu/i],
+    ['service plan --file spec.json', /h1/],
+    ['service rm idle', /idle/],
+    ['exec web echo inside', /^inside/],
+    ['cp web.1:/etc/hostname copied', /^$/],
+    ['port-forward web :80', /port 80/, 'keeps running'],
+    ['attach missing', /missing/, 'is rejected'],
+
+    ['stack diff shop', /shop_app/],
+    ['stack deploy --resolve-image never shop', /shop_app/],
+    ['stack ls', /shop/],
+    ['stack services shop', /shop_app/],
+    ['stack ps shop', /shop_app\.1/],
+    ['service run-now shop_idle', /shop_idle/],
+    ['config rotate shop_site passphrase', /shop_site/],
+    ['secret rotate shop_key passphrase', /shop_key/],
+    ['volume backup shop_data data.tar.gz', /data\.tar\.gz/],
+    ['volume restore restored data.tar.gz', /restored/],
+    ['volume move restored --to h2', /h2/, 'is rejected'],
+    ['backup schedule @daily --to $PWD --passphrase-secret shop_key', /scheduled/],
+    ['backup now', /bytes/],
+    ['backup status', /@daily/],
+    ['backup off', /^$/],
+    ['stack rm shop', /shop_app/],
+
+    ['user add ann --role operator --password-file passphrase', /ann/],
+    ['user role ann admin', /ann/],
+    ['user password ann --password-file passphrase', /ann/],
+    ['user link ann', /\w/, 'reports'],
+    ['user ls', /ann +admin/],
+    ['token create deploy --user ann', /\w/],
+    ['token ls', /deploy/],
+    ['token rm deploy', /deploy/],
+    ['user rm ann', /ann/],
+    ['audit', /ann/],
+
+    ['cluster policy', /\w/],
+    ['cluster hosts', /\w/],
+    ['cluster backup state.backup --passphrase-file passphrase', /state\.backup/],
+    ['cluster restore state.backup --passphrase-file passphrase', /already/, 'is rejected'],
+    ['swarm join-token worker', /SWMTKN/],
+    ['swarm unlock-key', /lock/, 'reports'],
+    ['swarm unlock --key-file passphrase', /lock/, 'is rejected'],
+    ['swarm init', /already/, 'is rejected'],
+    ['swarm join --token-file passphrase 127.0.0.1:9', /already|token/, 'is rejected'],
+    ['node drain h1', /h1/],
+    ['swarm leave --force', /left/i],
+  ];
