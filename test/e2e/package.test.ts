@@ -122,11 +122,11 @@ test.serial(
 
 test.serial('every dependency loads from the Debian package', async (t) => {
   const lib = join(unpacked, 'usr/lib/shoal');
-  // The packages of the dashboard need a browser, so they are only resolved.
+  // The dashboard's packages need a browser, and @noble has no root module. They are only resolved.
   const script = `
     import manifest from './package.json' with { type: 'json' };
     for (const name of Object.keys(manifest.dependencies).filter((each) => each !== 'node').sort()) {
-      if (!/^(@xterm|uplot)/.test(name)) await import(name);
+      if (!/^(@xterm|uplot|@noble)/.test(name)) await import(name);
       console.log(import.meta.resolve(name));
     }`;
   const node = join(lib, 'node_modules/node/bin/node');
@@ -160,6 +160,7 @@ test.serial('every command runs from the Debian package, against its daemon', as
   const env = { ...ENV, DOCKER_HOST: socket };
   await until('the manager to answer', () => run(program, ['node', 'ls'], env));
 
+  const failures: string[] = [];
   for (const [line, expected, outcome = 'succeeds'] of COMMAND_RUNS) {
     const args = line.replace('$CLUSTER', NAME).split(' ');
     const withPaths = args.map((word) => word.replace('$PWD', cwd));
@@ -173,8 +174,9 @@ test.serial('every command runs from the Debian package, against its daemon', as
       });
     }
     const [code] = await once(child, 'close');
-    t.regex(output, expected, line);
-    if (outcome === 'succeeds') t.is(code, 0, `${line}: ${output}`);
-    if (outcome === 'is rejected') t.is(code, 1, `${line}: ${output}`);
+    const wrongCode =
+      (outcome === 'succeeds' && code !== 0) || (outcome === 'is rejected' && code !== 1);
+    if (wrongCode || !expected.test(output)) failures.push(`${line}: exit code ${code}: ${output}`);
   }
+  t.deepEqual(failures, []);
 });

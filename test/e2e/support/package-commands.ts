@@ -38,7 +38,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['local up --help', /^Usage: shoal local/],
     ['local status --name $CLUSTER', /^h1 .* running active/],
     ['info', /h1/],
-    ['doctor', /containerd/, 'reports'],
+    ['doctor', /kernel/, 'reports'],
     ['ps', /talk/],
     ['top --no-stream', /web/],
     ['node ls', /h1/],
