@@ -1,3 +1,4 @@
+import { nextForceUpdate } from '../shared/json-integers.ts';
 import { modeText, replicasText } from './job-progress.ts';
 import { ageText } from './table.ts';
 import type { ServiceJson, ServiceSpecJson } from './types.ts';
@@ -32,6 +33,6 @@ export function cronText(service: ServiceJson, nowMs: number): string {
 /** The spec of a job that shall run once more, as `docker service update --force` sends it. */
 export function forced(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
-  const ForceUpdate = (TaskTemplate.ForceUpdate ?? 0) + 1;
+  const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);
   return { ...spec, TaskTemplate: { ...TaskTemplate, ForceUpdate } };
 }

@@ -1,3 +1,4 @@
+import { nextForceUpdate } from '../shared/json-integers.ts';
 import type { ServiceSpecJson } from './types.ts';
 
 /** What is about to be done, in words; `run` gets the number where one is asked for. */
@@ -27,7 +28,7 @@ export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
   return {
     ...spec,
-    TaskTemplate: { ...TaskTemplate, ForceUpdate: (TaskTemplate.ForceUpdate ?? 0) + 1 },
+    TaskTemplate: { ...TaskTemplate, ForceUpdate: nextForceUpdate(TaskTemplate.ForceUpdate) },
   };
 }
 

@@ -1,5 +1,6 @@
 import type { Caller } from '../../shared/access/caller.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { parseExactJson } from '../../shared/json-integers.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { type Call, errorAnswer, HttpError, isTrue, json, type Reply } from './http.ts';
 import { MarkedReads } from './reads.ts';
@@ -119,7 +120,7 @@ function tooLarge(): HttpError {
 
 function parseJson(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExactJson(text);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
     if (/after JSON/.test(reason)) {

@@ -38,10 +38,9 @@ export function withoutIgnoredSettings(spec: ServiceSpec): ServiceSpec {
 }
 
 function storedTaskSpec(task: TaskSpec): TaskSpec {
-  const { container, resources } = task;
+  const { resources } = task;
   return {
     ...task,
-    container: container && { ...container, isolation: container.isolation && 'default' },
     resources: resources && {
       ...resources,
       limits: resources.limits && { ...resources.limits, generic: [] },

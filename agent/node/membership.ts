@@ -3,13 +3,13 @@ import { BackupMessage, type ClusterInfo } from '../../shared/gen/shoal/v1/contr
 import type { Network } from '../../shared/gen/shoal/v1/objects.ts';
 import { CONTROL_PORT, DATA_PATH_PORT, type ManagerMode } from '../../shared/manager-start.ts';
 import {
+  certExpiryMs,
   DEFAULT_CLUSTER_SPEC,
   newAddressPools,
   newClusterSpec,
   newDataPathPort,
 } from '../../shared/model/cluster-spec.ts';
 import { joinHostPort } from '../../shared/model/host-port.ts';
-import { nsToMs } from '../../shared/model/units.ts';
 import type { TlsIdentity } from '../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../shared/pki/unlock-key.ts';
 import { LOCKED, NOT_A_MANAGER } from '../engine/swarm-words.ts';
@@ -127,7 +127,7 @@ export class NodeMembership implements Membership {
       const spec = newClusterSpec({ ...request.spec, autolockManagers });
       const pools = newAddressPools(request);
       const dataPathPort = newDataPathPort(request.dataPathPort);
-      const founding = this.#deps.found(nsToMs(spec.nodeCertExpiryNs));
+      const founding = this.#deps.found(certExpiryMs(spec));
       const record: NodeRecord = {
         ...where,
         nodeId: founding.nodeId,
@@ -193,7 +193,7 @@ export class NodeMembership implements Membership {
       const { clusterId, rootCertificatePem, rootKeyPem, index, dataPathPort } = header;
       const founding = this.#deps.refound(
         { clusterId, certificatePem: rootCertificatePem, keyPem: rootKeyPem },
-        nsToMs(DEFAULT_CLUSTER_SPEC.nodeCertExpiryNs),
+        certExpiryMs(DEFAULT_CLUSTER_SPEC),
       );
       const record: NodeRecord = {
         ...where,

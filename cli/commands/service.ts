@@ -134,7 +134,9 @@ const scale = command({
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
   async run({ engine, flags, rest }) {
     for (const { service: name, replicas } of some(rest, 'SERVICE=REPLICAS').map(scalePair)) {
-      const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+      const service = await engine.getForUpdate<ServiceJson>(
+        `/services/${encodeURIComponent(name)}`,
+      );
       const spec = { ...service.Spec, Mode: scaledMode(name, service.Spec.Mode, replicas) };
       const path = `/services/${service.ID}/update?version=${service.Version.Index}`;
       const { Warnings } = await engine.post<{ Warnings: string[] | null }>(path, spec);
@@ -167,7 +169,7 @@ const update = command({
       flags.image ??
       (await buildFor(engine, imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
     // Read again: a build takes a while.
-    const { Spec: current, Version } = await engine.get<ServiceJson>(`/services/${ID}`);
+    const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(
       `/services/${ID}/update?version=${Version.Index}`,
       withImage(current, image),
@@ -186,7 +188,7 @@ const runNow = command({
   examples: ['shoal service run-now backup'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'a job');
-    const { ID, Spec, Version } = await engine.get<ServiceJson>(
+    const { ID, Spec, Version } = await engine.getForUpdate<ServiceJson>(
       `/services/${encodeURIComponent(name)}`,
     );
     if ((Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) === undefined) {

@@ -3,6 +3,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
+import { exactInteger, parseExactJson } from '../../shared/json-integers.ts';
 import { imageOfCall } from '../registry-login.ts';
 
 /** Shoal's own. Another daemon is asked without one, and answers in the newest that it has. */
@@ -67,6 +68,12 @@ export class Engine {
     ].join('&');
     const mark = query === '' ? '' : path.includes('?') ? '&' : '?';
     return (await this.#json('GET', `${path}${mark}${query}`)) as T;
+  }
+
+  /** Reads an object that will be sent back. Integers beyond 2^53 stay exact, as values that only `JSON.stringify` can use. */
+  async getForUpdate<T>(path: string): Promise<T> {
+    const text = await readAll(await this.#send('GET', path, {}, undefined));
+    return parseExactJson(text, exactInteger) as T;
   }
 
   async post<T>(path: string, body?: unknown): Promise<T> {

@@ -290,7 +290,7 @@ export class CertificateAuthority {
       caCertificatePem: certificatePem,
       caKeyPem: keyPem,
       ...holder,
-      validityMs: validityMsOf(cluster.spec?.nodeCertExpiryNs),
+      validityMs: validityMsOf(cluster.spec),
       nowMs,
     });
     return signed + chainPem(root, nowMs);

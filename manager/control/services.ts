@@ -12,7 +12,7 @@ import { replacesTasks } from '../../shared/model/spec-change.ts';
 import { featuresOfService, requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { missingFeature } from '../model/network-needs.ts';
-import { invalid, notFound, outOfSequence, precondition } from '../model/refuse.ts';
+import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/refuse.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
@@ -141,8 +141,9 @@ function judge(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
 
 function checkUnchangeable(stored: ServiceSpec | undefined, spec: ServiceSpec): void {
   if (stored === undefined) return;
-  if (spec.name !== stored.name) throw invalid('renaming services is not supported');
-  if (spec.mode?.$case !== stored.mode?.$case) throw invalid('service mode change is not allowed');
+  if (spec.name !== stored.name) throw unimplemented('renaming services is not supported');
+  if (spec.mode?.$case !== stored.mode?.$case)
+    throw unimplemented('service mode change is not allowed');
 }
 
 /** Credentials are never shown, so a client that sends back what it read must not lose them. */
@@ -236,7 +237,7 @@ function updatedCron(
     previousSpec: sameValue(before, spec) ? stored.previousSpec : before,
     cron: { followedUntilMs: isSame ? followedUntilMs : nowMs, openRuns },
   };
-  const isForced = !rollback && spec.task?.forceUpdate !== before.task?.forceUpdate;
+  const isForced = !rollback && forceUpdateOf(spec) !== forceUpdateOf(before);
   if (!isForced) return updated;
   if (isBlocked(updated)) {
     throw precondition(
@@ -244,6 +245,10 @@ function updatedCron(
     );
   }
   return withNextRun(updated, updated.cron.followedUntilMs, nowMs);
+}
+
+function forceUpdateOf({ task }: ServiceSpec): string {
+  return task?.largeIntegers?.digits['.forceupdate'] ?? String(task?.forceUpdate ?? 0);
 }
 
 function startedUpdate(rollback: boolean, nowMs: number): UpdateStatus {

@@ -37,9 +37,7 @@ export function factsOf(view: ReadView): ClusterFacts {
     rootCaPem: root === undefined ? '' : trustedRootsPem(root),
     signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
     // An external authority sets the life itself: nodes must not ask again for a shorter one.
-    certificateValidityMs: cluster?.spec?.externalCas.length
-      ? 0
-      : validityMsOf(cluster?.spec?.nodeCertExpiryNs),
+    certificateValidityMs: cluster?.spec?.externalCas.length ? 0 : validityMsOf(cluster?.spec),
     renewWithinMs: renewWithinMs(view.count('node')),
     dataPathPort: cluster?.dataPathPort ?? 0,
     heartbeatPeriodMs: heartbeatPeriodMs(view, managers.length),

@@ -4,6 +4,7 @@ import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
   BRIDGED_FEATURE,
   ENCRYPTION_FEATURE,
+  EXTENDED_SPECS_FEATURE,
   EXTERNAL_CA_FEATURE,
   IPV6_FEATURE,
   NODE_LOCAL_FEATURE,
@@ -38,6 +39,7 @@ const NAMES: Readonly<Record<string, string>> = {
   [TASK_OPTIONS_FEATURE]: TASK_OPTIONS,
   [S3_OPTIONS_FEATURE]: S3_OPTIONS,
   [PROVIDER_ACCOUNTS_FEATURE]: 'users that are bound to OpenID Connect accounts',
+  [EXTENDED_SPECS_FEATURE]: '64-bit integers and named resource reservations',
 };
 
 /** A manager of an earlier version would lose that part of the state: throws when there is one. */
@@ -54,6 +56,7 @@ export function featuresOfCluster(spec: ClusterSpec | undefined): string[] {
   return [
     ...(spec?.externalCas.length ? [EXTERNAL_CA_FEATURE] : []),
     ...(usesS3Options(spec?.backupSchedule) ? [S3_OPTIONS_FEATURE] : []),
+    ...(spec?.longCertExpiryMs ? [EXTENDED_SPECS_FEATURE] : []),
   ];
 }
 
@@ -76,7 +79,15 @@ export function featuresOfService(spec: Partial<ServiceSpec> = {}): string[] {
     ...(isAwaited ? [PARTITION_FEATURE] : []),
     ...(isBridgedToo(task?.networks) ? [BRIDGED_FEATURE] : []),
     ...(usesTaskOptions(task) ? [TASK_OPTIONS_FEATURE] : []),
+    ...(isExtended(spec) ? [EXTENDED_SPECS_FEATURE] : []),
   ];
+}
+
+function isExtended({ task, update, rollback }: Partial<ServiceSpec>): boolean {
+  return (
+    [task, update, rollback].some((part) => part?.largeIntegers !== undefined) ||
+    (task?.resources?.reservations?.generic ?? []).some(({ value }) => value?.$case === 'named')
+  );
 }
 
 /** Another one would not tell the hosts whom to keep away. */

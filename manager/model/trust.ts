@@ -1,4 +1,6 @@
+import type { ClusterSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { FormerRoot, type RootCa } from '../../shared/gen/shoal/v1/objects.ts';
+import { certExpiryMs } from '../../shared/model/cluster-spec.ts';
 
 /** How long a node may be off and still come back by a certificate of a dropped root. */
 const FORMER_KEPT_MS = 365 * 24 * 3_600_000;
@@ -39,8 +41,8 @@ export function knownRootsPem(root: RootCa, nowMs: number): string {
 }
 
 /** Life of certificates, by the cluster's spec. */
-export function validityMsOf(nodeCertExpiryNs: number | undefined): number {
-  const configuredMs = (nodeCertExpiryNs ?? 0) / 1e6;
+export function validityMsOf(spec: ClusterSpec | undefined): number {
+  const configuredMs = certExpiryMs(spec);
   return configuredMs > 0 ? Math.max(MIN_VALIDITY_MS, configuredMs) : DEFAULT_VALIDITY_MS;
 }
 

@@ -4,6 +4,8 @@ import { type ServiceSpec, STACK_LABEL } from './spec.ts';
 /** The Engine API, as far as stacks need it. */
 export interface ClusterApi {
   get<T>(path: string): Promise<T>;
+  /** Like `get`, but keeps integers beyond 2^53 exact for sending the object back. */
+  getForUpdate<T>(path: string): Promise<T>;
   post<T>(path: string, body?: unknown): Promise<T>;
   remove(path: string): Promise<void>;
 }
@@ -16,7 +18,7 @@ export async function changeObject<
   T extends Readonly<{ Version: { Index: number }; Spec: object }>,
 >(api: ClusterApi, path: string, changed: (spec: T['Spec']) => object, query = ''): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const { Version, Spec } = await api.get<T>(path);
+    const { Version, Spec } = await api.getForUpdate<T>(path);
     try {
       await api.post(`${path}/update?version=${Version.Index}${query}`, changed(Spec));
       return;
@@ -43,7 +45,7 @@ export async function applyStep(api: ClusterApi, step: Step, asksRegistry: boole
     case 'create':
       return api.post('/services/create', await final(step.spec));
     case 'update': {
-      const { Spec } = await api.get<Live>(path);
+      const { Spec } = await api.getForUpdate<Live>(path);
       const image = Spec.TaskTemplate.ContainerSpec?.Image;
       const next = step.change(Spec);
       const isNew = next.TaskTemplate.ContainerSpec?.Image !== image;

@@ -46,12 +46,18 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     heartbeatTick: given.heartbeatTick || before.heartbeatTick,
     dispatcherHeartbeatNs: given.dispatcherHeartbeatNs || before.dispatcherHeartbeatNs,
     nodeCertExpiryNs: given.nodeCertExpiryNs || before.nodeCertExpiryNs,
+    longCertExpiryMs: (given.nodeCertExpiryNs ? given : before).longCertExpiryMs,
     forceRotate: given.forceRotate || before.forceRotate,
     // Docker's clients do not know them, and send back the rest.
     imagePolicy: given.imagePolicy ?? before.imagePolicy,
     backupSchedule: given.backupSchedule ?? before.backupSchedule,
     hostPool: given.hostPool ?? before.hostPool,
   };
+}
+
+/** Returns the configured lifetime of node certificates, or 0 if there is none. */
+export function certExpiryMs(spec: ClusterSpec | undefined): number {
+  return spec?.longCertExpiryMs ?? (spec?.nodeCertExpiryNs ?? 0) / NS_PER_MS;
 }
 
 /** Expects a completed spec; `before` is the one it replaces (the defaults, for a new cluster). */

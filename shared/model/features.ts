@@ -21,6 +21,8 @@ export const TASK_OPTIONS_FEATURE = 'task-options';
 export const S3_OPTIONS_FEATURE = 's3-options';
 /** Users that are bound to an OpenID Connect account. */
 export const PROVIDER_ACCOUNTS_FEATURE = 'provider-accounts';
+/** Integers beyond 2^53 in specs, and generic resources that are reserved by name. */
+export const EXTENDED_SPECS_FEATURE = 'extended-specs';
 
 /** That this version knows. */
 export const FEATURES: readonly string[] = [
@@ -36,4 +38,5 @@ export const FEATURES: readonly string[] = [
   TASK_OPTIONS_FEATURE,
   S3_OPTIONS_FEATURE,
   PROVIDER_ACCOUNTS_FEATURE,
+  EXTENDED_SPECS_FEATURE,
 ];

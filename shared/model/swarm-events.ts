@@ -1,5 +1,12 @@
 import type { WatchEvent } from '../gen/shoal/v1/control.ts';
-import type { Autoscaling, Cluster, Node, Service, StoreObject } from '../gen/shoal/v1/objects.ts';
+import {
+  type Autoscaling,
+  type Cluster,
+  type Node,
+  NodeRole,
+  type Service,
+  type StoreObject,
+} from '../gen/shoal/v1/objects.ts';
 import { replicasOf } from './replicas.ts';
 
 /** A change of the cluster in the words of `docker events`. */
@@ -76,7 +83,7 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
     return change.action === 'remove' ? undefined : scaled(kind.value);
   const name =
     kind.$case === 'node'
-      ? (kind.value.description?.hostname ?? '')
+      ? kind.value.spec?.name || (kind.value.description?.hostname ?? '')
       : (kind.value.spec?.name ?? '');
   return {
     type: kind.$case,
@@ -130,7 +137,11 @@ function differences(
   before: StoreObject['kind'],
 ): Record<string, string> {
   if (now.$case === 'service' && before?.$case === 'service') {
-    return changed(serviceFacts(before.value), serviceFacts(now.value));
+    const all = changed(serviceFacts(before.value), serviceFacts(now.value));
+    // Docker reports no state before the first update, and does not report that a state is cleared.
+    if (all['updatestate.new'] === '') delete all['updatestate.new'];
+    if (!all['updatestate.new'] || !all['updatestate.old']) delete all['updatestate.old'];
+    return all;
   }
   if (now.$case === 'node' && before?.$case === 'node') {
     return changed(nodeFacts(before.value), nodeFacts(now.value));
@@ -141,7 +152,7 @@ function differences(
 function changed(before: Record<string, string>, now: Record<string, string>) {
   return Object.fromEntries(
     Object.keys(now)
-      .filter((key) => before[key] !== now[key])
+      .filter((key) => key in before && before[key] !== now[key])
       .flatMap((key) => [
         [`${key}.new`, now[key] ?? ''],
         [`${key}.old`, before[key] ?? ''],
@@ -161,10 +172,12 @@ function serviceFacts({ spec, updateStatus, moves }: Service): Record<string, st
 const AVAILABILITIES = ['active', 'pause', 'drain'];
 const NODE_STATES = ['unknown', 'down', 'ready', 'disconnected'];
 
-function nodeFacts({ spec, status, managerStatus }: Node): Record<string, string> {
+function nodeFacts({ spec, status, managerStatus, certificateRole }: Node): Record<string, string> {
   return {
     state: NODE_STATES[status?.state ?? 0] ?? '',
     availability: AVAILABILITIES[spec?.availability ?? 0] ?? '',
+    role: certificateRole === NodeRole.MANAGER ? 'manager' : 'worker',
     leader: managerStatus?.leader === true ? 'true' : 'false',
+    ...(managerStatus && { reachability: managerStatus.reachable ? 'reachable' : 'unreachable' }),
   };
 }

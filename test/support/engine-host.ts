@@ -87,6 +87,7 @@ import {
 import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
+import { FEATURES } from '../../shared/model/features.ts';
 import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
 import { containerConfig } from './container-config.ts';
 import { fakeHostNetworks } from './fake-bridge-kernel.ts';
@@ -642,6 +643,7 @@ function namedNode(hostname: string, role: NodeRole): Node {
     description: node.description && {
       ...node.description,
       hostname,
+      features: [...FEATURES],
       dataPathAddress: `10.0.0.${hostname.slice(1)}`,
     },
     status: { state: NodeState.READY, message: '', address: `10.0.0.${hostname.slice(1)}` },

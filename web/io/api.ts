@@ -1,4 +1,5 @@
 import { type ClusterApi, changeObject } from '../../shared/compose/apply.ts';
+import { exactInteger, parseExactJson } from '../../shared/json-integers.ts';
 
 /** Beside the page, wherever it is served. */
 const API = 'api/';
@@ -70,6 +71,8 @@ function within(signal?: AbortSignal): AbortSignal {
 /** For code that other clients share: paths begin with a slash there. */
 export const cluster: ClusterApi = {
   get: async <T>(path: string) => (await get<T>(path.slice(1))).value,
+  getForUpdate: async <T>(path: string) =>
+    parseExactJson(await (await read(API + path.slice(1))).text(), exactInteger) as T,
   post: (path, body) => post(path.slice(1), body),
   remove: (path) => remove(path.slice(1)),
 };

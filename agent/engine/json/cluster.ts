@@ -18,6 +18,8 @@ import type {
   ExternalCa,
   LogDriver,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { exactInteger } from '../../../shared/json-integers.ts';
+import { NS_PER_MS } from '../../../shared/model/units.ts';
 import { asciiText } from '../../../shared/text.ts';
 import { driverConfig } from '../../container/docker-json.ts';
 import { metaFields } from './meta.ts';
@@ -38,13 +40,30 @@ type WireSpec = {
   orchestration: { taskHistoryLimit: number | undefined };
   raft: WireRaft;
   dispatcher: { heartbeatNs: number };
-  ca: { expiryNs: number; forceRotate: number; servers: ExternalCa[] };
+  ca: { expiry: CertExpiry; forceRotate: number; servers: ExternalCa[] };
   tasks: { logDriver: LogDriver | undefined };
   encryption: { autolock: boolean };
 };
 
 /** Tasks kept per slot when nothing is said, as in Swarm. */
 const DEFAULT_TASK_HISTORY = 5;
+
+type CertExpiry = Pick<ClusterSpec, 'nodeCertExpiryNs' | 'longCertExpiryMs'>;
+
+/** In nanoseconds, a period of more than 104 days exceeds the safe integers. */
+const certExpiry: Codec<CertExpiry> = {
+  decode: (json, path) =>
+    typeof json === 'bigint' && json > 0n && json < 2n ** 63n
+      ? {
+          nodeCertExpiryNs: Number.MAX_SAFE_INTEGER,
+          longCertExpiryMs: Number(json / BigInt(NS_PER_MS)),
+        }
+      : { nodeCertExpiryNs: int64.decode(json, path) },
+  encode: ({ nodeCertExpiryNs, longCertExpiryMs }) =>
+    longCertExpiryMs === undefined
+      ? nodeCertExpiryNs || undefined
+      : exactInteger(String(BigInt(longCertExpiryMs) * BigInt(NS_PER_MS))),
+};
 
 const externalCa = struct<ExternalCa>({
   protocol: ['Protocol', text],
@@ -80,7 +99,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     ca: [
       'CAConfig',
       struct<WireSpec['ca']>({
-        expiryNs: ['NodeCertExpiry', sparse(int64)],
+        expiry: ['NodeCertExpiry', certExpiry],
         forceRotate: ['ForceRotate', sparse(int64)],
         servers: ['ExternalCAs', sparse(list(externalCa))],
       }),
@@ -100,7 +119,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     taskHistoryLimit: orchestration.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
     ...raft,
     dispatcherHeartbeatNs: dispatcher.heartbeatNs,
-    nodeCertExpiryNs: ca.expiryNs,
+    ...ca.expiry,
     forceRotate: ca.forceRotate,
     externalCas: ca.servers,
     autolockManagers: encryption.autolock,
@@ -113,7 +132,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     raft: spec,
     dispatcher: { heartbeatNs: spec.dispatcherHeartbeatNs },
     ca: {
-      expiryNs: spec.nodeCertExpiryNs,
+      expiry: spec,
       forceRotate: spec.forceRotate,
       servers: spec.externalCas,
     },

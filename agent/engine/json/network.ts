@@ -11,6 +11,7 @@ import {
 } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { IpamConfig, Network, NetworkSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { VXLAN_OPTION } from '../../../shared/model/network-options.ts';
 import type { LocalDriver } from '../../../shared/model/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../network/bridge/types.ts';
 import { rfc3339, ZERO_TIME } from './meta.ts';
@@ -147,12 +148,7 @@ export function networkJson(network: Network, members: readonly NetworkMember[])
     Containers: Object.fromEntries(
       members.map((member) => [member.containerId, memberJson(member)]),
     ),
-    Options: {
-      ...spec?.driverOptions,
-      ...(network.vni > 0 && {
-        'com.docker.network.driver.overlay.vxlanid_list': String(network.vni),
-      }),
-    },
+    Options: allocatedOptions(network),
     Labels: spec?.labels ?? {},
     ...(network.allocationError !== '' && { AllocationError: network.allocationError }),
   };
@@ -174,17 +170,42 @@ export function swarmNetworkSpecJson(network: Network) {
   return {
     Name: spec?.name ?? '',
     Labels: spec?.labels ?? {},
-    DriverConfiguration: { Name: spec?.driver || 'overlay', Options: spec?.driverOptions ?? {} },
+    DriverConfiguration: driverJson(spec, spec?.driverOptions ?? {}),
+    ...(spec?.ipv6 && { IPv6Enabled: true }),
     ...(spec?.internal && { Internal: true }),
     ...(spec?.attachable && { Attachable: true }),
     ...(spec?.ingress && { Ingress: true }),
     ...(spec?.configFrom && { ConfigFrom: { Network: spec.configFrom } }),
     IPAMOptions: {
       Driver: { Name: 'default' },
-      Configs: (spec?.ipam ?? []).map((one) => ipamConfig.encode(one)),
+      ...swarmIpamConfigs(spec?.ipam ?? []),
     },
     Scope: 'swarm',
   };
+}
+
+/** Returns the driver of a task's network with the options that the allocator added. */
+export function driverStateJson(network: Network) {
+  return driverJson(network.spec, allocatedOptions(network));
+}
+
+/** Returns address pools as a task shows them, with other field names than a network has. */
+export function swarmIpamConfigs(pools: readonly IpamConfig[]) {
+  const Configs = pools.map(({ subnet, range, gateway }) => ({
+    ...(subnet !== '' && { Subnet: subnet }),
+    ...(range !== '' && { Range: range }),
+    ...(gateway !== '' && { Gateway: gateway }),
+  }));
+  return Configs.length > 0 ? { Configs } : {};
+}
+
+function driverJson(spec: NetworkSpec | undefined, options: Readonly<Record<string, string>>) {
+  const hasOptions = Object.keys(options).length > 0;
+  return { Name: spec?.driver || 'overlay', ...(hasOptions && { Options: options }) };
+}
+
+function allocatedOptions({ spec, vni }: Network): Record<string, string> {
+  return { ...spec?.driverOptions, ...(vni > 0 && { [VXLAN_OPTION]: String(vni) }) };
 }
 
 /** A network of this host alone. `scope` swarm is what services refer to: there the name is the id, the same on every host. */

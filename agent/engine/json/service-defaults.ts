@@ -109,7 +109,9 @@ function withStoredTask(given: TaskSpec, stored: TaskSpec): TaskSpec {
 
 function shownMount(mount: Mount): Mount {
   const { bind } = mount;
-  return { ...mount, bind: bind && { ...bind, propagation: bind.propagation || 'rprivate' } };
+  if (bind === undefined || !Object.values(bind).some(Boolean))
+    return { ...mount, bind: undefined };
+  return { ...mount, bind: { ...bind, propagation: bind.propagation || 'rprivate' } };
 }
 
 function shownUpdate(config: UpdateConfig | undefined): UpdateConfig | undefined {

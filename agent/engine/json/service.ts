@@ -23,6 +23,7 @@ import type {
   UpdateConfig,
   UpdateStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import { cronOf } from '../../../shared/model/cron-labels.ts';
 import { nextRunMs } from '../../../shared/model/cron-runs.ts';
 import { jobIterationOf } from '../../../shared/model/jobs.ts';
@@ -52,14 +53,16 @@ const monitor: Codec<number | undefined> = via(
   (value) => value ?? 0,
 );
 
-const updateConfig = struct<UpdateConfig>({
-  parallelism: ['Parallelism', uint64],
-  delayNs: ['Delay', sparse(int64)],
-  failureAction: ['FailureAction', sparse(text)],
-  monitorNs: ['Monitor', monitor],
-  maxFailureRatio: ['MaxFailureRatio', ratio],
-  order: ['Order', text],
-});
+const updateConfig: Codec<UpdateConfig> = withLargeIntegers(
+  struct<Omit<UpdateConfig, 'largeIntegers'>>({
+    parallelism: ['Parallelism', uint64],
+    delayNs: ['Delay', sparse(int64)],
+    failureAction: ['FailureAction', sparse(text)],
+    monitorNs: ['Monitor', monitor],
+    maxFailureRatio: ['MaxFailureRatio', ratio],
+    order: ['Order', text],
+  }),
+);
 
 type Mode = NonNullable<ServiceSpec['mode']>;
 type WireMode = {

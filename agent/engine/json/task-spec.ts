@@ -35,6 +35,7 @@ import type {
   TmpfsOptions,
   VolumeOptions,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import { driverConfig, healthcheck, ulimit } from '../../container/docker-json.ts';
 
 /** What a task is made from, as Docker's `TaskTemplate`. Judging values is the managers' work. */
@@ -144,7 +145,7 @@ type WirePrivileges = Pick<Privileges, 'noNewPrivileges' | 'selinux'> & {
   seccomp: { mode: string; profile: Buffer } | undefined;
   apparmor: { mode: string } | undefined;
 };
-const privileges: Codec<Privileges> = via(
+const givenPrivileges: Codec<Privileges> = via(
   struct<WirePrivileges>(
     {
       selinux: [
@@ -186,6 +187,15 @@ const privileges: Codec<Privileges> = via(
   }),
 );
 
+const privileges: Codec<Privileges> = {
+  decode: givenPrivileges.decode,
+  encode: (value) => ({
+    CredentialSpec: null,
+    SELinuxContext: null,
+    ...(givenPrivileges.encode(value) as object),
+  }),
+};
+
 const shownContainerSpec = struct<Omit<ContainerSpec, 'registryAuth'>>({
   image: ['Image', sparse(text)],
   labels: ['Labels', sparse(textMap)],
@@ -208,7 +218,7 @@ const shownContainerSpec = struct<Omit<ContainerSpec, 'registryAuth'>>({
   dns: ['DNSConfig', maybe(dnsConfig)],
   secrets: ['Secrets', sparse(list(secretReference))],
   configs: ['Configs', sparse(list(configReference))],
-  isolation: ['Isolation', sparse(text)],
+  isolation: ['Isolation', sparse(anyCase)],
   sysctls: ['Sysctls', sparse(textMap)],
   capabilityAdd: ['CapabilityAdd', sparse(texts)],
   capabilityDrop: ['CapabilityDrop', sparse(texts)],
@@ -316,17 +326,19 @@ export const networkAttachmentConfig = struct<NetworkAttachmentConfig>({
   driverOptions: ['DriverOpts', sparse(textMap)],
 });
 
-export const taskSpec: Codec<TaskSpec> = struct<TaskSpec>(
-  {
-    // Both always there: the CLI follows these pointers without looking.
-    container: ['ContainerSpec', containerSpec as Codec<ContainerSpec | undefined>],
-    resources: ['Resources', maybe(resourceRequirements)],
-    restart: ['RestartPolicy', maybe(restartPolicy)],
-    placement: ['Placement', maybe(placement)],
-    networks: ['Networks', sparse(list(networkAttachmentConfig))],
-    logDriver: ['LogDriver', maybe(driverConfig)],
-    forceUpdate: ['ForceUpdate', uint64],
-    runtime: ['Runtime', sparse(text)],
-  },
-  ['PluginSpec', 'NetworkAttachmentSpec'],
+export const taskSpec: Codec<TaskSpec> = withLargeIntegers(
+  struct<Omit<TaskSpec, 'largeIntegers'>>(
+    {
+      // Both always there: the CLI follows these pointers without looking.
+      container: ['ContainerSpec', containerSpec as Codec<ContainerSpec | undefined>],
+      resources: ['Resources', maybe(resourceRequirements)],
+      restart: ['RestartPolicy', maybe(restartPolicy)],
+      placement: ['Placement', maybe(placement)],
+      networks: ['Networks', sparse(list(networkAttachmentConfig))],
+      logDriver: ['LogDriver', maybe(driverConfig)],
+      forceUpdate: ['ForceUpdate', uint64],
+      runtime: ['Runtime', sparse(text)],
+    },
+    ['PluginSpec', 'NetworkAttachmentSpec'],
+  ),
 );

@@ -7,8 +7,9 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState, shownSlot } from '../../../shared/model/jobs.ts';
+import { isTerminal } from '../../../shared/model/task-state.ts';
 import { metaFields, rfc3339 } from './meta.ts';
-import { swarmNetworkSpecJson } from './network.ts';
+import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';
 import { shownTaskSpec } from './service-defaults.ts';
 import { genericResource, taskSpec } from './task-spec.ts';
@@ -51,6 +52,7 @@ export function taskJson(task: Task, networkOf: (id: string) => Network | undefi
       GenericResources: task.assignedResources.map((each) => genericResource.encode(each)),
     }),
     ...(task.jobIteration !== undefined && { JobIteration: { Index: task.jobIteration } }),
+    Volumes: null,
   };
 }
 
@@ -65,13 +67,14 @@ function statusJson(task: Task) {
     ...(err && { Err: err }),
     ...(container && {
       ContainerStatus: {
-        ContainerID: container.containerId,
+        // The id of a rejected task's container was chosen, but the container was never created.
+        ContainerID: status?.state === TaskState.REJECTED ? '' : container.containerId,
         PID: container.pid,
         ExitCode: container.exitCode,
       },
     }),
     PortStatus:
-      status === undefined || status.ports.length === 0
+      status === undefined || status.ports.length === 0 || isTerminal(status.state)
         ? {}
         : { Ports: status.ports.map((port) => portConfig.encode(port)) },
   };
@@ -85,15 +88,12 @@ function attachmentJson(attachment: NetworkAttachment, network: Network | undefi
         : {
             ...metaFields(network),
             Spec: swarmNetworkSpecJson(network),
-            DriverState: { Name: network.spec?.driver || 'overlay' },
+            DriverState: driverStateJson(network),
             IPAMOptions: {
               Driver: { Name: 'default' },
-              Configs: network.ipam.map(({ subnet, gateway }) => ({
-                Subnet: subnet,
-                Gateway: gateway,
-              })),
+              ...swarmIpamConfigs(network.ipam),
             },
           },
-    Addresses: attachment.addresses,
+    ...(attachment.addresses.length > 0 && { Addresses: attachment.addresses }),
   };
 }

@@ -48,9 +48,9 @@ export function checkContainerSpec(spec: ContainerSpec): void {
     }
   }
   checkPrivileges(spec);
-  if (!['', 'default'].includes(spec.isolation)) {
+  if (!['', 'default', 'process', 'hyperv'].includes(spec.isolation)) {
     throw invalid(
-      `ContainerSpec: isolation ${JSON.stringify(spec.isolation)} is not possible on Linux: leave it out or use default`,
+      `ContainerSpec: isolation ${JSON.stringify(spec.isolation)} is unknown: expected default, process or hyperv`,
     );
   }
 }

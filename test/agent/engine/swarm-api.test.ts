@@ -3,7 +3,7 @@
 import anyTest, { type ExecutionContext, type TestFn } from 'ava';
 import { until } from '../../e2e/support/cluster.ts';
 import { EngineHost } from '../../support/engine-host.ts';
-import { httpJson } from '../../support/engine-http.ts';
+import { http, httpJson } from '../../support/engine-http.ts';
 
 type Context = { host: EngineHost };
 type Run = ExecutionContext<Context>;
@@ -39,7 +39,10 @@ test('a service update treats rollback=none as no rollback and rejects unknown v
 const SPARSE = {
   ...IDLE,
   TaskTemplate: {
-    ContainerSpec: { Image: 'web:1', Mounts: [{ Source: '/a', Target: '/a', BindOptions: {} }] },
+    ContainerSpec: {
+      Image: 'web:1',
+      Mounts: [{ Source: '/a', Target: '/a', BindOptions: { NonRecursive: true } }],
+    },
     RestartPolicy: {},
   },
   UpdateConfig: { Parallelism: 1 },
@@ -49,7 +52,12 @@ const SPARSE = {
 test('inspect shows the defaults that Swarm fills in', async (t) => {
   await api(t, 'POST', '/services/create', { Name: 'sparse', ...SPARSE });
   const Mounts = [
-    { Type: 'bind', Source: '/a', Target: '/a', BindOptions: { Propagation: 'rprivate' } },
+    {
+      Type: 'bind',
+      Source: '/a',
+      Target: '/a',
+      BindOptions: { Propagation: 'rprivate', NonRecursive: true },
+    },
   ];
   t.like(await inspect(t, 'sparse'), {
     Spec: {
@@ -113,7 +121,32 @@ test('settings without effect are accepted, each with a warning', async (t) => {
   const { Warnings } = json as { Warnings: string[] };
   t.is(Warnings.filter((warning) => /no effect/.test(warning)).length, 6);
   t.like((await inspect(t, 'ignored')).Spec.TaskTemplate, {
-    ContainerSpec: { Isolation: 'default' },
+    ContainerSpec: { Isolation: 'process' },
     Placement: { Preferences: [{ Spread: { SpreadDescriptor: 'rack' } }] },
   });
+});
+
+test('64-bit integers are shown exactly, and sending them back changes nothing', async (t) => {
+  const send = (path: string, body: string) =>
+    http(t.context.host.socketPath, 'POST', path, {
+      body,
+      headers: { 'Content-Type': 'application/json' },
+    });
+  const spec = (force: string, limit = '9223372036854775807') =>
+    `{"Name":"large","Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ForceUpdate":${force},"Unknown":${force.slice(0, 17)},
+      "ContainerSpec":{"Image":"web:1","Ulimits":[{"Name":"memlock","Soft":${limit},"Hard":${limit}}]}}}`;
+  const update = async (force: string) => {
+    const { Version } = await inspect(t, 'large');
+    await send(`/services/large/update?version=${Version.Index}`, spec(force));
+    return (await api(t, 'GET', '/services/large')).body;
+  };
+  t.is((await send('/services/create', spec('1', '9223372036854775808'))).status, 400);
+  t.is((await send('/services/create', spec('18446744073709551615'))).status, 201);
+  const same = await update('18446744073709551615');
+  t.regex(same, /"Hard":9223372036854775807,.*"ForceUpdate":18446744073709551615\b/);
+  t.notRegex(same, /UpdateStatus|PreviousSpec/);
+  t.regex(
+    await update('18446744073709551614'),
+    /"ForceUpdate":18446744073709551614\b.*UpdateStatus/,
+  );
 });

@@ -168,6 +168,18 @@ export interface TaskSpec {
   logDriver?: LogDriver | undefined;
   forceUpdate: number;
   runtime: string;
+  largeIntegers?: LargeIntegers | undefined;
+}
+
+/** The exact values of integer fields that were capped at 2^53 - 1. See shared/large-integers.ts. */
+export interface LargeIntegers {
+  /** Decimal digits, by the field's JSON path in lower case. */
+  digits: { [key: string]: string };
+}
+
+export interface LargeIntegers_DigitsEntry {
+  key: string;
+  value: string;
 }
 
 export interface ContainerSpec {
@@ -436,6 +448,7 @@ export interface UpdateConfig {
   maxFailureRatio: number;
   /** stop-first, start-first (empty means stop-first). */
   order: string;
+  largeIntegers?: LargeIntegers | undefined;
 }
 
 export interface EndpointSpec {
@@ -800,6 +813,8 @@ export interface ClusterSpec {
     | undefined;
   /** Where there are any, they sign certificates in place of the managers. */
   externalCas: ExternalCa[];
+  /** Replaces node_cert_expiry_ns, which is capped at 2^53 - 1 ns (104 days), for longer periods. */
+  longCertExpiryMs?: number | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -1836,6 +1851,7 @@ function createBaseTaskSpec(): TaskSpec {
     logDriver: undefined,
     forceUpdate: 0,
     runtime: "",
+    largeIntegers: undefined,
   };
 }
 
@@ -1864,6 +1880,9 @@ export const TaskSpec: MessageFns<TaskSpec> = {
     }
     if (message.runtime !== "") {
       writer.uint32(66).string(message.runtime);
+    }
+    if (message.largeIntegers !== undefined) {
+      LargeIntegers.encode(message.largeIntegers, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -1945,6 +1964,14 @@ export const TaskSpec: MessageFns<TaskSpec> = {
             message.runtime = reader.string();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.largeIntegers = LargeIntegers.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1980,6 +2007,142 @@ export const TaskSpec: MessageFns<TaskSpec> = {
       : undefined;
     message.forceUpdate = object.forceUpdate ?? 0;
     message.runtime = object.runtime ?? "";
+    message.largeIntegers = (object.largeIntegers !== undefined && object.largeIntegers !== null)
+      ? LargeIntegers.fromPartial(object.largeIntegers)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLargeIntegers(): LargeIntegers {
+  return { digits: {} };
+}
+
+export const LargeIntegers: MessageFns<LargeIntegers> = {
+  encode(message: LargeIntegers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.digits).forEach(([key, value]: [string, string]) => {
+      LargeIntegers_DigitsEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LargeIntegers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLargeIntegers();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = LargeIntegers_DigitsEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.digits[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LargeIntegers>): LargeIntegers {
+    return LargeIntegers.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LargeIntegers>): LargeIntegers {
+    const message = createBaseLargeIntegers();
+    message.digits = (globalThis.Object.entries(object.digits ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseLargeIntegers_DigitsEntry(): LargeIntegers_DigitsEntry {
+  return { key: "", value: "" };
+}
+
+export const LargeIntegers_DigitsEntry: MessageFns<LargeIntegers_DigitsEntry> = {
+  encode(message: LargeIntegers_DigitsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LargeIntegers_DigitsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLargeIntegers_DigitsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LargeIntegers_DigitsEntry>): LargeIntegers_DigitsEntry {
+    return LargeIntegers_DigitsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LargeIntegers_DigitsEntry>): LargeIntegers_DigitsEntry {
+    const message = createBaseLargeIntegers_DigitsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -5241,7 +5404,15 @@ export const GlobalJobMode: MessageFns<GlobalJobMode> = {
 };
 
 function createBaseUpdateConfig(): UpdateConfig {
-  return { parallelism: 0, delayNs: 0, failureAction: "", monitorNs: undefined, maxFailureRatio: 0, order: "" };
+  return {
+    parallelism: 0,
+    delayNs: 0,
+    failureAction: "",
+    monitorNs: undefined,
+    maxFailureRatio: 0,
+    order: "",
+    largeIntegers: undefined,
+  };
 }
 
 export const UpdateConfig: MessageFns<UpdateConfig> = {
@@ -5263,6 +5434,9 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
     }
     if (message.order !== "") {
       writer.uint32(50).string(message.order);
+    }
+    if (message.largeIntegers !== undefined) {
+      LargeIntegers.encode(message.largeIntegers, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -5328,6 +5502,14 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
             message.order = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.largeIntegers = LargeIntegers.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5351,6 +5533,9 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
     message.monitorNs = object.monitorNs ?? undefined;
     message.maxFailureRatio = object.maxFailureRatio ?? 0;
     message.order = object.order ?? "";
+    message.largeIntegers = (object.largeIntegers !== undefined && object.largeIntegers !== null)
+      ? LargeIntegers.fromPartial(object.largeIntegers)
+      : undefined;
     return message;
   },
 };
@@ -8725,6 +8910,7 @@ function createBaseClusterSpec(): ClusterSpec {
     backupSchedule: undefined,
     hostPool: undefined,
     externalCas: [],
+    longCertExpiryMs: undefined,
   };
 }
 
@@ -8780,6 +8966,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     for (const v of message.externalCas) {
       ExternalCa.encode(v!, writer.uint32(138).fork()).join();
+    }
+    if (message.longCertExpiryMs !== undefined) {
+      writer.uint32(144).int64(message.longCertExpiryMs);
     }
     return writer;
   },
@@ -8936,6 +9125,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.externalCas.push(ExternalCa.decode(reader, reader.uint32()));
             continue;
           }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.longCertExpiryMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8986,6 +9183,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       ? HostPoolSpec.fromPartial(object.hostPool)
       : undefined;
     message.externalCas = object.externalCas?.map((e) => ExternalCa.fromPartial(e)) || [];
+    message.longCertExpiryMs = object.longCertExpiryMs ?? undefined;
     return message;
   },
 };

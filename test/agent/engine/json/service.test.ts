@@ -112,7 +112,7 @@ const spec: fc.Arbitrary<ServiceSpec> = fc.record({
       capabilityDrop: texts,
       ulimits: fc.array(fc.record({ name: text, hard: size, soft: size }), { maxLength: 2 }),
       oomScoreAdj: fc.integer({ min: -1000, max: 1000 }),
-      isolation: text,
+      isolation: enumValue,
       privileges: maybe(
         fc.record({
           noNewPrivileges: fc.boolean(),

@@ -170,8 +170,8 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'ContainerSpec: oom-score-adj 1001 is out of range: must be between -1000 and 1000',
   ],
   [
-    withContainer({ isolation: 'hyperv' }),
-    'ContainerSpec: isolation "hyperv" is not possible on Linux: leave it out or use default',
+    withContainer({ isolation: 'vm' }),
+    'ContainerSpec: isolation "vm" is unknown: expected default, process or hyperv',
   ],
   // ---- mounts
   [

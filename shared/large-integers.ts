@@ -1,0 +1,69 @@
+// Docker's integer fields have 64 bits, and stored numbers have 53: managers and agents cannot decode larger ones. A larger value is
+// therefore stored as the nearest safe integer, which is as good as unlimited, and its exact digits are stored beside it.
+import { type Codec, isObject } from './codec.ts';
+import { ShoalError } from './errors.ts';
+import type { LargeIntegers } from './gen/shoal/v1/objects.ts';
+import { exactInteger } from './json-integers.ts';
+
+type WithLargeIntegers<T> = T & { largeIntegers?: LargeIntegers | undefined };
+
+const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
+/** Go clients cannot decode a list that has a value beyond the range of its field. */
+const UNSIGNED = /\.(forceupdate|maxattempts|maxreplicas|parallelism)$/;
+/** Deeper than any field of a spec. Unknown fields can be nested without bound. */
+const MAX_DEPTH = 8;
+
+/** Extends an object's codec to 64-bit integers, so that clients read back exactly what they sent. */
+export function withLargeIntegers<T extends object>(inner: Codec<T>): Codec<WithLargeIntegers<T>> {
+  return {
+    decode(json, path) {
+      const sent = new Map<string, string>();
+      const capped = mapLeaves(json, '', (leaf, key) => {
+        if (typeof leaf !== 'bigint' || leaf <= MAX_SAFE) return leaf;
+        if (leaf >= 2n ** (UNSIGNED.test(key) ? 64n : 63n)) {
+          throw new ShoalError(
+            'invalid-argument',
+            `invalid JSON: ${leaf} in ${path} is out of range`,
+          );
+        }
+        sent.set(key, String(leaf));
+        return Number.MAX_SAFE_INTEGER;
+      });
+      const decoded = inner.decode(capped, path);
+      if (sent.size === 0) return decoded;
+      // The codec ignores unknown fields, and their digits must not count as a change of the spec.
+      const digits: Record<string, string> = {};
+      mapLeaves(inner.encode(decoded), '', (_, key) => {
+        const value = sent.get(key);
+        if (value !== undefined) digits[key] = value;
+      });
+      return Object.keys(digits).length > 0 ? { ...decoded, largeIntegers: { digits } } : decoded;
+    },
+    encode(value) {
+      const json = inner.encode(value);
+      const digits = value.largeIntegers?.digits;
+      if (digits === undefined) return json;
+      return mapLeaves(json, '', (leaf, key) => {
+        const exact = leaf === Number.MAX_SAFE_INTEGER ? digits[key] : undefined;
+        return exact === undefined ? leaf : exactInteger(exact);
+      });
+    },
+  };
+}
+
+/** Copies JSON with each leaf replaced. `key` is the leaf's path in lower case, such as `.containerspec.ulimits.0.hard`. */
+function mapLeaves(
+  json: unknown,
+  key: string,
+  replace: (leaf: unknown, key: string) => unknown,
+  depth = 0,
+): unknown {
+  if (depth > MAX_DEPTH) return json;
+  const visit = (child: unknown, name: string | number) =>
+    mapLeaves(child, `${key}.${name}`.toLowerCase(), replace, depth + 1);
+  if (Array.isArray(json)) return json.map(visit);
+  if (!isObject(json)) return replace(json, key);
+  return Object.fromEntries(
+    Object.entries(json).map(([name, child]) => [name, visit(child, name)]),
+  );
+}
