@@ -15,6 +15,7 @@ export function purl(one: Package, distribution: Distribution | undefined): stri
         : undefined,
     epoch,
     platform: one.type === 'gem' ? one.arch : undefined,
+    rpmmod: one.module,
     upstream: upstreamOf(one),
   };
   const listed = Object.entries(qualifiers).flatMap(([key, value]) =>

@@ -2,7 +2,7 @@ import { goSum } from './go.ts';
 import { installedNpmPackage, npmLock, yarnLock } from './javascript.ts';
 import { composerLock, gemfileLock, tomlLock } from './other-locks.ts';
 import { pipfileLock, pythonMetadata, requirements } from './python.ts';
-import { rpmPackages } from './rpm.ts';
+import { berkeleyRpmPackages, rpmPackages } from './rpm.ts';
 import { apkPackages, dpkgPackages } from './system-packages.ts';
 import type { Package } from './types.ts';
 
@@ -28,10 +28,7 @@ const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
     kind: 'none',
     reason: 'changes that rpm has not yet put into its database are not read',
   }),
-  ...inRpmFolders('Packages', {
-    kind: 'none',
-    reason: 'rpm databases of Berkeley DB are not read: packages of this distribution are missing',
-  }),
+  ...inRpmFolders('Packages', { kind: 'bytes', read: berkeleyRpmPackages }),
   ...inRpmFolders('Packages.db', {
     kind: 'none',
     reason: "rpm's own databases (ndb) are not read: packages of this distribution are missing",

@@ -1,8 +1,17 @@
+import { largeValues } from './berkeley-db.ts';
 import { SqliteFile } from './sqlite-table.ts';
 import type { Package } from './types.ts';
 
 /** Numbers of the fields in a package's header. */
-const TAGS = { name: 1000, version: 1001, release: 1002, epoch: 1003, license: 1014, arch: 1022 };
+const TAGS = {
+  name: 1000,
+  version: 1001,
+  release: 1002,
+  epoch: 1003,
+  license: 1014,
+  arch: 1022,
+  module: 5096,
+};
 const SOURCE_TAG = 1044;
 const NUMBER = 4;
 const TEXTS = [6, 8, 9];
@@ -17,6 +26,11 @@ export function rpmPackages(bytes: Uint8Array): Package[] {
   return found;
 }
 
+/** Reads `Packages`, the Berkeley DB database of RHEL 8 and earlier. */
+export function berkeleyRpmPackages(bytes: Uint8Array): Package[] {
+  return largeValues(bytes).flatMap(packageOf);
+}
+
 function packageOf(header: Buffer): Package[] {
   const fields = fieldsOf(header);
   const text = (tag: number) => {
@@ -29,7 +43,7 @@ function packageOf(header: Buffer): Package[] {
   const plain = release === undefined ? version : `${version}-${release}`;
   const epoch = fields.get(TAGS.epoch);
   const full = epoch === undefined || epoch === 0 ? plain : `${epoch}:${plain}`;
-  const [arch, license] = [text(TAGS.arch), text(TAGS.license)];
+  const [arch, license, module] = [text(TAGS.arch), text(TAGS.license), text(TAGS.module)];
   const [, source, sourceVersion] =
     /^(.+)-([^-]+-[^-]+)\.(?:no)?src\.rpm$/.exec(text(SOURCE_TAG) ?? '') ?? [];
   return [
@@ -39,6 +53,7 @@ function packageOf(header: Buffer): Package[] {
       version: full,
       ...(arch !== undefined && { arch }),
       ...(license !== undefined && { license }),
+      ...(module !== undefined && { module }),
       ...(source !== undefined &&
         sourceVersion !== undefined && {
           source: { name: source, version: sourceVersion === plain ? full : sourceVersion },

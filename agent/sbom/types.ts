@@ -11,6 +11,8 @@ export type Package = Readonly<{
   license?: string;
   /** What a distribution built it from: its advisories name that. */
   source?: Readonly<{ name: string; version: string }>;
+  /** Of an rpm from a module: `NAME:STREAM:VERSION:CONTEXT`. */
+  module?: string;
 }>;
 
 /** A file of an image. */

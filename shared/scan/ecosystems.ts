@@ -25,6 +25,8 @@ export const ECOSYSTEMS: Readonly<Record<string, Compare>> = {
   Packagist: comparePhp,
 };
 
+export type Subject = Readonly<{ name: string; version: string }>;
+
 /** An installed package as OSV's records name it. */
 export type Installed = Readonly<{
   /** As its own database names it. */
@@ -33,8 +35,10 @@ export type Installed = Readonly<{
   ecosystem: string;
   /** Of the distribution, as `12` in `Debian:12`; '' where there is none, or it is not known. */
   release: string;
-  /** What advisories are about: with Debian and Alpine what the package was built from. */
-  subject: Readonly<{ name: string; version: string }>;
+  /** The package that advisories name. In a distribution, this is the source package. */
+  subject: Subject;
+  /** Of an rpm from a module: `nodejs:18`. */
+  moduleStream?: string;
 }>;
 
 const LANGUAGES: Readonly<Record<string, string>> = {
@@ -78,10 +82,26 @@ export function installedOf(name: string, version: string, purl: string): Instal
   );
   const [source, sourceVersion = version] = qualifiers.get('upstream')?.split('@') ?? [];
   const subject =
-    type === 'rpm' || source === undefined
-      ? { name, version }
-      : { name: source, version: sourceVersion };
-  return { name, version, ecosystem: distribution.ecosystem, release, subject };
+    source === undefined ? { name, version } : { name: source, version: sourceVersion };
+  const moduleStream = qualifiers.get('rpmmod')?.split(':', 2).join(':');
+  const { ecosystem } = distribution;
+  return { name, version, ecosystem, release, subject, ...(moduleStream && { moduleStream }) };
+}
+
+/** Reports whether the packages of an ecosystem are rpms. */
+export function isRpm(ecosystem: string): boolean {
+  return ECOSYSTEMS[ecosystem] === compareRpm;
+}
+
+/**
+ * Splits an ecosystem of OSV into its name and release. Ubuntu lists the packages that only Ubuntu Pro fixes under
+ * `Ubuntu:Pro:22.04:LTS`, and they are vulnerable in every 22.04 image. Variants such as `Ubuntu:Pro:FIPS:22.04:LTS` have
+ * their own builds, so their release matches no image.
+ */
+export function splitEcosystem(ecosystem: string): [base: string, release: string] {
+  const [base = '', ...rest] = ecosystem.split(':');
+  if (base !== 'Ubuntu') return [base, rest[0] ?? ''];
+  return [base, rest.filter((part) => part !== 'Pro' && part !== 'LTS').join(':')];
 }
 
 /** One form for names that their registry takes for the same. */

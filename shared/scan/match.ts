@@ -1,5 +1,13 @@
-import { ECOSYSTEMS, type Installed, nameIn } from './ecosystems.ts';
+import {
+  ECOSYSTEMS,
+  type Installed,
+  isRpm,
+  nameIn,
+  type Subject,
+  splitEcosystem,
+} from './ecosystems.ts';
 import type { OsvAffected, OsvEvent, OsvRecord } from './osv.ts';
+import { isForOtherStream, rpmOrder, rpmSubjects } from './rpm-advisories.ts';
 import { SEVERITIES, type Severity, severityOf } from './severity.ts';
 
 export type Finding = Readonly<{
@@ -19,14 +27,18 @@ type Compare = (a: string, b: string) => number;
 
 /** Looks for installed packages in records, which come one by one: a database is larger than what it finds. */
 export class Matcher {
-  readonly #installed = new Map<string, Installed[]>();
+  readonly #installed: readonly Installed[];
+  readonly #bySubject = new Map<string, (readonly [Installed, Subject])[]>();
   readonly #found = new Map<string, Finding>();
   readonly #seen = new Set<string>();
 
   constructor(installed: readonly Installed[]) {
+    this.#installed = installed;
     for (const one of installed) {
-      const key = keyOf(one.ecosystem, one.subject.name);
-      this.#installed.set(key, [...(this.#installed.get(key) ?? []), one]);
+      for (const subject of isRpm(one.ecosystem) ? rpmSubjects(one) : [one.subject]) {
+        const key = keyOf(one.ecosystem, subject.name);
+        this.#bySubject.set(key, [...(this.#bySubject.get(key) ?? []), [one, subject]]);
+      }
     }
   }
 
@@ -40,10 +52,12 @@ export class Matcher {
       const [base, release] = this.#note(ecosystem);
       const compare = ECOSYSTEMS[base];
       if (compare === undefined) continue;
-      for (const one of this.#installed.get(keyOf(base, nameIn(base, name))) ?? []) {
+      for (const [one, subject] of this.#bySubject.get(keyOf(base, nameIn(base, name))) ?? []) {
         // Of an image that does not say its release all are taken: rather one too many than one too few.
         if (release !== '' && one.release !== '' && release !== one.release) continue;
-        const fixedIn = fixOf(one.subject.version, affected, compare);
+        if (isRpm(base) && isForOtherStream(one, record, affected)) continue;
+        const versionOrder = isRpm(base) ? rpmOrder(one, subject) : compare;
+        const fixedIn = fixOf(subject.version, affected, versionOrder);
         if (fixedIn !== undefined) this.#keep(one, record, affected, fixedIn);
       }
     }
@@ -64,7 +78,7 @@ export class Matcher {
   /** Ecosystems and releases of installed packages that the records had nothing about, and how many packages of each. */
   unchecked(): Map<string, number> {
     const left = new Map<string, number>();
-    for (const { ecosystem, release } of [...this.#installed.values()].flat()) {
+    for (const { ecosystem, release } of this.#installed) {
       const name = release === '' ? ecosystem : `${ecosystem}:${release}`;
       // Records without a release are for all.
       if (this.#seen.has(name) || this.#seen.has(`${ecosystem}:`)) continue;
@@ -74,13 +88,13 @@ export class Matcher {
   }
 
   #note(ecosystem: string): [base: string, release: string] {
-    const [base = '', release = ''] = ecosystem.split(':');
+    const [base, release] = splitEcosystem(ecosystem);
     this.#seen.add(base).add(`${base}:${release}`);
     return [base, release];
   }
 
   #keep(one: Installed, record: OsvRecord, affected: OsvAffected, fixedIn: string): void {
-    const { id, aliases = [], summary = record.details ?? '' } = record;
+    const { id, aliases = [], upstream = [], summary = record.details ?? '' } = record;
     const key = [one.ecosystem, one.name, one.version, id].join('\0');
     const known = this.#found.get(key);
     // Several lines of releases are affected: the one with a fix says more.
@@ -91,7 +105,7 @@ export class Matcher {
       ecosystem: one.ecosystem,
       fixedIn,
       id,
-      aliases,
+      aliases: [...new Set([...aliases, ...upstream])],
       severity: severityOf(record, affected),
       summary: summary.split('\n', 1)[0] ?? '',
     });

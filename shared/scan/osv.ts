@@ -20,6 +20,8 @@ export type OsvRecord = Readonly<{
   summary?: string;
   details?: string;
   aliases?: readonly string[];
+  /** The vulnerabilities that an advisory of a distribution is derived from. */
+  upstream?: readonly string[];
   withdrawn?: string;
   severity?: readonly OsvSeverity[];
   database_specific?: Words;

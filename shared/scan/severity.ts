@@ -1,4 +1,6 @@
-import type { OsvRecord, OsvSeverity } from './osv.ts';
+import { isObject } from '../codec.ts';
+import { isRpm, splitEcosystem } from './ecosystems.ts';
+import type { OsvAffected, OsvRecord, OsvSeverity } from './osv.ts';
 
 export const SEVERITIES = ['unknown', 'low', 'medium', 'high', 'critical'] as const;
 export type Severity = (typeof SEVERITIES)[number];
@@ -15,18 +17,38 @@ const WORDS: Readonly<Record<string, Severity>> = {
 };
 
 /** By the database's own word, else by CVSS 3; of several the highest. */
-export function severityOf(record: OsvRecord, affected: OsvRecord['affected'][number]): Severity {
+export function severityOf(record: OsvRecord, affected: OsvAffected): Severity {
+  const [ecosystem] = splitEcosystem(affected.package?.ecosystem ?? '');
+  const own = [...(affected.severity ?? []), ...cveSeverities(affected)];
+  const general = record.severity ?? [];
+  // Ubuntu can give one package a priority that differs from the priority of the vulnerability.
+  const ubuntu = [affected.ecosystem_specific?.ubuntu_priority, ...own.map(({ score }) => score)];
   const words = [
     record.database_specific?.severity,
     affected.database_specific?.severity,
     affected.ecosystem_specific?.severity,
     affected.ecosystem_specific?.urgency,
+    ...general.map(({ score }) => score),
+    // Rocky Linux and AlmaLinux start the summary with the rating: "Important: openssl security update".
+    isRpm(ecosystem) ? record.summary?.split(':', 1)[0] : undefined,
   ];
-  const named = words.flatMap((word) =>
+  const scored = [...own, ...general].map(levelOf);
+  return highest([named(ubuntu), named(words)].find(({ length }) => length > 0) ?? scored);
+}
+
+function named(words: readonly unknown[]): Severity[] {
+  return words.flatMap((word) =>
     typeof word === 'string' ? (WORDS[word.toLowerCase()] ?? []) : [],
   );
-  const scored = [...(affected.severity ?? []), ...(record.severity ?? [])].map(levelOf);
-  return highest(named.length > 0 ? named : scored);
+}
+
+/** Returns the severities of the CVEs that an Ubuntu Security Notice fixes in one package. */
+function cveSeverities({ database_specific }: OsvAffected): OsvSeverity[] {
+  const listIn = (value: unknown, key: string): unknown[] =>
+    isObject(value) && Array.isArray(value[key]) ? value[key] : [];
+  return listIn(database_specific?.cves_map, 'cves')
+    .flatMap((cve) => listIn(cve, 'severity'))
+    .filter((each): each is OsvSeverity => isObject(each) && typeof each.score === 'string');
 }
 
 function highest(all: readonly Severity[]): Severity {
@@ -35,7 +57,7 @@ function highest(all: readonly Severity[]): Severity {
 
 function levelOf({ score }: OsvSeverity): Severity {
   const points = cvss3(score);
-  if (points === undefined) return WORDS[score.toLowerCase()] ?? 'unknown';
+  if (points === undefined) return 'unknown';
   return points >= 9 ? 'critical' : points >= 7 ? 'high' : points >= 4 ? 'medium' : 'low';
 }
 

@@ -6,6 +6,7 @@ import test from 'ava';
 import { inventoryOf } from '../../../agent/sbom/inventory.ts';
 import { purl } from '../../../agent/sbom/purl.ts';
 import type { FoundFile } from '../../../agent/sbom/types.ts';
+import fc from '../../support/properties.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const file = (path: string, content: string | Uint8Array): FoundFile => ({
@@ -235,9 +236,47 @@ test("reads rpm's SQLite database, whatever a row's size", async (t) => {
     purl({ ...first, version: '1:2-3' }, fedora),
     /lib1@2-3\?arch=x86_64&distro=rhel-9.2&epoch=1&/,
   );
-  t.deepEqual(await found(file('var/lib/rpm/Packages', 'x')), [
-    '/var/lib/rpm/Packages: rpm databases of Berkeley DB are not read: packages of this distribution are missing',
-  ]);
+});
+
+/** A hash database with one value, which continues over two overflow pages. */
+function berkeleyDatabase(value: Buffer): Buffer {
+  const pages = [0, 1, 2, 3].map(() => Buffer.alloc(512));
+  const [meta, hash, ...overflow] = pages;
+  meta?.writeUInt32LE(0x06_15_61, 12);
+  meta?.writeUInt32LE(512, 20);
+  hash?.set([2, 0, 0, 0, 0, 13, 120, 0, 100, 0], 20);
+  hash?.set([3, 0, 0, 0, 2, 0, 0, 0, value.length & 255, value.length >> 8], 100);
+  overflow.forEach((page, index) => {
+    page.writeUInt16LE(value.copy(page, 26, index * 486), 22);
+    page.writeUInt32LE(index === 0 ? 3 : 0, 16);
+    page[25] = 7;
+  });
+  return Buffer.concat(pages);
+}
+
+const NODEJS = berkeleyDatabase(
+  rpmHeader({ 1999: 'x'.repeat(500), 1000: 'npm', 1001: '9', 1002: '1', 5096: 'nodejs:18:1:a' }),
+);
+
+test("reads rpm's Berkeley DB database, and the module of a package", async (t) => {
+  const { packages } = await inventoryOf(each([file('var/lib/rpm/Packages', NODEJS)]));
+  t.deepEqual(
+    packages.map((one) => purl(one, { id: 'rocky', version: '8.9' })),
+    ['pkg:rpm/rocky/npm@9-1?distro=rocky-8.9&rpmmod=nodejs:18:1:a'],
+  );
+  t.regex(String(await found(file('var/lib/rpm/Packages', 'x'))), /not a little-endian Berkeley/);
+});
+
+test('a damaged Berkeley DB database never fails the inventory', async (t) => {
+  const offsets = fc.constantFrom(21, 532, 540, 616, 620, 1040, 1046, 1053, 1552, 1558);
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.tuple(offsets, fc.nat(4))), async (changes) => {
+      const damaged = Buffer.from(NODEJS);
+      for (const [offset, byte] of changes) damaged[offset] = byte;
+      const { packages, gaps } = await inventoryOf(each([file('var/lib/rpm/Packages', damaged)]));
+      t.true(packages.length + gaps.length <= 1);
+    }),
+  );
 });
 
 const GO_MODULES =

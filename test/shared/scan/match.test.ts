@@ -153,8 +153,76 @@ test('purls become the names that OSV uses', (t) => {
       'Ubuntu:22.04 glibc 2.35-0',
       'PyPI: foo-bar 1',
       'Go: github.com/Some/mod v1.0.0',
-      'Rocky Linux:9 openssl-libs 1:3.0.7-1.el9',
+      'Rocky Linux:9 openssl 1:3.0.7-1.el9',
       undefined,
     ],
   );
+});
+
+const rpm = (name: string, version: string, more: string, distro = 'rocky') =>
+  [name, version, `pkg:rpm/${distro}/${name}@0?distro=${distro}-9.3&${more}`] as const;
+const LIBS = rpm('openssl-libs', '1:3.0.7-24.el9', 'upstream=openssl');
+const ERRNO = rpm('perl-Errno', '1.30-481.el9', 'upstream=perl%405.32.1-481.el9');
+const NODE = rpm('nodejs', '1:18.1-1.module+el9.3.0+1', 'rpmmod=nodejs:18:903:rhel9');
+
+for (const [title, installed, name, fix, module, isAffected] of [
+  ['its source package', LIBS, 'openssl', '1:3.0.7-25.el9_3', '', true],
+  ['its own name', LIBS, 'openssl-libs', '1:3.0.7-25.el9_3', '', true],
+  ['the installed version', LIBS, 'openssl', '1:3.0.7-24.el9', '', false],
+  ['an earlier epoch', LIBS, 'openssl', '0:3.0.8-1.el9', '', false],
+  ['its source with another epoch, installed', ERRNO, 'perl', '4:5.32.1-481.el9', '', false],
+  ['its source with another epoch, newer', ERRNO, 'perl', '4:5.32.1-482.el9', '', true],
+  ['its module stream', NODE, 'nodejs', '1:18.2-1.module+el9.4.0+2', 'nodejs:18', true],
+  ['an unnamed module stream', NODE, 'nodejs', '1:18.2-1.module+el9.4.0+2', 'nodejs', true],
+  ['another module stream', NODE, 'nodejs', '1:20.2-1.module+el9.4.0+2', 'nodejs:20', false],
+  ['a module that is not installed', LIBS, 'openssl', '1:4-1.module_el9.4.0+2', '', false],
+] as const) {
+  test(`an rpm is ${isAffected ? '' : 'not '}affected by an advisory for ${title}`, async (t) => {
+    const summary = `Moderate: ${module} security update`;
+    const advisory = record('Rocky Linux:9', name, [ZERO, fixed(fix)], { summary });
+    t.deepEqual(await found(installed, [advisory]), isAffected ? [`X-1 medium ${fix}`] : []);
+  });
+}
+
+test('an AlmaLinux advisory that lists a package and its source is one finding', async (t) => {
+  const installed = rpm('openssl-libs', '1:3-1.el9', 'upstream=openssl', 'almalinux');
+  const affected = ['openssl', 'openssl-libs'].flatMap(
+    (name) => record('AlmaLinux:9', name, [ZERO, fixed('1:3-2.el9')]).affected,
+  );
+  const advisory = { id: 'ALSA-1', summary: 'Important: openssl security update', affected };
+  t.deepEqual(await found(installed, [advisory]), ['ALSA-1 high 1:3-2.el9']);
+});
+
+const TOOL = ['tool', '1.0-1', 'pkg:deb/ubuntu/tool@1.0-1?distro=ubuntu-24.04'] as const;
+
+test('Ubuntu Pro records apply to an image of their release, and other variants do not', async (t) => {
+  const records = [
+    'Ubuntu:24.04:LTS',
+    'Ubuntu:Pro:24.04:LTS',
+    'Ubuntu:Pro:22.04:LTS',
+    'Ubuntu:Pro:FIPS:24.04:LTS',
+  ].map((id) => record(id, 'tool', [ZERO], { id }));
+  t.deepEqual(await found(TOOL, records), [
+    'Ubuntu:24.04:LTS unknown',
+    'Ubuntu:Pro:24.04:LTS unknown',
+  ]);
+});
+
+test("Ubuntu's priority takes precedence over CVSS, wherever a record has it", async (t) => {
+  const cvss = { type: 'CVSS_V3', score: 'CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:H/A:H' };
+  const priority = (score: string) => [cvss, { type: 'Ubuntu', score }];
+  const rated = async (score: string, more: OsvAffected) => {
+    const { affected } = record('Ubuntu:24.04:LTS', 'tool', [ZERO]);
+    const advisory = {
+      id: 'U',
+      severity: priority(score),
+      affected: [{ ...affected[0], ...more }],
+    };
+    return String(await found(TOOL, [advisory]));
+  };
+  t.is(await rated('low', {}), 'U low');
+  t.is(await rated('untriaged', {}), 'U critical');
+  t.is(await rated('high', { ecosystem_specific: { ubuntu_priority: 'negligible' } }), 'U low');
+  const cves = [{ severity: priority('low') }, { severity: priority('medium') }, null];
+  t.is(await rated('', { database_specific: { cves_map: { cves } } }), 'U medium');
 });
