@@ -226,11 +226,13 @@ class Evaluation {
 }
 
 function lengthOf(value: Value): number {
+  if (Array.isArray(value)) return value.reduce((sum, item) => sum + item.length + 1, 0);
   return typeof value === 'string' ? value.length : 0;
 }
 
 function* entriesOf(value: Value): Iterable<[Value, Value]> {
   if (value instanceof Map) yield* sortedEntries(value);
+  else if (Array.isArray(value)) yield* value.entries();
   else if (typeof value === 'number') for (let i = 0; i < value; i++) yield [i, i];
   else if (value !== undefined) {
     throw templateError(

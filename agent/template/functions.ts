@@ -10,17 +10,21 @@ export const FUNCTIONS: Functions = {
   len: (value) => {
     if (typeof value === 'string') return new TextEncoder().encode(value).length;
     if (value instanceof Map) return value.size;
+    if (Array.isArray(value)) return value.length;
     throw templateError(`len of type ${typeOf(value)}`);
   },
   index: (value, ...keys) => keys.reduce(entryOf, value),
   slice: (value, from = 0, to = undefined) => {
-    if (typeof value !== 'string') throw templateError(`slice of type ${typeOf(value)}`);
-    const bytes = new TextEncoder().encode(value);
-    const [start, end] = [Number(from), to === undefined ? bytes.length : Number(to)];
-    if (!(start >= 0 && start <= end && end <= bytes.length)) {
-      throw templateError(`slice: index out of range: ${start} to ${end} of ${bytes.length}`);
+    const items = typeof value === 'string' ? new TextEncoder().encode(value) : value;
+    if (!(items instanceof Uint8Array || Array.isArray(items))) {
+      throw templateError(`slice of type ${typeOf(value)}`);
     }
-    return new TextDecoder().decode(bytes.subarray(start, end));
+    const [start, end] = [Number(from), to === undefined ? items.length : Number(to)];
+    if (!(start >= 0 && start <= end && end <= items.length)) {
+      throw templateError(`slice: index out of range: ${start} to ${end} of ${items.length}`);
+    }
+    if (Array.isArray(items)) return items.slice(start, end);
+    return new TextDecoder().decode(items.subarray(start, end));
   },
   print: (...args) =>
     args.reduce<string>((text, value, i) => {
@@ -69,10 +73,10 @@ export function textArgument(name: string, value: Value): string {
 /** Of a map the value, empty where it has none: `index .Service.Labels "tier"`. */
 function entryOf(value: Value, key: Value): Value {
   if (value instanceof Map) return value.get(textArgument('index', key)) ?? '';
-  if (typeof value === 'string' && typeof key === 'number') {
-    const byte = new TextEncoder().encode(value)[key];
-    if (byte === undefined) throw templateError(`index: out of range: ${key}`);
-    return byte;
+  if ((typeof value === 'string' || Array.isArray(value)) && typeof key === 'number') {
+    const item = (Array.isArray(value) ? value : new TextEncoder().encode(value))[key];
+    if (item === undefined) throw templateError(`index: out of range: ${key}`);
+    return item;
   }
   throw templateError(`index: can't index item of type ${typeOf(value)}`);
 }

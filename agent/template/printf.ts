@@ -36,7 +36,7 @@ function formatted(verb: string, value: Value, flags: string, precision: number 
   if (verb === 't') return typeof value === 'boolean' ? String(value) : undefined;
   if (typeof value === 'string') return ofString(verb, value, precision);
   if (typeof value === 'number') return ofNumber(verb, value, flags, precision);
-  return verb === 's' && value instanceof Map ? textOf(value) : undefined;
+  return verb === 's' && (value instanceof Map || Array.isArray(value)) ? textOf(value) : undefined;
 }
 
 function ofString(verb: string, value: string, precision: number | undefined): string | undefined {

@@ -9,10 +9,21 @@ export class Fields {
   }
 }
 
+/** A map whose missing keys evaluate to nil, which is Go's default. In other maps, a missing key is an error. */
+export class LenientMap extends Map<string, Value> {}
+
 /** Undefined is Go's nil. */
-export type Value = string | number | boolean | undefined | Fields | ReadonlyMap<string, Value>;
+export type Value =
+  | string
+  | number
+  | boolean
+  | undefined
+  | Fields
+  | ReadonlyMap<string, Value>
+  | string[];
 
 export function isTrue(value: Value): boolean {
+  if (Array.isArray(value)) return value.length > 0;
   if (value instanceof Map) return value.size > 0;
   return value instanceof Fields || Boolean(value);
 }
@@ -20,6 +31,7 @@ export function isTrue(value: Value): boolean {
 /** As Go prints it with %v. */
 export function textOf(value: Value): string {
   if (value === undefined) return '<no value>';
+  if (Array.isArray(value)) return `[${value.join(' ')}]`;
   if (value instanceof Fields) return `{${[...value.values.values()].map(textOf).join(' ')}}`;
   if (value instanceof Map) {
     return `map[${sortedEntries(value)
@@ -31,6 +43,7 @@ export function textOf(value: Value): string {
 
 export function typeOf(value: Value): string {
   if (value === undefined) return '<nil>';
+  if (Array.isArray(value)) return '[]string';
   if (value instanceof Fields) return 'struct';
   if (typeof value === 'number') return Number.isInteger(value) ? 'int' : 'float64';
   if (typeof value === 'boolean') return 'bool';
@@ -39,7 +52,7 @@ export function typeOf(value: Value): string {
 
 export function fieldOf(value: Value, name: string): Value {
   const values = value instanceof Fields ? value.values : value instanceof Map ? value : undefined;
-  if (values?.has(name)) return values.get(name);
+  if (values?.has(name) || values instanceof LenientMap) return values?.get(name);
   if (value instanceof Map) throw templateError(`map has no entry for key ${JSON.stringify(name)}`);
   const known = values === undefined ? '' : `: known are ${[...values.keys()].join(', ')}`;
   throw templateError(`can't evaluate field ${name} in type ${typeOf(value)}${known}`);

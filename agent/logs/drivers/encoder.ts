@@ -1,7 +1,8 @@
 import type { LogLine } from '../../runtime/types.ts';
+import type { LogMessage } from './line-parts.ts';
 
 /** Turns a line into what is sent for it: one packet, or several where it does not fit into one. */
-export type Encoder = (line: LogLine) => readonly Uint8Array[];
+export type Encoder = (line: LogMessage) => readonly Uint8Array[];
 
 export const STDERR = 2;
 /** Severities of syslog: what comes from stderr counts as an error. */

@@ -21,7 +21,13 @@ export function fluentdEncoder(
   };
   return (line) => {
     const source = line.stream === STDERR ? 'stderr' : 'stdout';
-    const record = { ...common, source, ...(line.partial && { partial_message: 'true' }) };
+    const partial = line.part && {
+      partial_message: 'true',
+      partial_id: line.part.id,
+      partial_ordinal: String(line.part.ordinal),
+      partial_last: String(line.part.isLast),
+    };
+    const record = { ...common, source, ...partial };
     const pairs = Object.entries(record).flatMap(([key, value]) => [
       packText(bytesOf(key)),
       packText(bytesOf(value)),

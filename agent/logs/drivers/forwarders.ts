@@ -9,6 +9,7 @@ import type { ContainerConfig, LogLine } from '../../runtime/types.ts';
 import type { Destination } from './io/destination.ts';
 import { type LogPlace, LogTail } from './io/log-tail.ts';
 import { readPlace, writePlace } from './io/place-file.ts';
+import { LineParts } from './line-parts.ts';
 
 export type ForwarderOptions = Readonly<{
   destination: (config: ContainerConfig) => Destination | Promise<Destination>;
@@ -74,6 +75,7 @@ class Forwarder {
   readonly #folder: string;
   readonly #options: ForwarderOptions;
   readonly #tail: LogTail;
+  readonly #parts: LineParts;
   /** Of one that may lose lines rather than fall behind. */
   readonly #bufferBytes: number | undefined;
   /** All before it was sent. */
@@ -93,6 +95,7 @@ class Forwarder {
     this.#options = options;
     this.#place = readPlace(folder);
     this.#readTo = this.#place;
+    this.#parts = new LineParts(options.random);
     this.#tail = new LogTail(`${folder}/logs`, this.#place);
     const { logOptions = {} } = config;
     this.#bufferBytes = logOptions.mode === 'non-blocking' ? logBufferBytes(logOptions) : undefined;
@@ -150,7 +153,7 @@ class Forwarder {
 
   /** Sends the lines of one read; false when there is no more time. */
   async #pass(to: Destination, lines: readonly LogLine[], place: LogPlace): Promise<boolean> {
-    const events = to.joiner?.push(lines) ?? lines;
+    const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
     // The saved place stays before a held event, so a crash does not lose it. If another one ended, it began in this read.
     if (!to.joiner?.isHolding) this.#advance(place);

@@ -1,4 +1,5 @@
 import { bytesOf, type Encoder, joined, severityOf } from './encoder.ts';
+import type { LogMessage } from './line-parts.ts';
 import type { Origin } from './origin.ts';
 
 const NEWLINE = 10;
@@ -23,11 +24,21 @@ export function journaldEncoder(origin: Origin): Encoder {
         common,
         field('PRIORITY', bytesOf(String(severityOf(line)))),
         field('SYSLOG_TIMESTAMP', bytesOf(line.at)),
-        ...(line.partial ? [field('CONTAINER_PARTIAL_MESSAGE', bytesOf('true'))] : []),
+        ...partialFields(line),
         field('MESSAGE', line.data),
       ),
     ];
   };
+}
+
+function partialFields({ part }: LogMessage): Uint8Array[] {
+  if (part === undefined) return [];
+  return Object.entries({
+    CONTAINER_PARTIAL_ID: part.id,
+    CONTAINER_PARTIAL_ORDINAL: part.ordinal,
+    CONTAINER_PARTIAL_LAST: part.isLast,
+    ...(!part.isLast && { CONTAINER_PARTIAL_MESSAGE: true }),
+  }).map(([name, value]) => field(name, bytesOf(String(value))));
 }
 
 /** A value with a newline has its length before it. */

@@ -1,6 +1,7 @@
 import type { ContainerConfig } from '../../runtime/types.ts';
 import { expand } from '../../template/expand.ts';
-import { Fields } from '../../template/values.ts';
+import { Fields, LenientMap } from '../../template/values.ts';
+import { TAG_FUNCTIONS } from './tag-functions.ts';
 
 /** What a line of a log says of where it comes from. */
 export type Origin = Readonly<{
@@ -30,15 +31,15 @@ export function originOf(config: ContainerConfig, hostname: string): Origin {
     command: [...entrypoint, ...cmd].join(' '),
     createdAtMs,
     hostname,
-    tag: expand(logOptions.tag || DEFAULT_TAG, tagData(config)),
+    tag: expand(logOptions.tag || DEFAULT_TAG, tagData(config, hostname), TAG_FUNCTIONS),
     extra: { ...chosen(config.labels, 'labels', logOptions), ...chosenEnv(config, logOptions) },
   };
 }
 
 /** What `docker logs --details` shows before each line: `env=prod,tag=web`. */
-export function detailsOf(config: ContainerConfig): string {
+export function detailsOf(config: ContainerConfig, hostname = ''): string {
   const { logOptions = {} } = config;
-  const { extra, tag } = originOf(config, '');
+  const { extra, tag } = originOf(config, hostname);
   const shown = { ...extra, ...(logOptions.tag ? { tag } : {}) };
   return Object.entries(shown)
     .map((pair) => pair.map(encodeURIComponent).join('='))
@@ -47,7 +48,9 @@ export function detailsOf(config: ContainerConfig): string {
 }
 
 /** Docker's names for what a tag may say. */
-function tagData({ id, name, image, imageId, labels }: ContainerConfig): Fields {
+function tagData(config: ContainerConfig, hostname: string): Fields {
+  const { id, name, image, imageId, labels, env, logOptions = {} } = config;
+  const command = [...config.entrypoint, ...config.cmd];
   return new Fields({
     ID: id.slice(0, 12),
     FullID: id,
@@ -59,9 +62,25 @@ function tagData({ id, name, image, imageId, labels }: ContainerConfig): Fields 
     ImageID: imageId.replace('sha256:', '').slice(0, 12),
     ImageFullID: imageId,
     ContainerImageID: imageId,
-    ContainerLabels: new Map(Object.entries(labels)),
+    ContainerLabels: new LenientMap(Object.entries(labels)),
+    ContainerEntrypoint: command[0] ?? '',
+    ContainerArgs: command.slice(1),
+    ContainerEnv: [...env],
+    ContainerCreated: goTime(config.createdAtMs),
+    Command: command.join(' '),
+    Config: new LenientMap(Object.entries(logOptions)),
+    Hostname: hostname,
+    LogPath: '',
     DaemonName: 'docker',
   });
+}
+
+/** Formats a time as Go prints it: `2026-12-02 01:02:03.12 +0000 UTC`. */
+function goTime(atMs: number): string {
+  return new Date(atMs)
+    .toISOString()
+    .replace('T', ' ')
+    .replace(/\.?0*Z$/, ' +0000 UTC');
 }
 
 function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, string>>) {

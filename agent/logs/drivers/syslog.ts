@@ -18,6 +18,8 @@ export function syslogEncoder(origin: Origin, options: SyslogOptions): Encoder {
   const facility = syslogFacility(options.facility) ?? 0;
   const { format, framing, pid } = options;
   return (line) => {
+    // Docker sends neither empty lines nor the empty last part of a long line.
+    if (line.data.length === 0) return [];
     const priority = facility * 8 + severityOf(line);
     const message = joined(bytesOf(headOf(format, origin, priority, line.at, pid)), line.data);
     if (framing === 'packet') return [message];

@@ -2,6 +2,7 @@ import test from 'ava';
 import { fluentdEncoder } from '../../../../agent/logs/drivers/fluentd.ts';
 import { gelfEncoder } from '../../../../agent/logs/drivers/gelf.ts';
 import { journaldEncoder } from '../../../../agent/logs/drivers/journald.ts';
+import { LineParts } from '../../../../agent/logs/drivers/line-parts.ts';
 import { detailsOf, originOf } from '../../../../agent/logs/drivers/origin.ts';
 import { syslogEncoder } from '../../../../agent/logs/drivers/syslog.ts';
 import type { LogLine } from '../../../../agent/runtime/types.ts';
@@ -52,6 +53,10 @@ test('syslog has its formats, and ends of messages as the way needs them', (t) =
   t.is(encode('rfc5424micro', 'line', 2), '<27>1 2026-12-02T01:02:03.123456Z h1 web 7 web - hi\n');
   t.regex(encode('rfc3164', 'packet') ?? '', /^<30>Dec {2}\d \d\d:\d\d:03 h1 web\[7\]: hi$/);
   t.regex(encode('', 'packet') ?? '', /^<30>Dec {2}\d \d\d:\d\d:03 web\[7\]: hi$/);
+  t.deepEqual(
+    syslogEncoder(plain, { facility: '', format: '', framing: 'line', pid: 7 })(line('')),
+    [],
+  );
   t.is(encode('rfc5424', 'length'), '45 <30>1 2026-12-02T01:02:03Z h1 web 7 web - hi\n');
 });
 
@@ -118,4 +123,74 @@ test('the journal gets fields, with lengths where there are newlines', (t) => {
     t.true(text.includes(`${field}\n`), field);
   }
   t.true(text.endsWith('MESSAGE\n\x03\0\0\0\0\0\0\0a\nb\n'));
+});
+
+const tagOf = (tag: string) =>
+  originOf({ ...config, entrypoint: ['run'], cmd: ['-a', 'b'], logOptions: { tag } }, 'h1').tag;
+
+for (const [tag, expected] of [
+  ['{{join (split .ImageName ":") "_"}}', 'web_1'],
+  ['{{join "-" .Name .DaemonName}}', 'web-docker'],
+  ['{{index (split .ImageName ":") 1}} {{len (split "äb" "")}}', '1 2'],
+  ['{{slice (split "a.b.c" ".") 1}}', '[b c]'],
+  ['{{.Name | upper}} {{lower "AÄ"}} {{upper "ßä"}}', 'WEB aä ßÄ'],
+  ['{{title "my-web_app v2.x é"}}', 'My-Web_app V2.X É'],
+  ['[{{pad .Name 1 2}}{{pad "" 1 2}}]', '[ web  ]'],
+  ['{{truncate .FullID 3}} {{truncate .Name 9}}', 'aba web'],
+  ['{{json .ContainerArgs}} {{json "<"}}', '["-a","b"] "<"'],
+  ['{{json .ContainerLabels}}', '{"com.example.zone":"z","other":"no","team":"a"}'],
+  ['{{.ContainerLabels.no}} {{or .ContainerLabels.no "x"}}', '<no value> x'],
+  ['{{.Hostname}}: {{.Command}}, {{.ContainerEntrypoint}}', 'h1: run -a b, run'],
+  [
+    '{{range .ContainerEnv}}{{with split . "="}}{{if eq (index . 0) "STAGE"}}{{index . 1}}{{end}}{{end}}{{end}}',
+    'prod',
+  ],
+] as const) {
+  test(`the log tag ${tag} expands to ${expected}`, (t) => t.is(tagOf(tag), expected));
+}
+
+for (const [tag, message] of [
+  ['{{truncate .Name -1}}', /not between 0 and/],
+  ['{{pad .Name 999999999 0}}', /not between 0 and/],
+  ['{{pad .Name "1" 0}}', /expected an int/],
+  ['{{split .Name}}', /expected a string/],
+  ['{{index .ContainerArgs 2}}', /out of range/],
+  ['{{$s := pad "x" 9999 0}}{{join (split $s "") $s}}', /too long/],
+] as const) {
+  test(`the log tag ${tag} is rejected`, (t) => void t.throws(() => tagOf(tag), { message }));
+}
+
+test('the parts of a line share an ID and a timestamp, separately for each stream', (t) => {
+  const parts = new LineParts(new SeededRandom(1));
+  const marked = [
+    line('a', { partial: true, at: '1' }),
+    line('b', { stream: 2, at: '2' }),
+    line('c', { partial: true, at: '3' }),
+    line('d', { at: '4' }),
+    line('e', { isOpen: true, at: '5' }),
+    line('f', { at: '6' }),
+  ].map((each) => parts.mark(each));
+  const ids = [...new Set(marked.flatMap(({ part }) => part?.id ?? []))];
+  t.deepEqual(
+    marked.map(({ at, part }) =>
+      part ? [at, ids.indexOf(part.id), part.ordinal, part.isLast] : at,
+    ),
+    [['1', 0, 1, false], '2', ['1', 0, 2, false], ['1', 0, 3, true], ['5', 1, 1, false], '6'],
+  );
+});
+
+test('Fluentd and the journal get the fields for reassembling a line', (t) => {
+  for (const isLast of [false, true]) {
+    const message = { ...line('x'), part: { id: 'p1', ordinal: 2, isLast } };
+    const [record = ''] = texts(fluentdEncoder(origin, { subSecond: false })(message));
+    const fields = `partial_message.true.partial_id.p1.partial_ordinal.2.partial_last.${isLast}`;
+    t.regex(record, new RegExp(fields));
+    const [entry = ''] = texts(journaldEncoder(origin)(message));
+    t.deepEqual(entry.match(/(?<=CONTAINER_PARTIAL_).*/g), [
+      'ID=p1',
+      'ORDINAL=2',
+      `LAST=${isLast}`,
+      ...(isLast ? [] : ['MESSAGE=true']),
+    ]);
+  }
 });
