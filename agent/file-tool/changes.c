@@ -12,7 +12,7 @@ static size_t depth;
 /* The runtime makes these in each container, to mount something there: nobody changed them. */
 static bool is_own(void) {
   static const char *const made[] = {"/.dockerenv", "/dev", "/dev/console", "/dev/mqueue", "/dev/pts", "/dev/shm", "/etc",
-    "/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/proc", "/sys"};
+    "/etc/hostname", "/etc/hosts", "/etc/mtab", "/etc/resolv.conf", "/proc", "/sys"};
   for (size_t i = 0; i < sizeof made / sizeof *made; i++) if (strcmp(path, made[i]) == 0) return true;
   return false;
 }
@@ -115,6 +115,8 @@ static void look(int upper, const int *lower, int layers, const char *name) {
     if (found >= 0) list('D');
     return;
   }
+  /* The runtime's link replaces any /etc/mtab of the image. */
+  if (S_ISLNK(s.st_mode) && strcmp(path, "/etc/mtab") == 0) return;
   bool is_listed = false;
   if (found < 0 ? !is_own() : !is_same(&s, &before) || (S_ISREG(s.st_mode) && !same_capability(upper, lower[found], name))) {
     list(found < 0 ? 'A' : 'C');

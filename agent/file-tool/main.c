@@ -10,7 +10,8 @@
  *   limit BYTES PROJECT FOLDER...  limits what new folders hold together (limit.c)
  *   find ROOT BYTES                files whose paths match a pattern on stdin, up to so many bytes of each, and notes of Go's linker (find.c)
  * For builds:
- *   in COUNT MOUNT... WORK         one of these, or `run PROGRAM ARGUMENT...`, with mounts that nobody else sees (mounts.c)
+ *   in COUNT MOUNT... WORK         one of these, or `run PROGRAM ARGUMENT...`, with mounts that nobody else sees (mounts.c);
+ *                                  `run-piped` gives the program pipes for its output (pipes.c)
  *   copy FROM TO TARGET OWNER MODE copies what stdin lists (copy.c), then prints an empty line; without TO a stream that stands for it
  *   folder ROOT PATH OWNER         makes a folder where it is missing
  *   layer UPPER [SECONDS]          a tar stream of a layer, with what it deletes as OCI images have it; no time in it is after SECONDS
@@ -166,13 +167,15 @@ int main(int argc, char **argv) {
     argc -= used + 1;
     argv += used + 1;
     what = argv[1];
-    if (strcmp(what, "run") == 0 && argc > 2) {
+    bool is_piped = strcmp(what, "run-piped") == 0;
+    if ((is_piped || strcmp(what, "run") == 0) && argc > 2) {
       /* The program gets the usual limit, not ours. */
       if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = usual;
         setrlimit(RLIMIT_NOFILE, &files);
       }
       umask(022);
+      if (is_piped) continue_with_pipes();
       execvp(argv[2], argv + 2);
       fail(FAILED, "%s: %s", argv[2], strerror(errno));
     }

@@ -82,3 +82,6 @@ struct patterns { struct pattern { char *text; bool takes_back; } *list; size_t 
 void add_pattern(struct patterns *all, const char *text);
 bool is_excluded(const struct patterns *all, const char *path);
 bool matches(const char *pattern, const char *path);
+
+/* pipes.c */
+void continue_with_pipes(void);

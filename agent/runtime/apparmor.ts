@@ -8,14 +8,21 @@ export const APPARMOR_PROFILE = 'docker-default';
  *
  * `daemon` is the profile under which this program runs; it sends containers their signals.
  */
-export function apparmorProfile(daemon: string, has: { tunables: boolean; base: boolean }): string {
+export function apparmorProfile(
+  daemon: string,
+  has: Readonly<{ abi: boolean; tunables: boolean; base: boolean }>,
+): string {
   const senders = new Set(['unconfined', 'runc', 'crun', daemon]);
   const deny = (path: string, access: string) => `  deny ${path} ${access},`;
   return [
+    // With later policy versions, the rule `network` no longer covers Unix sockets.
+    ...(has.abi ? ['abi <abi/3.0>,'] : []),
     has.tunables ? '#include <tunables/global>' : '@{PROC}=/proc/',
     `profile ${APPARMOR_PROFILE} flags=(attach_disconnected,mediate_deleted) {`,
     ...(has.base ? ['  #include <abstractions/base>'] : []),
     '  network,',
+    // Seccomp cannot see the address family that a 32-bit program passes to socketcall.
+    '  deny network alg,',
     '  capability,',
     '  file,',
     '  umount,',

@@ -39,9 +39,12 @@ export function capabilitiesIn(mask: string): readonly string[] {
   return ALL.filter((_, index) => (bits >> BigInt(index)) & 1n);
 }
 
-/** A process that is not root keeps only the bounding set, as in Docker: what it may get by exec of a setuid file. */
-export function capabilitySets(held: readonly string[], uid: number): OciCapabilities {
-  return uid === 0 ? { bounding: held, effective: held, permitted: held } : { bounding: held };
+/**
+ * Returns the capability sets for any user, as in Docker. The kernel clears the permitted and effective sets when a user other than root
+ * runs a program, except for the file's own capabilities. With no_new_privs, those must have been permitted before.
+ */
+export function capabilitySets(held: readonly string[]): OciCapabilities {
+  return { bounding: held, effective: held, permitted: held };
 }
 
 function normalise(raw: string): string {

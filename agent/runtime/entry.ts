@@ -26,8 +26,8 @@ export class Entry {
   taskLeft = false;
   /** containerd said that it took its last task away: nothing of it is left in cgroups or with the OCI runtime. */
   isClean = false;
-  /** The profile of system calls that its next start compiles. */
-  newFilter: string | undefined;
+  /** Execs with a terminal start one at a time, because the terminal's owner is set in a file of the container. */
+  readonly terminalStarts = new Limiter(1);
   /** Nothing more will come into its log. */
   logsDone = true;
   /** containerd has its specification as its next start needs it. */

@@ -3,6 +3,7 @@ import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../containerd/io/containerd.ts';
 import type { Entry } from './entry.ts';
 import type { ContainerStore } from './io/container-store.ts';
+import { setTerminalOwner } from './io/crun-fixes.ts';
 import { startExec } from './io/exec.ts';
 import type { Fifos } from './io/fifos.ts';
 import { type FileLimits, fileLimits, restoreHardLimit, withSoftLimit } from './io/file-limits.ts';
@@ -39,13 +40,13 @@ export class Execs {
   }
 
   async start(entry: Entry, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess> {
-    const { client, fifos, capabilities } = this.#parts;
+    const { client, store, fifos, capabilities } = this.#parts;
     const { id } = entry.config;
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
     // As the container sees them now: users may have been added since it was made.
-    const users = exec.user === '' ? { passwd: '', group: '' } : runningUserFiles(pid);
-    const process = execProcess(first, exec, users, capabilities);
+    const users = runningUserFiles(pid);
+    const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
       stdin: exec.attachStdin,
       stdout: exec.attachStdout,
@@ -54,7 +55,12 @@ export class Execs {
     try {
       const limits = fileLimits(pid);
       const spec = limits === undefined ? process : withSoftLimit(process, limits);
-      const started = await startExec(client, fifos, { id, shim }, spec, streams, signal);
+      const start = () => startExec(client, fifos, { id, shim }, spec, streams, signal);
+      const startWithTerminal = () => {
+        setTerminalOwner(store.runtimeState(id), process.user.uid);
+        return start();
+      };
+      const started = await (exec.tty ? entry.terminalStarts.run(startWithTerminal) : start());
       if (limits !== undefined) await this.#restoreLimits(started.pid, limits);
       return started;
     } catch (error) {

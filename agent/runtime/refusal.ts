@@ -1,6 +1,6 @@
 /**
- * Why a process cannot be started, as clients know it: runc's words, which Docker's command line looks through for its exit
- * code, ending in ": unknown". `program` is the first word of its command.
+ * Returns the reason why a process cannot start, in runc's wording and with the suffix ": unknown". The docker CLI derives its exit
+ * code from this text. `program` is the first word of the command.
  */
 export function refusalText(message: string, program: string): string {
   const text = message.trim().replace(/: unknown$/, '');
@@ -12,18 +12,32 @@ export function refusalText(message: string, program: string): string {
   return `${before}${verb}: unable to start container process: ${own}: unknown`;
 }
 
-/** Undefined for what crun has not said. */
+/** Errors of crun 1.8 and of crun 1.21 or later for a program that cannot be run. The group is the text of errno. */
+const BAD_PROGRAM =
+  /^(?:executable file `.*` not found[^:]*|cannot find `` in \$PATH|open executable|open `(?:.*)`|the path `.*` (?:exists but it is not executable|is not a regular file)): ([^:]*)$/s;
+
+/** Returns undefined for a message that needs no translation. */
 function crunReason(reason: string, program: string): string | undefined {
-  const missing = /^executable file `(.*)` not found in \$PATH/.exec(reason)?.[1];
-  if (missing?.includes('/'))
-    return `exec: "${missing}": stat ${missing}: no such file or directory`;
-  if (missing !== undefined || (program === '' && reason.startsWith('open executable'))) {
-    return `exec: "${program}": executable file not found in $PATH`;
+  const [, folder, why] = /^chdir(?: to)? `(.*)`: (.*)$/.exec(reason) ?? [];
+  if (folder !== undefined && why !== undefined) {
+    return `chdir to cwd ("${folder}") set in config.json failed: ${why.toLowerCase()}`;
   }
-  if (/^open executable: (Permission denied|Operation not permitted)/.test(reason)) {
-    return `exec: "${program}": permission denied`;
+  const errno = BAD_PROGRAM.exec(reason)?.[1]?.trim().toLowerCase();
+  // crun reports other files than the program with the same message.
+  const name = program.split('/').at(-1);
+  if (errno === undefined || (reason.startsWith('open `') && !reason.includes(`${name}\``))) {
+    return undefined;
   }
-  const [, folder, why] = /^chdir `(.*)`: (.*)$/.exec(reason) ?? [];
-  if (folder === undefined || why === undefined) return undefined;
-  return `chdir to cwd ("${folder}") set in config.json failed: ${why.toLowerCase()}`;
+  const quoted = `exec: ${JSON.stringify(program)}`;
+  if (!program.includes('/')) return `${quoted}: executable file not found in $PATH`;
+  if (/^(permission denied|operation not permitted)$/.test(errno)) {
+    return `${quoted}: permission denied`;
+  }
+  return `${quoted}: stat ${program}: ${errno}`;
+}
+
+/** Replaces crun's message about a failed execve, in its text format, with runc's message. Returns undefined for any other output. */
+export function plainExecError(output: string): string | undefined {
+  const [, path, reason] = /^exec container process [^`]*`(.*)`: (.*)\n$/.exec(output) ?? [];
+  return reason === undefined ? undefined : `exec ${path}: ${reason.toLowerCase()}\n`;
 }

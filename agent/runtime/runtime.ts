@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { ShoalError } from '../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../shared/model/signal.ts';
@@ -10,7 +10,6 @@ import { cgroupPlace } from './cgroup-place.ts';
 import { Entry } from './entry.ts';
 import { Execs } from './execs.ts';
 import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
-import { CompiledFilters } from './io/compiled-filters.ts';
 import { ApparmorHost, openToContainers, selinuxHost } from './io/confinement.ts';
 import { ContainerFolders } from './io/container-folder.ts';
 import { RestingRoots, withRunningRoot } from './io/container-root.ts';
@@ -108,6 +107,8 @@ export type RuntimeOptions = Readonly<{
 
 const STARTS_PER_CORE = 2;
 const FORCE_KILL_MS = 10_000;
+/** Maximum time for a shim to notice that a process has exited. */
+const EXIT_NOTICE_MS = 2_000;
 
 /** Containers by containerd: what can be asked of them. `table.ts` knows how they fare. */
 export class ContainerdRuntime implements Runtime {
@@ -121,7 +122,6 @@ export class ContainerdRuntime implements Runtime {
   readonly #store: ContainerStore;
   readonly #folders: ContainerFolders;
   readonly #cgroups: CgroupFiles;
-  readonly #filters: CompiledFilters;
   readonly #volumeContents: VolumeContents;
   readonly #subpaths: Subpaths;
   readonly #restingRoots: RestingRoots;
@@ -148,7 +148,6 @@ export class ContainerdRuntime implements Runtime {
       );
     const fifos = new Fifos(`${runDir}/fifos`);
     const logHelper = new LogHelper(options.loggerPath);
-    this.#filters = new CompiledFilters(`${options.runcRoot}/${client.namespace}`);
     const ociRuntime =
       options.ociRuntime ?? chooseOciRuntime(hierarchies, `${stateDir}/bin`, logHelper);
     this.ociRuntime = ociRuntime.slice(ociRuntime.lastIndexOf('/') + 1);
@@ -200,7 +199,6 @@ export class ContainerdRuntime implements Runtime {
       table: this.#table,
       store: this.#store,
       folders: this.#folders,
-      filters: this.#filters,
       streams: this.#streams,
       specifier: this.#specifier,
       sharedMemory: this.#sharedMemory,
@@ -272,14 +270,9 @@ export class ContainerdRuntime implements Runtime {
         release = await this.#options.volumes?.hold(config);
         const processOf = (other: string) => this.#table.need(other).state.pid;
         const bound = this.#withBoundSources(config);
-        const spec = await this.#specifier.specify(entry, bound, processOf);
-        entry.newFilter = this.#filters.missing(spec);
         this.#folders.make(config, files);
-        entry.mounts = await this.#store.create(
-          config,
-          this.#filters.applyTo(spec),
-          this.#streams.runtimeFor(config),
-        );
+        const spec = await this.#specifier.specify(entry, bound, processOf);
+        entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
         await this.#volumeContents.fill(entry.mounts, config.mounts);
         entry.isSpecified = !isSpecifiedAtStart(config);
         signal.throwIfAborted();
@@ -386,7 +379,16 @@ export class ContainerdRuntime implements Runtime {
         throw new ShoalError('failed-precondition', `Container ${id} is already paused`);
       }
       this.#table.running(id);
-      await this.#store.pauseTask(id);
+      try {
+        await this.#store.pauseTask(id);
+      } catch (error) {
+        // The process may have exited before its exit event arrived. Report that the container is not running.
+        if (isShoalError(error, 'unavailable')) throw error;
+        await this.#store.ends(id, EXIT_NOTICE_MS);
+        await this.#table.refresh(entry);
+        this.#table.running(id);
+        throw error;
+      }
       entry.paused(true);
     });
   }
@@ -426,6 +428,8 @@ export class ContainerdRuntime implements Runtime {
     if (entry.alive) return withRunningRoot(entry.state.pid, use);
     return entry.serial.run(async () => {
       if (entry.alive) return withRunningRoot(entry.state.pid, use);
+      // The caller may change /etc/passwd or /etc/group.
+      entry.isSpecified = false;
       const release = await this.#options.volumes?.hold(entry.config);
       try {
         return await this.#withRestingRoot(entry, use);

@@ -1,6 +1,6 @@
 /**
- * System calls of Docker's default seccomp profile, as data. Where the kernel of one architecture lacks a
- * name, the OCI runtime skips it. From the profile that Docker 28 uses (`moby/profiles`, `seccomp/default.json`).
+ * The system calls of Docker's default seccomp profile (`seccomp/default.json` in `moby/profiles`, June 2026). A name that an
+ * architecture does not have is skipped.
  */
 
 /** Allowed whatever capabilities a container holds. */
@@ -126,8 +126,20 @@ export const BY_ARCHITECTURE: Readonly<
 /** Values of `personality` that may be set: Linux, BSD and their UNAME26 forms, and "only ask". */
 export const PERSONALITIES: readonly number[] = [0, 8, 0x20000, 0x20008, 0xffffffff];
 
-/** AF_VSOCK: it reaches the hypervisor and other machines past every network namespace, so no container gets it. */
-export const HYPERVISOR_SOCKETS = 40;
+/**
+ * The address families that `socket` accepts, as aligned blocks of `[first, count]`. Two families are left out. AF_ALG (38) exposes
+ * the kernel's cryptographic code, and AF_VSOCK (40) reaches the hypervisor from any network namespace.
+ */
+export const SOCKET_FAMILIES: readonly (readonly [first: number, count: number])[] = [
+  [0, 32],
+  [32, 4],
+  [36, 2],
+  [39, 1],
+  [41, 1],
+  [42, 2],
+  [44, 4],
+  [48, 16],
+];
 
 /** The CLONE_NEW* bits: `clone` with none of them is allowed. */
 export const CLONE_NAMESPACE_FLAGS = 0x7e020000;

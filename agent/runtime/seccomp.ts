@@ -5,17 +5,18 @@ import {
   BY_ARCHITECTURE,
   CLONE_NAMESPACE_FLAGS,
   ENOSYS,
-  HYPERVISOR_SOCKETS,
   PERSONALITIES,
+  SOCKET_FAMILIES,
 } from './seccomp-table.ts';
 
 const ALLOW = 'SCMP_ACT_ALLOW';
 
 /**
- * Docker's default profile for a container that holds these capabilities: all else fails with EPERM.
- * `architecture` is Node's name (`x64`, `arm64`); undefined for one we have no table for: such a host runs
- * containers without a filter, as Docker does. `nativeOnly`: 32-bit programs are killed at their first system
- * call, and the filter is compiled three times as fast (measured: 12 ms less of each start).
+ * Returns Docker's default profile for a container with these capabilities. Other system calls fail with EPERM, or with ENOSYS if they
+ * are newer than the profile (see `compileSeccomp`).
+ *
+ * `architecture` is Node's name (`x64`, `arm64`). Other architectures get no profile. With `nativeOnly`, 32-bit programs are killed
+ * at their first system call, and runc compiles the filter three times as fast.
  */
 export function seccompProfile(
   held: readonly string[],
@@ -34,11 +35,12 @@ export function seccompProfile(
     architectures: nativeOnly ? specific.architectures.slice(0, 1) : specific.architectures,
     syscalls: [
       { names: [...allowed], action: ALLOW },
-      {
+      // The kernel reads only the low 32 bits of the family, so the masks ignore the high bits as well.
+      ...SOCKET_FAMILIES.map(([first, count]) => ({
         names: ['socket'],
         action: ALLOW,
-        args: [{ index: 0, value: HYPERVISOR_SOCKETS, op: 'SCMP_CMP_NE' }],
-      },
+        args: [{ index: 0, value: 2 ** 32 - count, valueTwo: first, op: 'SCMP_CMP_MASKED_EQ' }],
+      })),
       ...PERSONALITIES.map((value) => ({
         names: ['personality'],
         action: ALLOW,

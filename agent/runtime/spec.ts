@@ -4,6 +4,7 @@ import { type CdiSpec, withCdiDevices } from './cdi.ts';
 import { cgroupPlace } from './cgroup-place.ts';
 import { MASKED_PATHS, NETWORK_SYSCTLS, READONLY_PATHS } from './defaults.ts';
 import { deviceAccess, type HostDevices } from './devices.ts';
+import { containerEnv, hostnameOf, withHome } from './environment.ts';
 import { mergeEnv } from './image-defaults.ts';
 import { ociLimits } from './limits.ts';
 import { mounts, rootPropagation } from './mounts.ts';
@@ -13,7 +14,7 @@ import { seccompProfile } from './seccomp.ts';
 import { parseSeccomp } from './seccomp-json.ts';
 import { containerContexts, type SelinuxContexts } from './selinux.ts';
 import type { ContainerConfig, ExecConfig } from './types.ts';
-import { resolveUser, type UserFiles } from './user.ts';
+import { homeOf, resolveUser, type UserFiles } from './user.ts';
 
 /** What the host is, as far as a container's specification depends on it. */
 export type HostFacts = Readonly<{
@@ -56,7 +57,6 @@ export type ContainerPaths = Readonly<{
   sharedMemory?: string | undefined;
 }>;
 
-export const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const INIT_TARGET = '/sbin/docker-init';
 
 /**
@@ -137,10 +137,6 @@ function apparmorOf({ security = {} }: ContainerConfig, host: HostFacts): string
   return security.apparmor || (security.privileged ? UNCONFINED : host.apparmorProfile);
 }
 
-function hostnameOf({ hostname, id }: ContainerConfig): string {
-  return hostname || id.slice(0, 12);
-}
-
 function firstProcess(
   config: ContainerConfig,
   host: HostFacts,
@@ -156,12 +152,12 @@ function firstProcess(
     ...(config.tty ? { terminal: true } : {}),
     user,
     args: hasInit ? [INIT_TARGET, '--', ...command] : command,
-    env: mergeEnv(
-      [DEFAULT_PATH, `HOSTNAME=${hostnameOf(config)}`, ...(config.tty ? ['TERM=xterm'] : [])],
-      [...(config.linkEnv ?? []), ...config.env],
+    env: withHome(
+      containerEnv(config, config.tty),
+      homeOf(user.uid, users.mountedPasswd ?? users.passwd),
     ),
     cwd: config.workingDir || '/',
-    capabilities: capabilitySets(held, user.uid),
+    capabilities: capabilitySets(held),
     ...(config.ulimits.length === 0
       ? {}
       : {
@@ -177,24 +173,28 @@ function firstProcess(
   };
 }
 
-/** A further process: everything as the container's first one has it, but for what `exec` says. */
+/** Returns the process of an exec. It has the settings of the container's first process, except for those in `exec`. */
 export function execProcess(
+  config: ContainerConfig,
   first: OciProcess,
   exec: ExecConfig,
   users: UserFiles,
   all: readonly string[],
 ): OciProcess {
   if (exec.cmd.length === 0) throw new ShoalError('invalid-argument', 'No exec command specified');
-  const user = exec.user === '' ? first.user : resolveUser(exec.user, [], users);
+  const user = exec.user === '' ? first.user : resolveUser(exec.user, config.groups, users);
   const held = exec.privileged ? all : first.capabilities.bounding;
   const { terminal: _, ...rest } = first;
+  // CDI devices add variables to the first process. TERM and HOME depend on the terminal and the user of the exec.
+  const inherited = first.env.filter((entry) => !/^(TERM|HOME)=/.test(entry));
+  const env = mergeEnv(containerEnv(config, exec.tty), [...inherited, ...exec.env]);
   return {
     ...rest,
     ...(exec.tty ? { terminal: true } : {}),
     user,
     args: exec.cmd,
-    env: mergeEnv(first.env, [...(exec.tty ? ['TERM=xterm'] : []), ...exec.env]),
+    env: withHome(env, homeOf(user.uid, users.passwd)),
     cwd: exec.workingDir || first.cwd,
-    capabilities: capabilitySets(held, user.uid),
+    capabilities: capabilitySets(held),
   };
 }

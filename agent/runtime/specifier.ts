@@ -1,8 +1,15 @@
+import type { Mount } from '../../shared/gen/containerd/types.ts';
+import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
 import type { ContainerFolders } from './io/container-folder.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
-import type { ImageUserFiles } from './io/user-files.ts';
+import {
+  type ImageUserFiles,
+  layerFolders,
+  mountedPasswd,
+  readUserFiles,
+} from './io/user-files.ts';
 import type { OciSpec } from './oci.ts';
 import type { ContainerDefaults } from './options.ts';
 import { containerContexts } from './selinux.ts';
@@ -23,14 +30,21 @@ export type SpecifierParts = Readonly<{
 }>;
 
 /** A container between its specifications: each would take another place in a group. */
-type Specified = { readonly cgroup: string; shimGroup: string | undefined };
+type Specified = {
+  readonly cgroup: string;
+  shimGroup: string | undefined;
+  /** The root file system, once it exists. */
+  readonly mounts: readonly Mount[] | undefined;
+};
 
 /** Specifies containers for the OCI runtime, by what this host has and what runs on it at the time. */
 export class Specifier {
   readonly #parts: SpecifierParts;
+  readonly #filters: CompiledFilters;
 
   constructor(parts: SpecifierParts) {
     this.#parts = parts;
+    this.#filters = new CompiledFilters(parts.host.architecture);
   }
 
   /** `config` with the sources of its binds as they are mounted. */
@@ -45,7 +59,13 @@ export class Specifier {
     const labels = own && host.selinux && { own, ofAll: host.selinux };
     const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);
     container.shimGroup ??= shimGroup?.(config);
-    return buildSpec(
+    const paths = folders.paths(config);
+    // The container or `docker cp` may have added users since the container was created.
+    const userFiles =
+      container.mounts === undefined
+        ? await users.get(config.chainId)
+        : readUserFiles(layerFolders(container.mounts));
+    const spec = buildSpec(
       {
         ...(shmBytes === undefined ? {} : { shmBytes }),
         ...config,
@@ -58,9 +78,10 @@ export class Specifier {
         apparmorProfile: apparmor.profile(),
         processOf,
       },
-      { ...folders.paths(config), sharedMemory: sharedMemory.source(config) },
-      await users.get(config.chainId),
+      { ...paths, sharedMemory: sharedMemory.source(config) },
+      { ...userFiles, mountedPasswd: mountedPasswd({ ...config, mounts }, paths.files) },
       container.shimGroup === undefined ? {} : { [SHIM_GROUP]: container.shimGroup },
     );
+    return this.#filters.applyTo(spec);
   }
 }

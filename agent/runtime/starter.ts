@@ -3,9 +3,9 @@ import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { Mount } from '../../shared/gen/containerd/types.ts';
 import type { Log } from '../../shared/log.ts';
 import type { Entry } from './entry.ts';
-import type { CompiledFilters } from './io/compiled-filters.ts';
 import type { ContainerFolders } from './io/container-folder.ts';
 import type { ContainerStore, TaskStreams } from './io/container-store.ts';
+import { correctFirstProcess } from './io/crun-fixes.ts';
 import type { ImageMounts } from './io/image-mounts.ts';
 import { labelledMounts } from './io/root-folder.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
@@ -22,7 +22,6 @@ export type StarterParts = Readonly<{
   table: ContainerTable;
   store: ContainerStore;
   folders: ContainerFolders;
-  filters: CompiledFilters;
   streams: ContainerStreams;
   specifier: Specifier;
   sharedMemory: SharedMemory;
@@ -69,8 +68,7 @@ export class Starter {
       const pid = await this.#parts.streams.during(config, (streams) =>
         this.#createTask(entry, root, streams),
       );
-      if (entry.newFilter !== undefined) this.#parts.filters.learn(entry.newFilter, id);
-      entry.newFilter = undefined;
+      if (!entry.alive) this.#correct(pid, config);
       entry.hasStreams = true;
       await this.#parts.streams.connectWaiting(entry);
       const size = entry.terminalSize;
@@ -99,11 +97,6 @@ export class Starter {
   async #specify(entry: Entry): Promise<() => Promise<void>> {
     if (entry.isSpecified) {
       entry.isSpecified = false;
-      // Made together with others, of which one has started by now.
-      if (entry.newFilter !== undefined && this.#parts.filters.has(entry.newFilter)) {
-        const spec = await this.#parts.store.specification(entry.config.id);
-        await this.#parts.store.configure(entry.config, this.#parts.filters.applyTo(spec));
-      }
       return async () => undefined;
     }
     const { config } = entry;
@@ -115,12 +108,22 @@ export class Starter {
     try {
       const bound = this.#parts.withBoundSources({ ...config, mounts: held.mounts });
       const spec = await this.#parts.specifier.specify(entry, bound, processOf);
-      entry.newFilter = this.#parts.filters.missing(spec);
-      await this.#parts.store.configure(config, this.#parts.filters.applyTo(spec));
+      await this.#parts.store.configure(config, spec);
       return held.release;
     } catch (error) {
       await held.release();
       throw error;
+    }
+  }
+
+  #correct(pid: number, { id, oomScoreAdj }: ContainerConfig): void {
+    try {
+      correctFirstProcess(pid, oomScoreAdj);
+    } catch (error) {
+      this.#parts.log.debug('container: cannot set the OOM score or the owner of /dev/null', {
+        id,
+        error: messageOf(error),
+      });
     }
   }
 
@@ -172,7 +175,7 @@ export class Starter {
           { cause: error },
         )
       : error;
-    entry.failedToStart(messageOf(failure), startFailureCode(messageOf(error)));
+    entry.failedToStart(messageOf(failure), startFailureCode(messageOf(failure)));
     this.#parts.folders.noteLife(entry.config.id, entry.life);
     return failure;
   }

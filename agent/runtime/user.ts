@@ -2,7 +2,12 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { OciUser } from './oci.ts';
 
 /** Text of an image's /etc/passwd and /etc/group; empty where it has none. */
-export type UserFiles = Readonly<{ passwd: string; group: string }>;
+export type UserFiles = Readonly<{
+  passwd: string;
+  group: string;
+  /** The text of a file that is mounted over /etc/passwd. As in Docker, it determines HOME but not the user. */
+  mountedPasswd?: string | undefined;
+}>;
 
 type Entry = Readonly<{ name: string; id: number; fields: readonly string[] }>;
 
@@ -40,6 +45,11 @@ export function resolveUser(user: string, groups: readonly string[], files: User
   }
   for (const extra of groups) gids.add(groupId(extra, group));
   return { uid, gid, additionalGids: [...new Set([gid, ...gids])] };
+}
+
+/** Returns the home directory of a user, or `/` if the user has no entry. */
+export function homeOf(uid: number, passwd: string): string {
+  return parse(passwd).find(({ id }) => id === uid)?.fields[5] ?? '/';
 }
 
 function split(user: string): [string, string | undefined] {

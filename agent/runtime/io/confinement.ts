@@ -22,19 +22,29 @@ export class ApparmorHost {
   readonly #log: Log;
   readonly #isOn = hostConfinement().apparmor;
   #failed = false;
+  #isCurrent = existsSync(`/etc/apparmor.d/${APPARMOR_PROFILE}`);
 
   constructor(log: Log) {
     this.#log = log;
   }
 
-  /** Asked before each container is made: the host's own tools unload profiles that they do not know. */
+  /**
+   * Returns the name of the profile, and loads the profile if the host's tools have unloaded it. The first call replaces a profile that an
+   * earlier version loaded, unless the administrator provides one in /etc/apparmor.d.
+   */
   profile(): string | undefined {
     if (!this.#isOn || this.#failed) return undefined;
-    if (`\n${readOr(LOADED_PROFILES)}`.includes(`\n${APPARMOR_PROFILE} (`)) return APPARMOR_PROFILE;
+    const isLoaded = `\n${readOr(LOADED_PROFILES)}`.includes(`\n${APPARMOR_PROFILE} (`);
+    if (isLoaded && this.#isCurrent) return APPARMOR_PROFILE;
+    this.#isCurrent = true;
     try {
       loadProfile();
       return APPARMOR_PROFILE;
     } catch (error) {
+      if (isLoaded) {
+        this.#log.warn('cannot update the AppArmor profile', { error: messageOf(error) });
+        return APPARMOR_PROFILE;
+      }
       this.#failed = true;
       this.#log.warn('containers run without AppArmor: its profile cannot be loaded', {
         error: messageOf(error),
@@ -48,6 +58,7 @@ export class ApparmorHost {
 function loadProfile(): void {
   const [daemon = ''] = readOr('/proc/self/attr/current').split(' ');
   const text = apparmorProfile(daemon || 'unconfined', {
+    abi: existsSync('/etc/apparmor.d/abi/3.0'),
     tunables: existsSync('/etc/apparmor.d/tunables/global'),
     base: existsSync('/etc/apparmor.d/abstractions/base'),
   });

@@ -192,8 +192,12 @@ export class ContainerStore {
 
   /** What the OCI runtime left of a container whose shim was killed. */
   async removeRuntimeState(id: string): Promise<void> {
-    const folder = join(this.#runcRoot, this.#client.namespace, id);
-    await rm(folder, { recursive: true, force: true });
+    await rm(this.runtimeState(id), { recursive: true, force: true });
+  }
+
+  /** Returns the directory in which the OCI runtime keeps the state of a container. */
+  runtimeState(id: string): string {
+    return join(this.#owner.root, id);
   }
 
   /** Tasks of which something is there, whether or not containerd knows them. */

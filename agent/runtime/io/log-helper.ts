@@ -23,12 +23,15 @@ export class LogHelper {
   readonly path: string;
   /** Its shell version, and earlier ones, write logs only. */
   readonly servesClients: boolean;
+  /** Whether the helper can wrap crun on any host. Earlier versions can only on hosts with both cgroup versions. */
+  readonly wrapsCrun: boolean;
   /** Likewise: compresses files, and has a buffer. */
   readonly #keepsFiles: boolean;
 
   constructor(path: string) {
     this.path = path;
-    this.#keepsFiles = isCapable(path, 'files');
+    this.wrapsCrun = isCapable(path, 'crun');
+    this.#keepsFiles = this.wrapsCrun || isCapable(path, 'files');
     this.servesClients = this.#keepsFiles || isCapable(path, 'attach');
   }
 

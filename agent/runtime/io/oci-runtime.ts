@@ -9,17 +9,17 @@ const OLDEST = [1, 8] as const;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
 /**
- * crun where it is installed: a container costs it half the CPU that runc takes. `folder` is on disk: records of containers
- * keep the path.
+ * Returns the OCI runtime for new containers. crun is preferred because it needs half the CPU time of runc, and it is called through
+ * the wrapper `logger/with-crun.c`. `folder` must be on disk, because container records keep the path of the wrapper.
  */
 export function chooseOciRuntime(
   mounts: CgroupMounts,
   folder: string,
-  helper: Pick<LogHelper, 'path' | 'servesClients'>,
+  helper: Pick<LogHelper, 'path' | 'servesClients' | 'wrapsCrun'>,
 ): string {
   const [major = 0, minor = 0] = crunVersion();
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) return 'runc';
-  if (mounts.version === 2 || !isMixed()) return 'crun';
+  if (!helper.wrapsCrun && (mounts.version === 2 || !isMixed())) return 'crun';
   if (!helper.servesClients) return 'runc';
   mkdirSync(folder, { recursive: true, mode: 0o711 });
   const path = join(folder, 'crun');

@@ -1,4 +1,14 @@
-import { closeSync, existsSync, openSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  symlinkSync,
+  utimesSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { containerContexts, type SelinuxContexts } from '../selinux.ts';
@@ -8,16 +18,34 @@ import { layerFolders } from './user-files.ts';
 /** By this empty file in its root, programs know that they are in a container. */
 const MARK = '.dockerenv';
 
-/** Writes the mark into the layer of a new container, before anything runs there. */
+/** Adds /etc/mtab and then the mark to the layer of a new container. */
 export function markRoot(mounts: readonly Mount[]): void {
-  const [own] = layerFolders(mounts);
+  const [own, ...lower] = layerFolders(mounts);
   if (own === undefined) return;
+  linkMountTable(own, lower);
   try {
     closeSync(openSync(join(own, MARK), 'wx', 0o755));
   } catch (error) {
     // Of the image, where the snapshotter copies what is below.
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
+}
+
+/** Links /etc/mtab to /proc/mounts, as Docker does. `df` and the getmntent function read that path. */
+function linkMountTable(own: string, lower: readonly string[]): void {
+  const stat = (layer: string, path: string) =>
+    lstatSync(join(layer, path), { throwIfNoEntry: false });
+  // In a layer that is not empty, or an image whose /etc is a link, the path could lead to the host.
+  if (stat(own, 'etc') !== undefined) return;
+  const original = lower.map((layer) => stat(layer, 'etc')).find((found) => found !== undefined);
+  if (original !== undefined && !original.isDirectory()) return;
+  const etc = join(own, 'etc');
+  mkdirSync(etc);
+  symlinkSync('/proc/mounts', join(etc, 'mtab'));
+  // The upper directory hides the attributes of the image's directory.
+  chownSync(etc, original?.uid ?? 0, original?.gid ?? 0);
+  chmodSync(etc, original?.mode ?? 0o755);
+  if (original !== undefined) utimesSync(etc, original.atime, original.mtime);
 }
 
 /** Whether a container's layer has the mark: a crash may have come before. Also true where there is no place for one. */

@@ -1,9 +1,10 @@
 import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../shared/errors.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
 import { readBelow } from './below.ts';
 
@@ -76,6 +77,25 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
 export function runningUserFiles(pid: number): UserFiles {
   const read = (path: string) => readBelow(`/proc/${pid}/root`, path, MAX_FILE_BYTES);
   return { passwd: read('/etc/passwd'), group: read('/etc/group') };
+}
+
+/**
+ * Returns the text of the file that a bind, volume, config or secret puts at /etc/passwd, or undefined if there is none. `files` are the
+ * host paths of `config.files`.
+ */
+export function mountedPasswd(
+  config: Pick<ContainerConfig, 'mounts' | 'files'>,
+  files: readonly string[],
+): string | undefined {
+  const sources = new Map([
+    ...config.mounts.map(
+      (mount) => [resolve('/', mount.target), 'source' in mount ? mount.source : ''] as const,
+    ),
+    ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
+  ]);
+  const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
+  if (file) return readBelow('/', file, MAX_FILE_BYTES);
+  return directory ? readBelow(directory, 'passwd', MAX_FILE_BYTES) : undefined;
 }
 
 /** A file of the union of `layers`, empty when there is none. */

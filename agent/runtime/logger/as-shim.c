@@ -16,7 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static const char *option(char **argv, const char *name) {
+const char *option(char **argv, const char *name) {
   for (; *argv != NULL; argv++)
     if (strcmp(*argv, name) == 0) return argv[1];
   return NULL;
@@ -44,7 +44,7 @@ static int is_clean(char **argv) {
 }
 
 /* Text of a file, with a 0 at its end; -1 where there is none. */
-static ssize_t text_of(const char *path, char *text, size_t size) {
+ssize_t text_of(const char *path, char *text, size_t size) {
   int file = open(path, O_RDONLY | O_CLOEXEC);
   ssize_t length = file < 0 ? -1 : read(file, text, size - 1);
   if (file >= 0) close(file);

@@ -14,7 +14,7 @@
 enum { HEAD = 64, LINE = MOST_LINE - HEAD, OUT = 65536 };
 static char held[2][LINE], out[OUT];
 static size_t held_len[2], out_len;
-static int max_files;
+static int max_files, has_output;
 
 static void flush(void) {
   if (out_len > 0) files_write(out, out_len);
@@ -39,6 +39,7 @@ static void emit(const char *when, int stream, const char *text, size_t len, cha
 static int drain(int stream) { /* returns 0 at the end of the stream */
   char when[TIME + 1], *line = held[stream], *end, *stop;
   ssize_t n = read(3 + stream, line + held_len[stream], LINE - held_len[stream]);
+  if (n > 0 && !has_output) n = (ssize_t)plain_exec_error(line, (size_t)n), has_output = 1;
   if (n > 0) attach_send(1 + stream, line + held_len[stream], (size_t)n);
   if (max_files == 0) return n > 0;
   now_text(when);
@@ -67,7 +68,7 @@ int main(int argc, char **argv) {
   if (strcmp(name, "crun") == 0) return run_crun(argv);
   if (strncmp(name, "containerd-shim-", 16) == 0) return run_shim(argv);
   /* "Can you?": earlier versions answer 2. */
-  if (argc == 2 && (strcmp(argv[1], "attach") == 0 || strcmp(argv[1], "files") == 0)) return 0;
+  if (argc == 2 && (strcmp(argv[1], "attach") == 0 || strcmp(argv[1], "files") == 0 || strcmp(argv[1], "crun") == 0)) return 0;
   if (argc < 3 || sscanf(argv[2], "%lld,%d,%n", &max_bytes, &max_files, &at) < 2 || at == 0) return 2;
   if (sscanf(argv[2] + at, "%d,%lld,%n", &compress, &buffer, &more) == 2) at += more;
   signal(SIGTERM, SIG_IGN);

@@ -1,6 +1,7 @@
 /* The parts of the log helper for each other. */
 #include <poll.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 enum { CLIENTS = 64, ATTACH_POLLS = CLIENTS + 2, TIME = 30, MOST_LINE = 16384 + 64 };
 
@@ -27,3 +28,6 @@ void attach_finish(void);
 int run_with_stdin(char **argv);
 int run_crun(char **argv);
 int run_shim(char **argv);
+size_t plain_exec_error(char *text, size_t length);
+const char *option(char **argv, const char *name);
+ssize_t text_of(const char *path, char *text, size_t size);

@@ -1,31 +1,95 @@
-/* Starts crun where it would refuse to run: on a host of cgroup v1 that also has controllers in a tree of v2. Containers are
- * not put there, so crun need not see it. It looks only when it makes one (`create`, and `run` for a step of a build), so its
- * other calls are spared a copy of all mounts. Called by a link with the name `crun`. */
+/* Runs crun with workarounds for its differences from runc. Called through a link named `crun`, which must not be in the PATH. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
-static int makes_container(char **argv) {
+static int has_word(char **argv, const char *word) {
   for (; *argv != NULL; argv++)
-    if (strcmp(*argv, "create") == 0 || strcmp(*argv, "run") == 0) return 1;
+    if (strcmp(*argv, word) == 0) return 1;
   return 0;
 }
 
+/* crun refuses to create a container on a cgroup v1 host that also has controllers in a v2 hierarchy. Containers do not use that
+ * hierarchy, so it is unmounted in a mount namespace that ends with this process. */
 static int hide_unified(void) {
-  /* In a view of the mounts that ends with this program. Private first, or the host would lose the tree too. */
+  char controllers[8];
+  if (text_of("/sys/fs/cgroup/unified/cgroup.controllers", controllers, sizeof controllers) <= 1) return 1;
+  /* The mount must be private first, or the host would lose the hierarchy too. */
   return unshare(CLONE_NEWNS) == 0 && mount("", "/sys/fs/cgroup", NULL, MS_PRIVATE, NULL) == 0 &&
          (umount2("/sys/fs/cgroup/unified", MNT_DETACH) == 0 || errno == EINVAL);
 }
 
+/* crun 1.8 treats an OOM score of 0 as unset, so the process would inherit the protection of its shim. */
+static void reset_oom_score(void) {
+  int file = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+  if (file < 0) return;
+  /* If the kernel refuses, the inherited score is the lowest one available. */
+  (void)!write(file, "0", 1);
+  close(file);
+}
+
+/* Opens a null device on a tmpfs that is mounted nowhere. Its path still reads /dev/null. Returns -1 before Linux 5.2. */
+static int open_private_null(void) {
+  enum { CLOSE_ON_EXEC = 1, CREATE = 6 }; /* FSOPEN_CLOEXEC, FSMOUNT_CLOEXEC and FSCONFIG_CMD_CREATE */
+  int null = -1, root = -1, context = (int)syscall(SYS_fsopen, "tmpfs", CLOSE_ON_EXEC);
+  if (context < 0) return -1;
+  if (syscall(SYS_fsconfig, context, CREATE, NULL, NULL, 0) == 0) root = (int)syscall(SYS_fsmount, context, CLOSE_ON_EXEC, 0);
+  close(context);
+  if (root < 0) return -1;
+  if (mkdirat(root, "dev", 0755) == 0 && mknodat(root, "dev/null", S_IFCHR, makedev(1, 3)) == 0 &&
+      fchmodat(root, "dev/null", 0666, 0) == 0)
+    null = openat(root, "dev/null", O_RDWR | O_CLOEXEC);
+  close(root);
+  return null;
+}
+
+/* crun 1.8 gives the standard streams of an exec to its user. For an unattached stream, that would be the host's /dev/null. */
+static void protect_null(const char *process_path) {
+  char start[64];
+  int null = -1;
+  if (process_path != NULL && text_of(process_path, start, sizeof start) > 0 && strstr(start, "\"user\":{\"uid\":0,\"gid\":0") != NULL)
+    return;
+  for (int fd = 0; fd < 3; fd++) {
+    struct stat stream;
+    if (fstat(fd, &stream) != 0 || !S_ISCHR(stream.st_mode) || stream.st_rdev != makedev(1, 3)) continue;
+    if (null < 0 && (null = open_private_null()) < 0) return;
+    dup2(null, fd);
+  }
+}
+
 int run_crun(char **argv) {
-  if (makes_container(argv) && !hide_unified())
-    return perror("crun: cannot hide the cgroups of version 2"), 127;
+  int creates = has_word(argv, "create") || has_word(argv, "run"), execs = has_word(argv, "exec");
+  if (creates && !hide_unified()) return perror("crun: cannot hide the cgroup v2 hierarchy"), 127;
+  if (creates || execs) reset_oom_score();
+  if (execs) protect_null(option(argv, "--process"));
   argv[0] = "crun";
   execvp(argv[0], argv);
   return perror("crun"), 127;
+}
+
+/* If execve fails, crun prints a JSON log record as the container's only output. This replaces the record with runc's plain message,
+ * which is always shorter, and returns the new length. Other text is left as it is. */
+size_t plain_exec_error(char *text, size_t length) {
+  static const char start[] = "{\"msg\":\"exec container process ";
+  enum { MAX_COLOR_CODE = 8 };
+  char *end = text + length, *record, *path, *reason, *rest, line[MOST_LINE];
+  int size;
+  record = memmem(text, length, start, sizeof start - 1);
+  if (record == NULL || record - text > MAX_COLOR_CODE || end[-1] != '\n') return length;
+  if ((path = memchr(record, '`', (size_t)(end - record))) == NULL) return length;
+  if ((reason = memmem(path, (size_t)(end - path), "`: ", 3)) == NULL || reason == path) return length;
+  if ((rest = memmem(reason, (size_t)(end - reason), "\",\"level\":\"error\"", 17)) == NULL || rest < reason + 4) return length;
+  size = snprintf(line, sizeof line, "exec %.*s: %c%.*s%s", (int)(reason - path - 1), path + 1, reason[3] | 0x20,
+                  (int)(rest - reason - 4), reason + 4, end[-2] == '\r' ? "\r\n" : "\n");
+  memcpy(text, line, (size_t)size);
+  return (size_t)size;
 }

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { apparmorProfile } from '../../../agent/runtime/apparmor.ts';
 
-const profile = apparmorProfile('unconfined', { tunables: true, base: true });
+const profile = apparmorProfile('unconfined', { abi: true, tunables: true, base: true });
 
 /** The denied accesses of a path, by AppArmor's rules for patterns. */
 function denied(path: string): string {
@@ -61,8 +61,17 @@ test('a container writes to its own part of /proc and /sys only', (t) => {
 });
 
 test('the daemon may end containers whatever profile it runs under', (t) => {
-  const confined = apparmorProfile('/usr/bin/my daemon', { tunables: false, base: false });
+  const confined = apparmorProfile('/usr/bin/my daemon', {
+    abi: false,
+    tunables: false,
+    base: false,
+  });
   t.regex(confined, /signal \(receive\) peer="\/usr\/bin\/my daemon",/);
   t.regex(confined, /^@\{PROC\}=\/proc\/$/m);
-  t.notRegex(confined, /#include/);
+  t.notRegex(confined, /#include|abi </);
+});
+
+test('the profile pins its policy version and denies AF_ALG sockets', (t) => {
+  t.regex(profile, /^abi <abi\/3\.0>,$/m);
+  t.regex(profile, /^ {2}deny network alg,$/m);
 });

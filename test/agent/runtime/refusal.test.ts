@@ -19,6 +19,42 @@ const cases: [reason: string, program: string, text: string][] = [
   ['open executable: Operation not permitted', '/etc', 'exec: "/etc": permission denied'],
   ['open executable: Operation not permitted', '', 'exec: "": executable file not found in $PATH'],
   [
+    'executable file `/x` not found: No such file or directory',
+    '/x',
+    'exec: "/x": stat /x: no such file or directory',
+  ],
+  [
+    'executable file `/w/./x` not found: No such file or directory',
+    './x',
+    'exec: "./x": stat ./x: no such file or directory',
+  ],
+  [
+    'the path `/x` exists but it is not executable: Operation not permitted',
+    '/x',
+    'exec: "/x": permission denied',
+  ],
+  [
+    'the path `x` exists but it is not executable: Operation not permitted',
+    'x',
+    'exec: "x": executable file not found in $PATH',
+  ],
+  [
+    'the path `/etc` is not a regular file: Operation not permitted',
+    '/etc',
+    'exec: "/etc": permission denied',
+  ],
+  ['open `/a/x`: Not a directory', '/a/x', 'exec: "/a/x": stat /a/x: not a directory'],
+  [
+    'cannot find `` in $PATH: No such file or directory',
+    '',
+    'exec: "": executable file not found in $PATH',
+  ],
+  [
+    'chdir to `/a`: No such file or directory',
+    '/x',
+    'chdir to cwd ("/a") set in config.json failed: no such file or directory',
+  ],
+  [
     'chdir `/a`: Not a directory',
     '/x',
     'chdir to cwd ("/a") set in config.json failed: not a directory',

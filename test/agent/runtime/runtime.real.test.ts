@@ -141,7 +141,7 @@ test.serial('an empty volume gets what the image has in its place', async (t) =>
       .map((line) => line.slice(1))
       // Of these the container has its own.
       .filter((name) => !['hostname', 'hosts', 'resolv.conf'].includes(name));
-  t.deepEqual(await lists(volume('etc', '/etc')), ['group', 'passwd', '755']);
+  t.deepEqual(await lists(volume('etc', '/etc')), ['group', 'mtab', 'passwd', '755']);
   t.deepEqual(await lists(volume('temp', '/tmp')), ['1777']);
   t.deepEqual(await lists(volume('none', '/etc', true)), ['755']);
   t.deepEqual(await lists(volume('new', '/not/there')), ['755']);

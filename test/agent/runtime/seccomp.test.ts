@@ -33,8 +33,6 @@ test('the default profile is that of Docker 28 for its default capabilities', (t
   }
   const clone = profile?.syscalls.find(({ names }) => names[0] === 'clone');
   t.deepEqual(clone?.args, [{ index: 0, value: 2114060288, op: 'SCMP_CMP_MASKED_EQ' }]);
-  const socket = profile?.syscalls.find(({ names }) => names[0] === 'socket');
-  t.deepEqual(socket?.args, [{ index: 0, value: 40, op: 'SCMP_CMP_NE' }], 'all but AF_VSOCK');
   t.is(profile?.syscalls.find(({ names }) => names[0] === 'clone3')?.errnoRet, 38);
   t.is(profile?.syscalls.filter(({ names }) => names[0] === 'personality').length, 5);
 });

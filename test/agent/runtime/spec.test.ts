@@ -1,7 +1,8 @@
 import test from 'ava';
-import { DEFAULT_PATH, execProcess } from '../../../agent/runtime/spec.ts';
+import { DEFAULT_PATH } from '../../../agent/runtime/environment.ts';
+import { execProcess } from '../../../agent/runtime/spec.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { EXEC } from '../../support/container-config.ts';
+import { containerConfig, EXEC } from '../../support/container-config.ts';
 import { SPEC_HOST, specOf } from '../../support/spec.ts';
 
 const USERS = {
@@ -15,7 +16,7 @@ test('a container that asks for nothing has the defaults of Docker', (t) => {
     NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE`.split(/\s+/);
   const held = names.map((name) => `CAP_${name}`);
   t.deepEqual(spec.process.capabilities, { bounding: held, effective: held, permitted: held });
-  t.deepEqual(spec.process.env, [DEFAULT_PATH, 'HOSTNAME=c0ffee000000']);
+  t.deepEqual(spec.process.env, [DEFAULT_PATH, 'HOSTNAME=c0ffee000000', 'HOME=/root']);
   t.is(spec.hostname, 'c0ffee000000');
   t.is(spec.process.cwd, '/');
   t.is(spec.process.noNewPrivileges, undefined);
@@ -70,10 +71,10 @@ test('limits are the same whatever the cgroup version, swap only where it can be
   t.true(v2.linux.namespaces.some(({ type }) => type === 'cgroup'));
 });
 
-test('another user keeps only the bounding set and gets its groups', (t) => {
+test('another user has the same capability sets and gets its groups', (t) => {
   const { user, capabilities } = specOf({ user: 'web' }).process;
   t.deepEqual(user, { uid: 1000, gid: 1001, additionalGids: [1001, 5] });
-  t.is(capabilities.effective, undefined);
+  t.deepEqual(capabilities.permitted, capabilities.bounding);
   t.is(capabilities.bounding.length, 14);
 });
 
@@ -149,20 +150,28 @@ test('ulimits, oom score and AppArmor are passed on', (t) => {
 });
 
 test('a further process takes after the first one', (t) => {
-  const first = specOf({ user: 'web', env: ['A=1'], tty: true, workingDir: '/w' }).process;
+  const config = containerConfig('true', {
+    user: 'web',
+    env: ['A=1'],
+    tty: true,
+    workingDir: '/w',
+  });
+  const first = specOf(config).process;
   const exec = { ...EXEC, cmd: ['ls'], env: ['A=2'] };
-  const plain = execProcess(first, exec, USERS, ['CAP_X']);
+  const plain = execProcess(config, first, exec, USERS, ['CAP_X']);
   t.is(plain.terminal, undefined);
   t.is(plain.cwd, '/w');
   t.deepEqual(plain.user, first.user);
   t.true(plain.env.includes('A=2'));
-  const root = execProcess(first, { ...exec, user: 'root', privileged: true }, USERS, ['CAP_X']);
+  const root = execProcess(config, first, { ...exec, user: 'root', privileged: true }, USERS, [
+    'CAP_X',
+  ]);
   t.deepEqual(root.capabilities, {
     bounding: ['CAP_X'],
     effective: ['CAP_X'],
     permitted: ['CAP_X'],
   });
-  t.throws(() => execProcess(first, { ...exec, cmd: [] }, USERS, []), {
+  t.throws(() => execProcess(config, first, { ...exec, cmd: [] }, USERS, []), {
     message: 'No exec command specified',
   });
 });

@@ -18,8 +18,8 @@ import { hostNameFiles } from '../../../container/io/name-files.ts';
 import { hostsFile, resolvConf } from '../../../container/name-files.ts';
 import type { HostNetworks, HostWiring } from '../../../network/bridge/types.ts';
 import { cgroupPath, isSlice } from '../../../runtime/cgroup-place.ts';
+import { CompiledFilters } from '../../../runtime/compiled-filters.ts';
 import { CgroupFiles, cgroupMounts } from '../../../runtime/io/cgroup-files.ts';
-import { CompiledFilters } from '../../../runtime/io/compiled-filters.ts';
 import { ApparmorHost, selinuxHost } from '../../../runtime/io/confinement.ts';
 import { hostFacts } from '../../../runtime/io/host.ts';
 import { LogHelper } from '../../../runtime/io/log-helper.ts';
@@ -28,7 +28,7 @@ import { labelledMounts } from '../../../runtime/io/root-folder.ts';
 import { placeIn, readUserFiles } from '../../../runtime/io/user-files.ts';
 import { type OciMount, type OciSpec, ociJson } from '../../../runtime/oci.ts';
 import type { ContainerDefaults } from '../../../runtime/options.ts';
-import { refusalText } from '../../../runtime/refusal.ts';
+import { plainExecError, refusalText } from '../../../runtime/refusal.ts';
 import { buildSpec, type HostFacts } from '../../../runtime/spec.ts';
 import type { ContainerNetwork } from '../../../runtime/types.ts';
 import type { RunStep } from '../../plan-types.ts';
@@ -65,12 +65,11 @@ export type StepMounts = Readonly<{
 /** More of what a step prints is left out. */
 const MOST_OUTPUT_BYTES = 16 << 20;
 const CLIPPED = `\n[output clipped, log limit ${MOST_OUTPUT_BYTES >> 20}MiB reached]\n`;
-const LEARN_MS = 4;
 const KILLED = 137;
 /** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
 const EXIT_MS = 60_000;
-/** Last words of crun, and of runc, where the kernel cannot run a program. */
-const FOREIGN = /^exec (container process `.*`|\S+): exec format error\s*$/i;
+/** The output of a step whose program the kernel cannot run. */
+const FOREIGN = /^exec \S+: exec format error\s*$/;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
 type Host = Readonly<{
@@ -140,7 +139,6 @@ export class StepRuntime {
         bundle,
       });
       const all: OciSpec = { ...spec, mounts: [...spec.mounts, ...inside] };
-      const learn = host.filters.missing(all);
       writeFileSync(join(bundle, 'config.json'), ociJson(host.filters.applyTo(all)), {
         mode: 0o600,
       });
@@ -151,7 +149,7 @@ export class StepRuntime {
       const isScope = isSlice(request.limits.cgroupParent ?? '');
       const args = [
         ...within([...roots, ...outside]),
-        'run',
+        'run-piped',
         host.ociRuntime,
         '--root',
         this.#roots,
@@ -169,14 +167,15 @@ export class StepRuntime {
         env: { PATH },
       });
       let isForeign = false;
+      let isFirst = true;
       const onPart = (output: StepOutput) => {
-        isForeign ||= output.data.length < 1_000 && FOREIGN.test(`${Buffer.from(output.data)}`);
-        onOutput(output);
+        const text = isFirst && output.data.length < 1_000 ? `${Buffer.from(output.data)}` : '';
+        isFirst = false;
+        const plain = plainExecError(text);
+        isForeign ||= FOREIGN.test(plain ?? text);
+        onOutput(plain === undefined ? output : { ...output, data: Buffer.from(plain) });
       };
-      const timer = learn && setInterval(() => host.filters.learn(learn, id), LEARN_MS);
-      const code = await this.#end(child, id, onPart, signal).finally(() =>
-        clearInterval(timer || undefined),
-      );
+      const code = await this.#end(child, id, onPart, signal);
       signal.throwIfAborted();
       removeStubs(draft, stubs);
       if (code !== 0 && isForeign) throw foreignProgram(step.args[0] ?? '');
@@ -327,7 +326,7 @@ export class StepRuntime {
       facts: hostFacts(mounts, { selinux: selinuxHost(log), log }),
       apparmor: new ApparmorHost(log),
       ociRuntime: chooseOciRuntime(mounts, join(stateDir, 'bin'), helper),
-      filters: new CompiledFilters(this.#roots),
+      filters: new CompiledFilters(process.arch),
     };
     return this.#host;
   }
