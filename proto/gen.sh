@@ -9,7 +9,7 @@ out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 protoc --plugin=protoc-gen-ts_proto=node_modules/.bin/protoc-gen-ts_proto --ts_proto_out="$out" \
   --ts_proto_opt=outputServices=grpc-js,env=node,esModuleInterop=true,importSuffix=.ts \
-  --ts_proto_opt=forceLong=number,oneof=unions-value,enumsAsLiterals=true,removeEnumPrefix=true,unrecognizedEnum=false \
+  --ts_proto_opt=forceLong=number,useJsTypeOverride=true,oneof=unions-value,enumsAsLiterals=true,removeEnumPrefix=true,unrecognizedEnum=false \
   --ts_proto_opt=annotateFilesWithVersion=false,exportCommonSymbols=false,useExactTypes=false,outputJsonMethods=false,outputTypeRegistry=false \
   -I proto $(cd proto && find . -name '*.proto' | sed 's|^\./||' | sort)
 if [ "${1:-}" = --check ]; then

@@ -56,6 +56,15 @@ export type AttestRequest = Readonly<{
   vcs: Readonly<Record<string, string>> | undefined;
 }>;
 
+/** An OCI annotation for one document of a built image. */
+export type Annotation = Readonly<{
+  level: 'manifest' | 'manifest-descriptor' | 'index';
+  /** Empty for all platforms. */
+  platform: string;
+  key: string;
+  value: string;
+}>;
+
 /** One build, as either door of the API asks for it. */
 export type BuildRequest = Readonly<{
   /** As read from the client, in any encoding that people save. `name` is for messages. */
@@ -85,6 +94,8 @@ export type BuildRequest = Readonly<{
   hostname: string;
   limits: BuildLimits;
   squash: boolean;
+  /** Whether `FROM` and `--from` accept the prefix of an image id. Only the classic builder does, as in Docker. */
+  acceptsIdPrefixes?: boolean;
   /** Only its warnings are wanted: none is an error, and without a target all stages count. */
   isCheck?: boolean;
   /** Only files are wanted (`-o DIR`): layers are not made ahead. */
@@ -151,6 +162,7 @@ export interface Built {
     names: readonly string[],
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
+    annotations?: readonly Annotation[],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>>;
   /** Sends the layers of its steps for builds elsewhere; `all`: also those that the image does not consist of. */
   shareSteps(to: LayersTarget, all: boolean, signal: AbortSignal): Promise<Descriptor>;
@@ -189,6 +201,8 @@ export type PruneRequest = Readonly<{
   unusedSinceMs?: number;
   /** Further filters of Docker: `id`, `parent`, `type`, `description`, `inuse`, `shared`, `private`. */
   filters: Readonly<Record<string, readonly string[]>>;
+  /** Additional condition, for BuildKit's filter expressions. */
+  matches?: (record: CacheRecord) => boolean;
 }>;
 
 /** Makes images of Dockerfiles. Errors are ShoalError, a `BuildError` where a line of the Dockerfile is to blame. */

@@ -60,7 +60,12 @@ export function namesOf(imageId: string, all: readonly NamedImage[]): Names {
 export function findImage(nameOrId: string, all: readonly NamedImage[]): NamedImage | undefined {
   const id = nameOrId.startsWith('sha256:') ? nameOrId.slice('sha256:'.length) : nameOrId;
   const byId = (prefix: string) => all.filter(({ imageId }) => imageId.startsWith(prefix));
-  if (/^[0-9a-f]{64}$/.test(id)) return byId(`sha256:${id}`)[0];
+  if (/^[0-9a-f]{64}$/.test(id)) {
+    // After a push, buildx prints the manifest digest as the image id.
+    return (
+      byId(`sha256:${id}`)[0] ?? all.find(({ targetDigest }) => targetDigest === `sha256:${id}`)
+    );
+  }
   const named = nameOrId.startsWith('sha256:') ? undefined : findNamed(nameOrId, all);
   if (named !== undefined || !/^[0-9a-f]+$/.test(id)) return named;
   const found = byId(`sha256:${id}`);

@@ -228,9 +228,13 @@ export class ContainerdImages implements Images {
       const layers = sent.manifest.layers.map(({ digest }) => digest);
       const mounts = mountSources(wanted, layers, catalog);
       const sources = [...new Set(mounts.values())];
-      const repository = await PushRepository.open(wanted, sources, auth, this.#registries);
+      const { credentials: _, ...anonymous } = this.#registries;
+      const registries = options.isInsecure
+        ? { ...anonymous, insecure: [wanted.domain] }
+        : this.#registries;
+      const repository = await PushRepository.open(wanted, sources, auth, registries);
       const pushed = await pushImage(repository, content, sent, {
-        tag: wanted.tag ?? 'latest',
+        tag: options.byDigest ? undefined : (wanted.tag ?? 'latest'),
         platform: platform || undefined,
         mounts,
         uploads,
@@ -241,7 +245,7 @@ export class ContainerdImages implements Images {
       const now = (await this.#names.read()).named.find((each) => each.name === name);
       const isSame =
         now?.targetDigest === image.target.digest && pushed.digest === sent.target.digest;
-      if (isSame && !(now.pulled && sent === image)) {
+      if (isSame && !options.byDigest && !(now.pulled && sent === image)) {
         // From here on it is known by the digest that the registry has.
         await this.#names.set(name, sent.target, { [PULLED_LABEL]: 'true' }, lease);
       }

@@ -21,8 +21,9 @@ export type Descriptor = Readonly<{
 }>;
 export type Platform = Readonly<{ os: string; architecture: string; variant?: string }>;
 
-export type Manifest = Readonly<{ config: Descriptor; layers: readonly Descriptor[] }>;
-export type Index = Readonly<{ manifests: readonly Descriptor[] }>;
+type Annotated = Pick<Descriptor, 'annotations'>;
+export type Manifest = Readonly<{ config: Descriptor; layers: readonly Descriptor[] }> & Annotated;
+export type Index = Readonly<{ manifests: readonly Descriptor[] }> & Annotated;
 
 export function isIndex(mediaType: string): boolean {
   return mediaType === OCI_INDEX || mediaType === DOCKER_INDEX;
@@ -31,15 +32,16 @@ export function isIndex(mediaType: string): boolean {
 /** Throws `invalid-argument` for what is neither a manifest nor an index: schema 1, or no manifest at all. */
 export function parseManifest(bytes: Uint8Array): Manifest | Index {
   const json = parseJson(bytes, 'manifest') as Partial<Manifest & Index>;
+  const annotated = json.annotations ? { annotations: json.annotations } : {};
   if (Array.isArray(json.manifests) && json.manifests.every(isDescriptor)) {
-    return { manifests: json.manifests };
+    return { manifests: json.manifests, ...annotated };
   }
   const { config, layers } = json;
   if (isDescriptor(config) && Array.isArray(layers) && layers.every(isDescriptor)) {
     if (layers.length > MAX_LAYERS) {
       throw new ShoalError('invalid-argument', `an image of ${layers.length} layers is too deep`);
     }
-    return { config, layers };
+    return { config, layers, ...annotated };
   }
   throw new ShoalError(
     'invalid-argument',

@@ -142,6 +142,10 @@ export interface Images {
     options: {
       auth?: RegistryAuth;
       platform?: string;
+      /** Creates no tag in the registry. */
+      byDigest?: boolean;
+      /** Allows plain HTTP and untrusted certificates. The host's own credentials are then not sent. */
+      isInsecure?: boolean;
       onProgress: (line: ImageProgress) => void;
       signal: AbortSignal;
     },

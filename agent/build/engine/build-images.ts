@@ -178,8 +178,11 @@ export class BuildImages {
     return image;
   }
 
-  async #here({ reference, platform }: ImageName): Promise<Image | undefined> {
+  async #here({ reference: given, platform }: ImageName): Promise<Image | undefined> {
     const { images } = this.#deps;
+    // A mistyped stage name such as "db" must not select the image whose id starts with it.
+    const isName = !this.#request.acceptsIdPrefixes && /^[0-9a-f]{1,63}$/.test(given);
+    const reference = isName ? `${given}:latest` : given;
     // Notes that it is in use, too.
     const found = await images.get(reference).catch((error: unknown) => {
       if (isShoalError(error, 'not-found')) return undefined;

@@ -16,7 +16,7 @@ import type {
 import { BuildImages } from './build-images.ts';
 import { type BuiltDeps, BuiltImage } from './built.ts';
 import { BuiltIndex, type BuiltIndexDeps } from './built-index.ts';
-import { cacheRecord, isPrunable, type KeptResult } from './cache-table.ts';
+import { cacheRecord, isPrunable, type KeptResult, pruneTargetBytes } from './cache-table.ts';
 import type { BuildMark } from './io/build-mark.ts';
 import type { BuildSteps } from './io/build-steps.ts';
 import type { CacheFolders } from './io/cache-folders.ts';
@@ -40,6 +40,8 @@ export type EngineBuilderDeps = BuiltDeps &
     limiter: Limiter;
     /** The cache's, at most. */
     mostBytes: () => number;
+    /** Returns the free space of the disk that holds the cache. */
+    diskFreeBytes: () => number;
     log: Log;
     clock: Clock;
   }>;
@@ -163,8 +165,9 @@ export class EngineBuilder implements Builder {
     await cache.releaseUnneeded();
     await cache.measure();
     const shared = await this.#shared();
+    const cacheBytes = cache.table.all.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
     const gone = cache.table.surplus(
-      request.keepBytes ?? -1,
+      pruneTargetBytes(request, { cacheBytes, diskFreeBytes: this.#deps.diskFreeBytes() }),
       (result) => this.#isInUse(result),
       (result) => isPrunable(this.#record(result, shared), request),
     );

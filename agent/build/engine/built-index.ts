@@ -9,7 +9,8 @@ import type { LayersTarget } from '../../image/source.ts';
 import type { RestingRoots } from '../../runtime/io/container-root.ts';
 import type { OciMount } from '../../runtime/oci.ts';
 import { parsePlatform } from '../language/platform.ts';
-import type { BuildEvent, Built, Origin } from '../types.ts';
+import type { Annotation, BuildEvent, Built, Origin } from '../types.ts';
+import { annotationsField, checkPlatforms } from './annotations.ts';
 import {
   type Attestation,
   attestationOf,
@@ -55,19 +56,25 @@ export class BuiltIndex implements Built {
     names: readonly string[],
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
+    annotations: readonly Annotation[] = [],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>> {
     const { images, clock } = this.#deps;
     const id = sha256(`export ${this.#parts.map(({ files }) => files.id).join(' ')}`);
     return showExport(id, clock, onEvent, async (show) => {
+      checkPlatforms(annotations, this.platform.split(','));
       const image = await images.add(names, async (store, lease) => {
         const [manifests, documents]: [Descriptor[], Descriptor[]] = [[], []];
         for (const part of this.#parts) {
-          const made = await part.make(store, lease, show, signal);
+          const made = await part.make(store, lease, show, annotations, signal);
           const { variant, ...platform } = parsePlatform(part.platform, part.platform);
           const isAttested = part.request.attest !== undefined;
           // Documents name the manifest by its digest, which must then stay the same in a registry.
           const sent = isAttested ? await images.compressed(made, lease, signal) : made;
-          manifests.push({ ...sent, platform: { ...platform, ...(variant && { variant }) } });
+          manifests.push({
+            ...sent,
+            platform: { ...platform, ...(variant && { variant }) },
+            ...annotationsField(annotations, 'manifest-descriptor', part.platform),
+          });
           if (!isAttested) continue;
           documents.push(
             await show('making attestations', () =>
@@ -76,7 +83,7 @@ export class BuiltIndex implements Built {
           );
         }
         manifests.push(...documents);
-        return storeIndex(manifests, store, lease);
+        return storeIndex({ manifests, ...annotationsField(annotations, 'index') }, store, lease);
       });
       for (const name of names) await show(`naming to ${name}`, async () => undefined);
       return { imageId: image.id, manifestDigest: image.targetDigest };

@@ -12,7 +12,8 @@ import type { Image } from '../../image/types.ts';
 import type { RestingRoots } from '../../runtime/io/container-root.ts';
 import type { ImageGate } from '../../trust/types.ts';
 import type { FilesFrom, Plan } from '../plan-types.ts';
-import type { BuildEvent, BuildRequest, Built, Origin } from '../types.ts';
+import type { Annotation, BuildEvent, BuildRequest, Built, Origin } from '../types.ts';
+import { annotationsField, checkPlatforms } from './annotations.ts';
 import { type Attestation, type ImageUsed, provenance } from './attestations.ts';
 import type { BuildImages } from './build-images.ts';
 import type { KeptResult } from './cache-table.ts';
@@ -92,13 +93,15 @@ export class BuiltImage implements Built {
     names: readonly string[],
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
+    annotations: readonly Annotation[] = [],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>> {
     const { clock, images } = this.#deps;
     return showExport(sha256(`export ${this.files.id}`), clock, onEvent, async (show) => {
-      const here = await this.#unchanged(names, signal);
+      checkPlatforms(annotations, [this.platform]);
+      const here = annotations.length > 0 ? undefined : await this.#unchanged(names, signal);
       if (here !== undefined) return { imageId: here.id, manifestDigest: here.targetDigest };
       const image = await images.add(names, (store, lease) =>
-        this.make(store, lease, show, signal),
+        this.make(store, lease, show, annotations, signal),
       );
       for (const name of names) await show(`naming to ${name}`, async () => undefined);
       return { imageId: image.id, manifestDigest: image.targetDigest };
@@ -246,6 +249,7 @@ export class BuiltImage implements Built {
     store: ImageStore,
     lease: string,
     show: ShowPart,
+    annotations: readonly Annotation[],
     signal: AbortSignal,
   ): Promise<Descriptor> {
     const { platform } = this.#deps;
@@ -254,7 +258,12 @@ export class BuiltImage implements Built {
     const { digest } = config;
     return show(`writing image ${digest}`, async () => {
       await store.content.writeBytes(body, { lease, digest });
-      return storeManifest({ config, layers }, store, { lease, platform, signal });
+      const manifest = {
+        config,
+        layers,
+        ...annotationsField(annotations, 'manifest', this.platform),
+      };
+      return storeManifest(manifest, store, { lease, platform, signal });
     });
   }
 

@@ -103,12 +103,29 @@ function shortId(id: string): string {
   return id.replace(/^sha256:/, '').slice(0, 25);
 }
 
+/**
+ * Returns the size to which a prune shrinks the cache, or -1 if the request sets no limit. The
+ * reserved space takes precedence over the other two limits, as in BuildKit.
+ */
+export function pruneTargetBytes(
+  { keepBytes, mostBytes, freeBytes }: PruneRequest,
+  current: Readonly<{ cacheBytes: number; diskFreeBytes: number }>,
+): number {
+  const limits = mostBytes === undefined ? [] : [mostBytes];
+  if (freeBytes !== undefined) {
+    limits.push(current.cacheBytes - Math.max(0, freeBytes - current.diskFreeBytes));
+  }
+  if (limits.length === 0) return keepBytes ?? -1;
+  return Math.max(Math.min(...limits), keepBytes ?? 0);
+}
+
 /** Whether a prune may take it, by what its caller asks for. */
 export function isPrunable(
   record: CacheRecord,
-  { all, unusedSinceMs, filters }: PruneRequest,
+  { all, unusedSinceMs, filters, matches }: PruneRequest,
 ): boolean {
   if (record.isInUse || (record.isShared && !all)) return false;
+  if (matches?.(record) === false) return false;
   if (unusedSinceMs !== undefined && (record.lastUsedMs ?? record.createdMs) >= unusedSinceMs)
     return false;
   const facts: Readonly<Record<string, (value: string) => boolean>> = {

@@ -36,7 +36,8 @@ export function planBuild(file: Dockerfile, request: BuildRequest, known: Known)
       throw refusal(`image ${missing.reference} is not known yet`, 'failed-precondition');
     });
   }
-  const warnings = atLines(file.source, TOP, () => new Warnings(file.check));
+  const check = givenArg(request, 'BUILDKIT_DOCKERFILE_CHECK') ?? file.check;
+  const warnings = atLines(file.source, TOP, () => new Warnings(check));
   const plan = new Planner(file, request, known, stages, warnings).plan();
   lintFile(file, warnings);
   lintFrom(file, stages.args, request, known, warnings);

@@ -3,7 +3,6 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { RpcStatus } from '../../../shared/gen/buildkit/common.ts';
 import type {
   CacheOptionsEntry,
-  Exporter,
   SolveRequest,
   StatusResponse,
 } from '../../../shared/gen/buildkit/control.ts';
@@ -20,6 +19,7 @@ import { notSupported } from '../http.ts';
 import { Arrivals } from './arrivals.ts';
 import { buildStatus } from './build-status.ts';
 import { answerCall } from './calls.ts';
+import { type Output, parseOutputs } from './exporter-options.ts';
 import { type FrontendOptions, parseFrontendOptions } from './frontend-options.ts';
 import type { BuildHistory, FinishedBuild } from './history/build-history.ts';
 import { recordOf, secretsIn } from './history/record.ts';
@@ -30,6 +30,8 @@ import { ProgressLog } from './progress-log.ts';
 import type { Session, Sessions } from './sessions.ts';
 
 const FRONTEND = 'dockerfile.v0';
+/** buildx names this frontend when `BUILDKIT_SYNTAX` is set. The option `source` has the image. */
+const GATEWAY_FRONTEND = 'gateway.v0';
 const CACHES: ReadonlySet<string> = new Set(['inline', 'registry', 'local']);
 const UNKNOWN = 2;
 /** A client may ask for the progress of a build that has just ended. */
@@ -70,12 +72,8 @@ export type BuildsDeps = Readonly<{
   /** Hands a result over in one form; answers what the client is told of it. */
   export: (
     built: Built,
-    exporter: Exporter,
-    target: ClientTarget &
-      Readonly<{
-        /** Position among the exporters. */
-        index: number;
-      }>,
+    output: Output,
+    target: ClientTarget,
   ) => Promise<Readonly<Record<string, string>>>;
   /** The same for one `--cache-to`. */
   exportCache: (
@@ -93,6 +91,7 @@ export type BuildsDeps = Readonly<{
 
 type Build = Readonly<{
   request: SolveRequest;
+  outputs: readonly Output[];
   progress: ProgressLog;
   /** Aborts when the client gives up. */
   signal: AbortSignal;
@@ -130,8 +129,10 @@ export class Builds {
   /** A whole build. Resolves with what clients are told of its result. */
   async run(request: SolveRequest, signal: AbortSignal): Promise<Record<string, string>> {
     refuseUnsupported(request);
+    const { exporters, exporter: type, exporterAttrs: attrs } = request;
     const build: Build = {
       request,
+      outputs: parseOutputs(exporters.length > 0 ? exporters : [{ type, attrs }]),
       progress: new ProgressLog(this.#deps.clock),
       signal,
       results: new Set(),
@@ -147,6 +148,9 @@ export class Builds {
     signal.addEventListener('abort', cancel, { once: true });
     build.returned.promise.catch(() => undefined); // an error before anybody waits for it
     const finish = this.#record(build);
+    for (const message of requestWarnings(build)) {
+      build.progress.add({ kind: 'warning', vertex: '', message });
+    }
     try {
       const result =
         request.frontend === ''
@@ -214,7 +218,11 @@ export class Builds {
   ): Promise<Result> {
     const { builder, sessions, newId, digest } = this.#deps;
     if (request.frontend === '') return this.#known(request.definition);
-    if (request.frontend !== FRONTEND) throw notSupported(`the frontend ${request.frontend}`);
+    // parseFrontendOptions() rejects a source other than the built-in Dockerfile frontend.
+    const hasSource = request.frontend === GATEWAY_FRONTEND && Boolean(request.frontendOpt.source);
+    if (request.frontend !== FRONTEND && !hasSource) {
+      throw notSupported(`the frontend ${request.frontend}`);
+    }
     if (builder === undefined) throw notSupported('building images (docker build)');
     const options = parseFrontendOptions(request.frontendOpt);
     build.options.push(options);
@@ -235,13 +243,15 @@ export class Builds {
       return { id, definition: definitionOf(id, digest) };
     };
     const client = notedSecrets(inputs.request.client, build.secrets);
-    const outputs = build.request.exporters.map(({ type }) => type);
-    const isForFiles =
-      outputs.length > 0 && outputs.every((type) => type === 'local' || type === 'tar');
-    const rewritesTimes = build.request.exporters.some(({ attrs }) =>
-      /^(1|t|true)$/i.test(attrs['rewrite-timestamp'] ?? ''),
-    );
-    const asked = { ...inputs.request, client, isForFiles, rewritesTimes };
+    const { outputs } = build;
+    const isForFiles = outputs.length > 0 && outputs.every(isFileOutput);
+    const rewritesTimes = outputs.some((output) => output.rewritesTimes);
+    const [epoch] = outputs.flatMap((output) => output.epoch ?? []);
+    const args = { ...options.args, ...(epoch !== undefined && { SOURCE_DATE_EPOCH: epoch }) };
+    const asked = { ...inputs.request, args, client, isForFiles, rewritesTimes };
+    for (const message of optionWarnings(options, outputs)) {
+      onEvent({ kind: 'warning', vertex: '', message });
+    }
     try {
       if (options.call !== undefined) {
         const plan = (each: BuildRequest) => builder.plan(each, onEvent, signal);
@@ -296,11 +306,8 @@ export class Builds {
 
   async #export(build: Build, ids: readonly string[]): Promise<Exported> {
     const { request, signal, progress } = build;
-    const exporters =
-      request.exporters.length > 0
-        ? request.exporters
-        : [{ type: request.exporter, attrs: request.exporterAttrs }];
-    const wanted = exporters.filter(({ type }) => type !== '');
+    // Pushes come last. Storing the image again would discard its registry digest, and the response must report that digest.
+    const wanted = build.outputs.toSorted((a, b) => Number(a.push) - Number(b.push));
     // The image itself is a cache, too.
     const caches = (request.cache?.exports ?? []).filter(({ type }) => type !== 'inline');
     // A build without a result, by which clients find out what the server can do.
@@ -311,7 +318,10 @@ export class Builds {
       .toSorted((a, b) => order.indexOf(a) - order.indexOf(b))
       .map((id) => this.result(id));
     const [first, ...others] = parts;
-    const isAlone = others.length === 0 && !build.options.some(({ attest }) => attest);
+    const isAlone =
+      others.length === 0 &&
+      !build.options.some(({ attest, forcesIndex }) => attest || forcesIndex) &&
+      !wanted.some(({ annotations }) => annotations.some(({ level }) => level !== 'manifest'));
     const built = isAlone ? first : this.#deps.builder?.join(parts);
     if (built === undefined) return NOTHING;
     const origins = request.internal ? [] : await built.origins(signal);
@@ -320,9 +330,8 @@ export class Builds {
     const told: Record<string, string> = {};
     const onEvent = (event: BuildEvent) => progress.add(event);
     const target = { session, onEvent, signal };
-    for (const [index, exporter] of wanted.entries()) {
-      Object.assign(told, await this.#deps.export(built, exporter, { ...target, index }));
-    }
+    for (const output of wanted)
+      Object.assign(told, await this.#deps.export(built, output, target));
     for (const cache of caches) {
       try {
         Object.assign(told, await this.#deps.exportCache(built, cache, target));
@@ -350,7 +359,37 @@ export class Builds {
   }
 }
 
-function refuseUnsupported({ sourcePolicy, cache }: SolveRequest): void {
+function isFileOutput({ type }: Output): boolean {
+  return type === 'local' || type === 'tar';
+}
+
+/** Lists the parts of a request that the builder accepts but does not apply. */
+function requestWarnings({ request, outputs }: Build): readonly string[] {
+  const warnings = outputs.flatMap(({ ignored }) =>
+    ignored.map((attribute) => `the output option ${attribute} is not supported and is ignored`),
+  );
+  // buildx itself rejects a strict policy, because the capability is not advertised.
+  if (request.sourcePolicySession !== '') {
+    warnings.push('source policies are not supported: this build does not enforce its policy');
+  }
+  return warnings;
+}
+
+function optionWarnings(options: FrontendOptions, outputs: readonly Output[]): readonly string[] {
+  const warnings = (options.ignored ?? []).map(
+    (option) => `the build option ${option} is not supported and is ignored`,
+  );
+  if (options.attest !== undefined && outputs.some(isFileOutput)) {
+    warnings.push('outputs of type local and tar do not include attestations: use type=oci');
+  }
+  return warnings;
+}
+
+function refuseUnsupported(request: SolveRequest): void {
+  const { sourcePolicy, cache } = request;
+  if (request.proxyNetwork) throw notSupported('a network proxy for build steps');
+  if (request.enableSessionExporter) throw notSupported('session exporters');
+  if (request.compatibilityVersion !== 0) throw notSupported('BuildKit compatibility versions');
   if (sourcePolicy.length > 0) throw notSupported('source policies');
   const other = cache?.exports.find(({ type }) => !CACHES.has(type));
   if (other !== undefined) throw notSupported(`--cache-to type=${other.type}`);

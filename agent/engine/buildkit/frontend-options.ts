@@ -4,6 +4,7 @@ import type { BuildRequest } from '../../build/types.ts';
 import { buildLimits } from '../build/limits.ts';
 import { notSupported } from '../http.ts';
 import type { Call } from './calls.ts';
+import { booleanOption } from './exporter-options.ts';
 
 type Options = Readonly<Record<string, string>>;
 
@@ -28,6 +29,10 @@ export type FrontendOptions = Pick<
     call?: Call | undefined;
     /** More than one: an image for each. */
     platforms: readonly string[];
+    /** Creates an index even for one platform (`BUILDKIT_MULTI_PLATFORM`). */
+    forcesIndex?: boolean;
+    /** Names of the options that have no effect here. The client receives a warning for each. */
+    ignored?: readonly string[];
     /** Path in its folder. */
     filename: string;
     /** Names of the client's folders. */
@@ -45,7 +50,7 @@ export type FrontendOptions = Pick<
     ignoredCaches: readonly string[];
   }>;
 
-/** They would change what a build gives. All other options that are not read here are hints. */
+/** Attestation types that the builder cannot create. */
 const OTHER_ATTESTATION = /^attest:(?!(provenance|sbom)$)/;
 const CALLS: ReadonlyMap<string, Call> = new Map([
   ['frontend.lint', 'check'],
@@ -57,15 +62,27 @@ const OWN_SYNTAX = /^(docker\.io\/)?docker\/dockerfile(-upstream)?([:@]|$)/;
 
 const LIMITS = {
   memoryBytes: 'memory',
-  memorySwapBytes: 'memory-swap',
-  cpuShares: 'cpu-shares',
-  cpuPeriodUs: 'cpu-period',
-  cpuQuotaUs: 'cpu-quota',
+  memorySwapBytes: 'memswap',
+  cpuShares: 'cpushares',
+  cpuPeriodUs: 'cpuperiod',
+  cpuQuotaUs: 'cpuquota',
   shmSizeBytes: 'shm-size',
-  cpusetCpus: 'cpuset-cpus',
-  cpusetMems: 'cpuset-mems',
+  cpusetCpus: 'cpusetcpus',
+  cpusetMems: 'cpusetmems',
   cgroupParent: 'cgroup-parent',
 } as const;
+
+/** Options that are implemented, or that are hints with no effect on the result. */
+const KNOWN: ReadonlySet<string> = new Set([
+  ...Object.values(LIMITS),
+  ...['requestid', 'filename', 'context', 'contextkey', 'dockerfilekey', 'target', 'platform'],
+  ...['no-cache', 'image-resolve-mode', 'cache-from', 'cache-imports', 'force-network-mode'],
+  ...['add-hosts', 'hostname', 'ulimit', 'multi-platform', 'source', 'cmdline', 'frontend.caps'],
+]);
+const KNOWN_PREFIX =
+  /^(build-arg|label|context|attest|vcs|input|input-metadata|local-sessionid|sharedkey):/;
+/** Build arguments that configure BuildKit features that the builder lacks. */
+const IGNORED_ARGUMENT = /^build-arg:BUILDKIT_(CONTEXT_KEEP_GIT_DIR|CACHE_MOUNT_NS|SBOM_SCAN_\w+)$/;
 
 /** Throws ShoalError `unimplemented` or `invalid-argument` with the flag that is to blame. */
 export function parseFrontendOptions(options: Options): FrontendOptions {
@@ -74,7 +91,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
   }
   const text = (name: string) => options[name] ?? '';
   const args = below(options, 'build-arg:');
-  const syntax = args.BUILDKIT_SYNTAX ?? '';
+  const syntax = text('source') || (args.BUILDKIT_SYNTAX ?? '');
   if (syntax !== '' && !OWN_SYNTAX.test(syntax)) {
     throw notSupported(`the Dockerfile frontend ${syntax} (BUILDKIT_SYNTAX)`);
   }
@@ -91,6 +108,10 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
     target: text('target'),
     platform: platforms[0] ?? '',
     platforms,
+    forcesIndex: booleanOption(options, 'multi-platform') ?? false,
+    ignored: Object.keys(options).filter(
+      (name) => IGNORED_ARGUMENT.test(name) || !(KNOWN.has(name) || KNOWN_PREFIX.test(name)),
+    ),
     args,
     labels: below(options, 'label:'),
     noCache: noCache === undefined ? false : noCache === '' || noCache.split(','),
@@ -111,8 +132,11 @@ function callOf(id: string): Call | undefined {
   );
 }
 
+/** Returns the options with a prefix, sorted. A protobuf map has no order, and the order of labels affects the image id. */
 function below(options: Options, prefix: string): Record<string, string> {
-  const found = Object.entries(options).filter(([name]) => name.startsWith(prefix));
+  const found = Object.entries(options)
+    .filter(([name]) => name.startsWith(prefix))
+    .sort(([a], [b]) => (a < b ? -1 : 1));
   return Object.fromEntries(found.map(([name, value]) => [name.slice(prefix.length), value]));
 }
 
@@ -130,6 +154,9 @@ function attestations(options: Options): FrontendOptions['attest'] {
   const asked = provenance?.['inline-only'] === 'true' ? undefined : provenance;
   if (sbom?.generator !== undefined) {
     throw notSupported('another generator of --sbom: use --sbom=true, for that of this host');
+  }
+  if (asked?.version !== undefined && asked.version !== 'v0.2') {
+    throw notSupported(`provenance version ${asked.version}: use v0.2`);
   }
   if (asked === undefined && sbom === undefined) return undefined;
   const vcs = below(options, 'vcs:');

@@ -16,6 +16,8 @@ const FIELDS: Readonly<Record<string, (record: CacheRecord) => readonly string[]
   immutable: ({ kind }) => (kind === 'exec.cachemount' ? [] : ['']),
 };
 
+const FLAGS: ReadonlySet<string> = new Set(['inuse', 'shared', 'private', 'mutable', 'immutable']);
+
 /**
  * What `docker buildx du --filter` becomes: `type==regular,shared` for one filter, of which all parts must hold; of several
  * filters one must. Throws ShoalError `invalid-argument`.
@@ -27,24 +29,15 @@ export function parseUsageFilters(filters: readonly string[]): (record: CacheRec
 }
 
 export function pruneRequestOf(request: WirePruneRequest, nowMs: number): PruneRequest {
-  const filters: Record<string, string[]> = {};
-  for (const { field, operator, value } of request.filter.filter(Boolean).flatMap(conditionsOf)) {
-    if (operator === '!=' || operator === '~=') {
-      throw new ShoalError(
-        'invalid-argument',
-        `invalid filter: ${field}${operator}${value}: use =`,
-      );
-    }
-    filters[field] = [...(filters[field] ?? []), value || 'true'];
-  }
   const { all, keepDuration, reservedSpace, maxUsedSpace, minFreeSpace } = request;
   return {
     all,
     ...(reservedSpace > 0 && { keepBytes: reservedSpace }),
     ...(maxUsedSpace > 0 && { mostBytes: maxUsedSpace }),
     ...(minFreeSpace > 0 && { freeBytes: minFreeSpace }),
-    ...(keepDuration > 0 && { unusedSinceMs: nowMs - keepDuration / 1e6 }),
-    filters,
+    ...(Number(keepDuration) > 0 && { unusedSinceMs: nowMs - Number(keepDuration) / 1e6 }),
+    filters: {},
+    matches: parseUsageFilters(request.filter),
   };
 }
 
@@ -62,6 +55,8 @@ function conditionsOf(filter: string): Condition[] {
 function holds({ field, operator, value }: Condition, record: CacheRecord): boolean {
   const values = FIELDS[field]?.(record) ?? [];
   if (operator === '') return values.length > 0;
+  // `--filter shared=true` tests a field that has no value.
+  if (FLAGS.has(field)) return (values.length > 0 === (value !== 'false')) === (operator !== '!=');
   if (operator === '~=') return values.some((each) => each.includes(value));
   return values.includes(value) === (operator === '==');
 }

@@ -4,6 +4,7 @@ import type { FetchedContext } from '../../build/context/types.ts';
 import { BuildError } from '../../build/errors.ts';
 import { parseErrorAt } from '../../build/language/source.ts';
 import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../build/types.ts';
+import { publishBuilt } from '../build/image-events.ts';
 import { OutputLines } from '../build/output-lines.ts';
 import { parsePruneQuery } from '../build/prune-query.ts';
 import { type BuildQuery, parseBuildQuery } from '../build/query.ts';
@@ -120,10 +121,7 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
     const built = await builder.build(request, onEvent, signal).catch(throwWithLine);
     try {
       const { imageId } = await built.store(query.names, onEvent, signal);
-      for (const name of query.names) {
-        const attributes = { name };
-        deps.events.publish({ type: 'image', action: 'tag', actorId: imageId, attributes });
-      }
+      publishBuilt(deps.events, imageId, query.names);
       return imageId;
     } finally {
       await built.close();
@@ -217,6 +215,7 @@ function requestWith(
     ...{ dockerfile, ignore: '', context: undefined, namedContexts: new Map() },
     ...{ target, platform, args, labels, noCache, pull, cacheFrom },
     ...{ network, extraHosts, limits, squash, hostname: '', client },
+    acceptsIdPrefixes: query.version === 1,
   };
 }
 

@@ -50,7 +50,7 @@ export async function compressedImage(
     else manifests.push((await compressedManifest(each, own, store, work)).descriptor);
   }
   if (manifests.every((each, at) => each === document.manifests[at])) return image;
-  const { bytes, digest } = indexDocument(manifests);
+  const { bytes, digest } = indexDocument({ ...document, manifests });
   await content.writeBytes(bytes, {
     lease: work.lease,
     digest,
@@ -66,9 +66,9 @@ export async function compressedManifest(
   store: ImageStore,
   work: PushWork,
 ): Promise<Readonly<{ manifest: Manifest; descriptor: Descriptor }>> {
-  const { config, layers } = manifest;
+  const { layers } = manifest;
   if (!layers.some(isPlain)) return { manifest, descriptor };
-  const sent = { config, layers: await compressedLayers(layers, store, work) };
+  const sent = { ...manifest, layers: await compressedLayers(layers, store, work) };
   const { bytes, digest } = manifestDocument(sent);
   const labels = manifestLabels(sent);
   await store.content.writeBytes(bytes, { lease: work.lease, digest, labels });

@@ -240,21 +240,21 @@ export async function storeManifest(
 
 /** Names the images of several platforms, whose manifests are in the store. */
 export async function storeIndex(
-  manifests: readonly Descriptor[],
+  index: Index,
   { content }: ArchiveStore,
   lease: string,
 ): Promise<Descriptor> {
-  const { bytes, digest } = indexDocument(manifests);
-  await content.writeBytes(bytes, { lease, digest, labels: indexLabels({ manifests }) });
+  const { bytes, digest } = indexDocument(index);
+  await content.writeBytes(bytes, { lease, digest, labels: indexLabels(index) });
   await content.label(digest, { [MADE_LABEL]: 'true' });
   return { mediaType: OCI_INDEX, digest, size: bytes.length };
 }
 
-export function indexDocument(manifests: readonly Descriptor[]): {
+export function indexDocument(index: Index): {
   bytes: Uint8Array;
   digest: string;
 } {
-  const body = { schemaVersion: 2, mediaType: OCI_INDEX, manifests };
+  const body = { schemaVersion: 2, mediaType: OCI_INDEX, ...index };
   const bytes = Buffer.from(JSON.stringify(body));
   return { bytes, digest: sha256(bytes) };
 }

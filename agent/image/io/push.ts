@@ -26,7 +26,8 @@ export async function pushImage(
   content: ContentStore,
   image: ImageContent,
   options: Readonly<{
-    tag: string;
+    /** Undefined: the image is pushed by its digest only. */
+    tag: string | undefined;
     /** Only this one of an image for several platforms. */
     platform: Platform | undefined;
     /** By a layer's digest: another repository that has it. */
@@ -75,11 +76,12 @@ export async function pushImage(
   for (const config of configs) await send(config, () => undefined);
 
   for (const { descriptor, bytes } of images) {
-    const name = index === undefined ? tag : descriptor.digest;
+    const name = (index === undefined && tag) || descriptor.digest;
     await repository.putManifest(name, descriptor.mediaType, bytes, signal);
   }
   if (index !== undefined) {
-    await repository.putManifest(tag, index.descriptor.mediaType, index.bytes, signal);
+    const { digest, mediaType } = index.descriptor;
+    await repository.putManifest(tag ?? digest, mediaType, index.bytes, signal);
   }
   const sent = index ?? images[0];
   if (sent === undefined) throw new ShoalError('invalid-argument', 'the image names no manifest');

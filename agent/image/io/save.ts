@@ -5,6 +5,7 @@ import { OCI_INDEX, OCI_MANIFEST } from '../manifest.ts';
 import { normalisedName, parseReference } from '../reference.ts';
 import { sha256 } from './digest.ts';
 import type { ImageContent, ImageStore } from './image-store.ts';
+import { manifestDocument } from './load.ts';
 import { storedParts } from './push.ts';
 
 /** An image with the familiar names to save it under. */
@@ -54,9 +55,14 @@ async function fill(
       written.add(digest);
       return { digest, size: Buffer.byteLength(body) };
     };
-    const manifest = { schemaVersion: 2, mediaType: OCI_MANIFEST, ...image.manifest };
-    const own = { mediaType: OCI_MANIFEST, ...(await document(JSON.stringify(manifest))) };
     const { images: parts, index } = await storedParts(store.content, image);
+    // The stored manifest keeps its digest. It is missing only if the layers are incomplete.
+    const [stored] = parts.filter(({ manifest }) => manifest.config.digest === config.digest);
+    const body = stored?.bytes ?? Buffer.from(manifestDocument(image.manifest).bytes);
+    const own = {
+      mediaType: stored?.descriptor.mediaType ?? OCI_MANIFEST,
+      ...(await document(body)),
+    };
     for (const part of index === undefined ? [] : parts) {
       const { config, layers } = part.manifest;
       for (const each of [config, ...layers]) await blob(each.digest, each.size);

@@ -45,8 +45,8 @@ export interface DiskUsageResponse {
 export interface PruneRequest {
   filter: string[];
   all: boolean;
-  /** Nanoseconds. */
-  keepDuration: number;
+  /** Nanoseconds. More than 104 days do not fit into a JavaScript number. */
+  keepDuration: string;
   reservedSpace: number;
   maxUsedSpace: number;
   minFreeSpace: number;
@@ -85,6 +85,11 @@ export interface SolveRequest {
   /** Not looked into: a build with one is refused. */
   sourcePolicy: Buffer;
   exporters: Exporter[];
+  enableSessionExporter: boolean;
+  /** The session that evaluates the client's source policy (Dockerfile.rego). */
+  sourcePolicySession: string;
+  compatibilityVersion: number;
+  proxyNetwork: boolean;
 }
 
 export interface SolveRequest_ExporterAttrsEntry {
@@ -398,7 +403,7 @@ export const DiskUsageResponse: MessageFns<DiskUsageResponse> = {
 };
 
 function createBasePruneRequest(): PruneRequest {
-  return { filter: [], all: false, keepDuration: 0, reservedSpace: 0, maxUsedSpace: 0, minFreeSpace: 0 };
+  return { filter: [], all: false, keepDuration: "0", reservedSpace: 0, maxUsedSpace: 0, minFreeSpace: 0 };
 }
 
 export const PruneRequest: MessageFns<PruneRequest> = {
@@ -409,7 +414,7 @@ export const PruneRequest: MessageFns<PruneRequest> = {
     if (message.all !== false) {
       writer.uint32(16).bool(message.all);
     }
-    if (message.keepDuration !== 0) {
+    if (message.keepDuration !== "0") {
       writer.uint32(24).int64(message.keepDuration);
     }
     if (message.reservedSpace !== 0) {
@@ -458,7 +463,7 @@ export const PruneRequest: MessageFns<PruneRequest> = {
               break;
             }
 
-            message.keepDuration = longToNumber(reader.int64());
+            message.keepDuration = reader.int64().toString();
             continue;
           }
           case 4: {
@@ -504,7 +509,7 @@ export const PruneRequest: MessageFns<PruneRequest> = {
     const message = createBasePruneRequest();
     message.filter = object.filter?.map((e) => e) || [];
     message.all = object.all ?? false;
-    message.keepDuration = object.keepDuration ?? 0;
+    message.keepDuration = object.keepDuration ?? "0";
     message.reservedSpace = object.reservedSpace ?? 0;
     message.maxUsedSpace = object.maxUsedSpace ?? 0;
     message.minFreeSpace = object.minFreeSpace ?? 0;
@@ -731,6 +736,10 @@ function createBaseSolveRequest(): SolveRequest {
     internal: false,
     sourcePolicy: Buffer.alloc(0),
     exporters: [],
+    enableSessionExporter: false,
+    sourcePolicySession: "",
+    compatibilityVersion: 0,
+    proxyNetwork: false,
   };
 }
 
@@ -774,6 +783,18 @@ export const SolveRequest: MessageFns<SolveRequest> = {
     }
     for (const v of message.exporters) {
       Exporter.encode(v!, writer.uint32(106).fork()).join();
+    }
+    if (message.enableSessionExporter !== false) {
+      writer.uint32(112).bool(message.enableSessionExporter);
+    }
+    if (message.sourcePolicySession !== "") {
+      writer.uint32(122).string(message.sourcePolicySession);
+    }
+    if (message.compatibilityVersion !== 0) {
+      writer.uint32(128).int64(message.compatibilityVersion);
+    }
+    if (message.proxyNetwork !== false) {
+      writer.uint32(136).bool(message.proxyNetwork);
     }
     return writer;
   },
@@ -904,6 +925,38 @@ export const SolveRequest: MessageFns<SolveRequest> = {
             message.exporters.push(Exporter.decode(reader, reader.uint32()));
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.enableSessionExporter = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.sourcePolicySession = reader.string();
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.compatibilityVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.proxyNetwork = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -962,6 +1015,10 @@ export const SolveRequest: MessageFns<SolveRequest> = {
     message.internal = object.internal ?? false;
     message.sourcePolicy = object.sourcePolicy ?? Buffer.alloc(0);
     message.exporters = object.exporters?.map((e) => Exporter.fromPartial(e)) || [];
+    message.enableSessionExporter = object.enableSessionExporter ?? false;
+    message.sourcePolicySession = object.sourcePolicySession ?? "";
+    message.compatibilityVersion = object.compatibilityVersion ?? 0;
+    message.proxyNetwork = object.proxyNetwork ?? false;
     return message;
   },
 };

@@ -103,6 +103,10 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     configs: new Recent(MOST_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
     limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
+    diskFreeBytes: () => {
+      const { bavail, bsize } = statfsSync(stateDir);
+      return bavail * bsize;
+    },
     mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_PART,
   });
 }

@@ -24,7 +24,15 @@ const CALLS = '/grpc';
 export type BuildkitDoorOptions = Readonly<{
   deps: Pick<
     EngineDeps,
-    'builder' | 'sessionInputs' | 'images' | 'sessions' | 'host' | 'clock' | 'random' | 'log'
+    | 'builder'
+    | 'events'
+    | 'sessionInputs'
+    | 'images'
+    | 'sessions'
+    | 'host'
+    | 'clock'
+    | 'random'
+    | 'log'
   >;
   tool: FileTool;
   /** For the last builds that have ended; its own. */
@@ -81,15 +89,15 @@ export class BuildkitDoor implements Http2Door {
   /** Made for the first client: most hosts never build. */
   #serve(): (socket: Socket) => void {
     const { deps, tool, hostGateway } = this.#options;
-    const { builder, sessionInputs, images, sessions, host, clock, random, log } = deps;
+    const { builder, events, sessionInputs, images, sessions, host, clock, random, log } = deps;
     const history = this.#history;
     const builds = new Builds({
       history,
       builder,
       sessions,
       inputs: sessionInputs.open,
-      export: (built, exporter, target) =>
-        exportResult({ images, tool, clock }, built, exporter, target),
+      export: (built, output, target) =>
+        exportResult({ images, events, inputs: sessionInputs, tool, clock }, built, output, target),
       exportCache: (built, entry, target) =>
         exportCache({ inputs: sessionInputs, clock }, built, entry, target),
       digest: sha256,

@@ -1,13 +1,19 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
-import type { Exporter } from '../../../../shared/gen/buildkit/control.ts';
+import { unreachable } from '../../../../shared/unreachable.ts';
 import type { Built } from '../../../build/types.ts';
 import type { FileTool } from '../../../file-tool/io/file-tool.ts';
 import { sha256 } from '../../../image/io/digest.ts';
+import { parseReference } from '../../../image/reference.ts';
 import type { Images } from '../../../image/types.ts';
+import { publishBuilt } from '../../build/image-events.ts';
+import type { EngineDeps } from '../../deps.ts';
 import { notSupported } from '../../http.ts';
-import type { BuildsDeps } from '../builds.ts';
+import type { ClientTarget } from '../builds.ts';
+import type { Output } from '../exporter-options.ts';
 import { internalStep } from '../internal-step.ts';
+import type { SessionInputs } from '../session-inputs.ts';
 import type { Session } from '../sessions.ts';
 import { sendTree } from './send-tree.ts';
 
@@ -15,24 +21,41 @@ const FILE_SEND = '/moby.filesync.v1.FileSend/DiffCopy';
 /** Of a message with a piece of an archive. */
 const PIECE_BYTES = 1024 * 1024;
 
-export type ExportsDeps = Readonly<{ images: Images; tool: FileTool; clock: Clock }>;
-type Target = Parameters<BuildsDeps['export']>[2];
+export type ExportsDeps = Readonly<{
+  images: Images;
+  events: EngineDeps['events'];
+  inputs: SessionInputs;
+  tool: FileTool;
+  clock: Clock;
+}>;
+type Target = ClientTarget & Pick<Output, 'index'>;
+type Response = Readonly<Record<string, string>>;
 
-/** `-o`: an image of this host, or files that go to the client. */
+/** Exports a result to this host's images, to a registry or to the client. Returns the client's metadata. */
 export async function exportResult(
   deps: ExportsDeps,
   built: Built,
-  { type, attrs }: Exporter,
-  target: Target,
-): Promise<Readonly<Record<string, string>>> {
-  if (built.platform.includes(',') && type === 'docker') {
+  output: Output,
+  client: ClientTarget,
+): Promise<Response> {
+  const { type, names, annotations, splitsPlatforms } = output;
+  const { onEvent, signal } = client;
+  const target = { ...client, index: output.index };
+  const hasSeveralPlatforms = built.platform.includes(',');
+  if (hasSeveralPlatforms && type === 'docker') {
     throw notSupported('several platforms in an output type=docker: use type=oci');
   }
-  const names = (attrs.name ?? '').split(',').filter((name) => name !== '');
+  if (splitsPlatforms !== undefined && splitsPlatforms !== hasSeveralPlatforms) {
+    throw notSupported(`platform-split=${splitsPlatforms} for ${built.platform}`);
+  }
   switch (type) {
     case 'moby':
-    case 'image':
-      return storeImage(built, names, target);
+    case 'image': {
+      const { imageId } = await built.store(names, onEvent, signal, annotations);
+      publishBuilt(deps.events, imageId, names);
+      const pushed = output.push ? await pushAll(deps, output, target) : {};
+      return { ...imageResponse(imageId, imageId, names), ...pushed };
+    }
     case 'local':
       await shown(deps, target, 'directory', (onBytes) =>
         built.withRoot((root) => sendTree(openCall(target), root, onBytes)),
@@ -41,38 +64,77 @@ export async function exportResult(
     case 'tar':
       await shown(deps, target, 'tarball', (onBytes) =>
         built.withRoot((root) => {
-          const { output } = deps.tool.start(['export', root, 'all'], target.signal);
-          return sendBytes(openCall(target), output, onBytes);
+          const archive = deps.tool.start(['export', root, 'all'], signal).output;
+          return sendBytes(openCall(target), archive, onBytes);
         }),
       );
       return {};
     case 'docker':
     case 'oci': {
-      const told = await storeImage(built, [], target);
-      const id = told['containerimage.config.digest'] ?? '';
+      const { imageId, manifestDigest } = await built.store([], onEvent, signal, annotations);
       await shown(deps, target, 'tarball', (onBytes) => {
-        const archive = deps.images.save([id], target.signal, names);
+        // Several manifests and indexes can share one image id, so select by the manifest digest.
+        const archive = deps.images.save([manifestDigest], signal, names);
         return sendBytes(openCall(target), archive, onBytes);
       });
-      return { ...told, ...(names.length > 0 && { 'image.name': names.join(',') }) };
+      return imageResponse(imageId, type === 'oci' ? manifestDigest : imageId, names);
     }
     default:
-      throw notSupported(`the output type=${type}`);
+      return unreachable(type);
   }
 }
 
-async function storeImage(
-  built: Built,
-  names: readonly string[],
-  { onEvent, signal }: Target,
-): Promise<Readonly<Record<string, string>>> {
-  const { imageId } = await built.store(names, onEvent, signal);
+/** Current buildx prints `digest` as the image id of a stored image, so an image that is not pushed reports its id there. */
+function imageResponse(imageId: string, digest: string, names: readonly string[]): Response {
   return {
-    // Clients compare it with the image's id, which is the digest of its configuration here.
-    'containerimage.digest': imageId,
+    'containerimage.digest': digest,
     'containerimage.config.digest': imageId,
     ...(names.length > 0 && { 'image.name': names.join(',') }),
   };
+}
+
+/** Pushes every name with the client's credentials. Returns the registry's digest and descriptor. */
+async function pushAll(
+  deps: ExportsDeps,
+  { names, pushByDigest: byDigest, isInsecure }: Output,
+  { session, onEvent, signal }: Target,
+): Promise<Response> {
+  const client = deps.inputs.client(session);
+  const steps = { onEvent, digest: sha256, clock: deps.clock };
+  let response: Response = {};
+  try {
+    for (const name of names) {
+      const pushed = await internalStep(steps, `pushing ${name}`, 'layers', async (onBytes) => {
+        const auth = await client.secrets.credentials(parseReference(name).domain, signal);
+        const sent = new Map<string, number>();
+        return deps.images.push(name, {
+          ...(auth && { auth }),
+          byDigest,
+          isInsecure,
+          onProgress: ({ id = '', status, current }) => {
+            if (status !== 'Pushing' || current === undefined) return;
+            onBytes([...sent.set(id, current).values()].reduce((sum, bytes) => sum + bytes, 0));
+          },
+          signal,
+        });
+      }).catch((error: unknown) => {
+        if (!isShoalError(error) || signal.aborted) throw error;
+        throw new ShoalError(error.code, `failed to push ${name}: ${error.message}`, {
+          cause: error,
+        });
+      });
+      deps.events.publish({ type: 'image', action: 'push', actorId: name, attributes: { name } });
+      const { mediaType, digest, sizeBytes: size } = pushed;
+      const descriptor = Buffer.from(JSON.stringify({ mediaType, digest, size }));
+      response = {
+        'containerimage.digest': digest,
+        'containerimage.descriptor': descriptor.toString('base64'),
+      };
+    }
+    return response;
+  } finally {
+    await client.close();
+  }
 }
 
 function openCall({ session, index, signal }: Target): ReturnType<Session['call']> {

@@ -11,27 +11,13 @@ import {
 } from '../../../../shared/gen/buildkit/gateway.ts';
 import { contextPath } from '../../../build/context/io/context-path.ts';
 import type { Builds } from '../builds.ts';
+import { BUILDER_CAPABILITIES, GATEWAY_CAPABILITIES } from '../capabilities.ts';
 import { goMode } from '../file-modes.ts';
 import { writeStat } from '../packets.ts';
 import { type CallContext, type Route, unary } from './grpc-service.ts';
 
 /** Each call names its build here. */
 const BUILD_ID = 'buildkit-controlapi-buildid';
-/** Clients stay away from what is not in it, or explain that it is missing. */
-const CAPABILITIES = [
-  'solve.base',
-  'solve.inlinereturn',
-  'return',
-  'returnmap',
-  'readfile',
-  'readdir',
-  'statfile',
-  'proto.refarray',
-  'reference.output',
-  'frontend.inputs',
-  'gateway.evaluate',
-  'gateway.solve.evaluate',
-];
 const MOST_READ_BYTES = 4 * 1024 * 1024;
 const MOST_ENTRIES = 10_000;
 
@@ -45,8 +31,8 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
   return [
     // Clients wait for it 15 s, however busy the host is.
     unary(LLBBridgeService.ping, async () => ({
-      frontendCaps: CAPABILITIES.map((id) => ({ id, enabled: true })),
-      llbCaps: [{ id: 'exporter.image.attestations', enabled: true }],
+      frontendCaps: GATEWAY_CAPABILITIES.map((id) => ({ id, enabled: true })),
+      llbCaps: BUILDER_CAPABILITIES.map((id) => ({ id, enabled: true })),
       workers: [worker],
     })),
     unary(LLBBridgeService.solve, async (request, context) =>
