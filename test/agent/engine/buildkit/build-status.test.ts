@@ -59,6 +59,8 @@ test('the cache is filtered as buildx asks', (t) => {
   t.deepEqual(kept('type==regular,shared'), [0]);
   t.deepEqual(kept('type==exec.cachemount', 'shared'), [0, 2]);
   t.deepEqual(kept('type!=regular'), [2]);
+  t.deepEqual(kept('shared==true'), [0]);
+  t.deepEqual(kept('shared==false'), [1, 2]);
   t.deepEqual(kept('description~=make,private'), [1, 2]);
   t.throws(() => kept('size==3'), { message: /invalid filter "size==3": use one of id/ });
 });
@@ -67,13 +69,10 @@ test('pruning keeps what it is told to', (t) => {
   const request = PruneRequest.fromPartial({
     filter: ['type==regular'],
     all: true,
-    keepDuration: 3_600e9,
+    keepDuration: '3600000000000',
     reservedSpace: 5,
   });
-  t.deepEqual(pruneRequestOf(request, 10_000_000), {
-    all: true,
-    keepBytes: 5,
-    unusedSinceMs: 6_400_000,
-    filters: { type: ['regular'] },
-  });
+  const { matches, ...limits } = pruneRequestOf(request, 10_000_000);
+  t.truthy(matches);
+  t.deepEqual(limits, { all: true, keepBytes: 5, unusedSinceMs: 6_400_000, filters: {} });
 });
