@@ -105,6 +105,7 @@ fi
 if [ "${1:-}" = --test ]; then
   bash test/support/containerd-versions.sh
   bash test/support/docker-plugins.sh
+  bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
   bash test/support/prometheus.sh
   bash test/support/released-version.sh

@@ -31,7 +31,7 @@ clean_up() {
     rm -rf "/dev/shm/$name"
     find /sys/fs/cgroup -maxdepth 2 -name "$name" -exec find {} -depth -type d -delete \;
   done 2>/dev/null
-  # The dockerd of migrate.test.ts writes these outside of its data-root.
+  # dockerd writes these outside of its data-root.
   [ -n "$had_docker" ] || { rm -rf /var/lib/docker/network/files; rmdir /var/lib/docker/network /var/lib/docker; } 2>/dev/null
   rm -rf --one-file-system "$out"
 }
@@ -40,6 +40,8 @@ trap 'exit 130' INT TERM
 
 bash deploy/setup.sh --test || { echo "set-up failed"; echo "0 passed, 1 failed"; exit 1; }
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
+
+sed 's/^/skipped: /' "${SHOAL_TEST_CACHE:-/var/cache/shoal}/docker-clients/current/skipped" 2>/dev/null
 
 check() { # check NAME COMMAND...: one check, its output shown only when it fails
   local name=$1 start=$SECONDS; shift
@@ -93,6 +95,7 @@ if [ -z "$quick" ]; then
   alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust,upgrade}.test.ts)
   suite 'end to end, two clusters at a time' --config test/e2e/ava.config.js --concurrency 2 'test/e2e/*.test.ts' "${alone[@]/#/!}"
   suite 'end to end, one cluster at a time' --config test/e2e/ava.config.js "${alone[@]}"
+  suite 'compared with dockerd' --config test/differential/ava.config.js --concurrency 2
 fi
 echo
 echo "$passed passed, $failed failed"

@@ -1,4 +1,5 @@
 // Whole clusters of real hosts: each test file has a cluster of its own. `../run.sh` runs most of them two at a time.
+import { clientPath } from '../support/docker-clients.ts';
 import { observeRun } from '../support/tally.ts';
 
 export default {
@@ -6,6 +7,7 @@ export default {
   files: ['test/e2e/**/*.test.ts'],
   concurrency: 1,
   timeout: '10m',
+  environmentVariables: { PATH: clientPath('current') },
   nonSemVerExperiments: { observeRunsFromConfig: true },
   observeRun,
 };

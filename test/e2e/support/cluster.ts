@@ -50,8 +50,12 @@ export class TestCluster {
   readonly name: string;
   hosts: readonly Host[] = [];
 
-  constructor(name: string) {
+  readonly #env: NodeJS.ProcessEnv;
+
+  /** `env` is added to the environment of the hosts. */
+  constructor(name: string, env: Readonly<Record<string, string>> = {}) {
     this.name = name;
+    this.#env = env;
   }
 
   /** `more`: further arguments of `local-cluster up`. */
@@ -64,14 +68,14 @@ export class TestCluster {
   }
 
   /** The first host, in no cluster. */
-  async alone(name: string): Promise<Host> {
+  async alone(name: string, ...flags: string[]): Promise<Host> {
     await buildImage();
-    return this.add(name);
+    return this.add(name, ...flags);
   }
 
   /** One more host, in no cluster. */
-  async add(name: string): Promise<Host> {
-    const [host] = parseHosts(await this.local('add', '--host', name));
+  async add(name: string, ...flags: string[]): Promise<Host> {
+    const [host] = parseHosts(await this.local('add', '--host', name, ...flags));
     if (host === undefined) throw new Error('local-cluster add printed no host');
     await this.loadImage(host);
     return host;
@@ -98,7 +102,8 @@ export class TestCluster {
   }
 
   async local(command: string, ...args: string[]): Promise<string> {
-    const { stdout } = await run(LOCAL_CLUSTER, [command, '--name', this.name, ...args], BOUNDS);
+    const options = { ...BOUNDS, env: { ...process.env, ...this.#env } };
+    const { stdout } = await run(LOCAL_CLUSTER, [command, '--name', this.name, ...args], options);
     return stdout;
   }
 
