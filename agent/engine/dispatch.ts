@@ -61,6 +61,7 @@ async function answer(router: Router, request: RawRequest): Promise<Reply> {
     query,
     headers: request.headers,
     api,
+    hasVersion: path !== versioned,
     optionalJson,
     json: async () => {
       const parsed = await optionalJson();

@@ -13,8 +13,10 @@ export type Call = Readonly<{
   query: URLSearchParams;
   /** Lower-case names; of repeated headers the first. */
   headers: Readonly<Record<string, string | undefined>>;
-  /** Minor number of the API version asked for: 24 to 48. */
+  /** Minor number of the API version asked for: 24 to 51. */
   api: number;
+  /** Whether the path names a version. If not, `api` is the newest. */
+  hasVersion: boolean;
   /** The parsed body. Throws HttpError 400 or 413; 400 when there is none. */
   json(): Promise<unknown>;
   /** The same, but undefined when there is none. */

@@ -1,17 +1,21 @@
-import { HttpError } from './http.ts';
+import { type Call, HttpError } from './http.ts';
 
-export const API_VERSION = '1.48';
-export const MIN_API_VERSION = '1.24';
-/**
- * The daemon version that clients are told, of this host and of the nodes of its cluster: they compare it as
- * Docker's. Features are decided by the API version, not by this.
- */
-export const ENGINE_VERSION = '28.2.2';
-
-const MAX_MINOR = 48;
+const MAX_MINOR = 51;
 const MIN_MINOR = 24;
+export const API_VERSION = `1.${MAX_MINOR}`;
+export const MIN_API_VERSION = `1.${MIN_MINOR}`;
+/** The Docker release that implements `API_VERSION`. Clients compare it to decide which features they can use. */
+export const ENGINE_VERSION = '28.5.2';
 
-/** Splits `/v1.41/containers/json`; a path without a version speaks the newest. Throws HttpError 400. */
+/**
+ * Reports whether the response leaves out a field that Docker removed in API 1.`minor`. A request without a version keeps such
+ * fields, so that scripts that read them do not break.
+ */
+export function removedIn(call: Pick<Call, 'api' | 'hasVersion'>, minor: number): boolean {
+  return call.hasVersion && call.api >= minor;
+}
+
+/** Splits `/v1.41/containers/json`. A path without a version uses the newest. Throws HttpError 400. */
 export function splitVersion(path: string): { api: number; path: string } {
   const match = /^\/v(\d+)\.(\d+)(\/.*)$/.exec(path);
   if (match === null) return { api: MAX_MINOR, path };

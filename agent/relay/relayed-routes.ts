@@ -124,6 +124,9 @@ function withoutPlace(
   log.warn('not in the audit log: what is done in a task', { action, error: messageOf(error) });
 }
 
+/** The newest API version that every release accepts. The relayed routes have not changed since. */
+const RELAYED_API = 48;
+
 /** The same call as another host gets it. */
 export function relayed(
   { caller, method, api, query, signal }: Call,
@@ -131,7 +134,7 @@ export function relayed(
   path: string,
   body: RelayedCall['body'],
 ): RelayedCall {
-  const target = `/v1.${api}${path}${query.size === 0 ? '' : `?${query}`}`;
+  const target = `/v1.${Math.min(api, RELAYED_API)}${path}${query.size === 0 ? '' : `?${query}`}`;
   return { caller, method, target, body, isStream: STREAM_CALLS.has(pattern), signal };
 }
 

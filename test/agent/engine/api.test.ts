@@ -62,7 +62,7 @@ test('every answer names the API version, and a ping the host’s standing', asy
   const get = await http(socketPath, 'GET', '/_ping');
   t.is(get.body, 'OK');
   t.like(get.headers, {
-    'api-version': '1.48',
+    'api-version': '1.51',
     ostype: 'linux',
     swarm: 'active/manager',
     'builder-version': '2',
@@ -72,7 +72,7 @@ test('every answer names the API version, and a ping the host’s standing', asy
   t.is(head.status, 200);
   t.is(head.headers['content-length'], '0');
   const error = await http(socketPath, 'GET', '/nope');
-  t.is(error.headers['api-version'], '1.48');
+  t.is(error.headers['api-version'], '1.51');
 });
 
 const BAD: [

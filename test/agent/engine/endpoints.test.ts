@@ -1,4 +1,4 @@
-// Every endpoint of API 1.48: each is served, or answers 501 with a name for what is missing; none
+// Every endpoint of API 1.51: each is served, or answers 501 with a name for what is missing; none
 // is an unknown page, and none leaves a client waiting.
 
 import anyTest, { type TestFn } from 'ava';
@@ -132,7 +132,7 @@ const rows = (text: string) =>
     .split('\n')
     .map((line) => line.split(' ') as [method: string, path: string]);
 
-for (const prefix of ['', '/v1.24', '/v1.48']) {
+for (const prefix of ['', '/v1.24', '/v1.51']) {
   test(`every endpoint that is served is known under "${prefix}"`, async (t) => {
     for (const [method, path] of rows(SERVED)) {
       const { status, body } = await http(t.context.host.socketPath, method, `${prefix}${path}`);
@@ -144,7 +144,7 @@ for (const prefix of ['', '/v1.24', '/v1.48']) {
 
 test('every endpoint that is not served says what is missing', async (t) => {
   for (const [method, path] of rows(MISSING)) {
-    const { status, body } = await http(t.context.host.socketPath, method, `/v1.48${path}`);
+    const { status, body } = await http(t.context.host.socketPath, method, `/v1.51${path}`);
     t.is(status, 501, `${method} ${path}: ${body}`);
     if (method !== 'HEAD') t.regex(body, /this is not supported yet: \w+/, `${method} ${path}`);
   }

@@ -25,12 +25,12 @@ import type { MessageInitShape } from '../../support/types.ts';
 
 // ---- versions, routes, queries ------------------------------------------------------------------
 
-test('splitVersion() takes versions 1.24 to 1.48 and paths without one', (t) => {
+test('splitVersion() takes versions 1.24 to 1.51 and paths without one', (t) => {
   t.deepEqual(splitVersion('/v1.41/info'), { api: 41, path: '/info' });
-  t.deepEqual(splitVersion('/_ping'), { api: 48, path: '/_ping' });
-  t.deepEqual(splitVersion('/volumes'), { api: 48, path: '/volumes' });
+  t.deepEqual(splitVersion('/_ping'), { api: 51, path: '/_ping' });
+  t.deepEqual(splitVersion('/volumes'), { api: 51, path: '/volumes' });
   for (const [path, words] of [
-    ['/v1.49/info', 'client version 1.49 is too new. Maximum supported API version is 1.48'],
+    ['/v1.52/info', 'client version 1.52 is too new. Maximum supported API version is 1.51'],
     ['/v2.0/info', 'client version 2.0 is too new'],
     ['/v1.23/info', 'client version 1.23 is too old. Minimum supported API version is 1.24'],
   ] as const) {
