@@ -27,9 +27,14 @@ export function moved(
   });
 }
 
-/** Waits until a service has no task that may still run. */
-export function emptied(engine: Engine, serviceId: string, signal?: AbortSignal): Promise<void> {
-  return untilNone(STOP_WITHIN_MS, async () => {
+/** Waits until a service has no task that may still run. `graceMs`: the time that its tasks get to stop. */
+export function emptied(
+  engine: Engine,
+  serviceId: string,
+  signal?: AbortSignal,
+  graceMs = 0,
+): Promise<void> {
+  return untilNone(graceMs + STOP_WITHIN_MS, async () => {
     signal?.throwIfAborted();
     const tasks = await engine.get<TaskJson[]>('/tasks', { service: [serviceId] });
     return tasks.filter(({ Status }) => !ENDED.includes(Status.State)).length;

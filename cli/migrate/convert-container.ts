@@ -1,3 +1,4 @@
+import { convertMounts } from './convert-mounts.ts';
 import type { Container, Endpoint, Labels } from './docker-types.ts';
 import { SOURCE } from './marks.ts';
 
@@ -32,81 +33,85 @@ export function volumesOf({ Mounts }: Container): string[] {
   return (Mounts ?? []).flatMap(({ Type, Name }) => (Type === 'volume' && Name ? [Name] : []));
 }
 
-/**
- * A container for `POST /containers/create`. `image`: what its image is called here. `names`: containers by id. `besideOld`:
- * Docker's bridges have their subnets on the same host, so addresses that were asked for are not to be had.
- */
+/** The facts about Docker's host that the conversion of one of its containers depends on. */
+export type SourceHost = Readonly<{
+  hostname: string;
+  containers: readonly Container[];
+  /** `keepsSubnet`: the network gets the same subnets in Shoal, so static addresses stay valid. */
+  networks: readonly Readonly<{ id: string; name: string; driver: string; keepsSubnet: boolean }>[];
+  /** `SecurityOptions` of `docker info`: daemon settings that inspect does not show. */
+  securityOptions: readonly string[];
+}>;
+
+/** Returns the body of `POST /containers/create` for a container. `image`: the name of its image in Shoal. */
 export function convertContainer(
   container: Container,
   image: string,
-  names: ReadonlyMap<string, string>,
-  besideOld: boolean,
+  host: SourceHost,
 ): ConvertedContainer {
-  const { Id, Config, HostConfig, Mounts } = container;
+  const { Id, Config, HostConfig } = container;
   const notes: string[] = [];
-  const shortId = Id.slice(0, 12);
+  const find = (reference: string) =>
+    host.containers.find((one) => nameOf(one) === reference) ??
+    host.containers.find((one) => one.Id.startsWith(reference));
   const byName = (mode: string) => {
-    const [, id = ''] = /^container:(.+)$/.exec(mode) ?? [];
-    return id === '' ? mode : `container:${names.get(id) ?? id}`;
+    const [, reference] = /^container:(.+)$/.exec(mode) ?? [];
+    const other = reference === undefined ? undefined : find(reference);
+    return other === undefined ? mode : `container:${nameOf(other)}`;
   };
   const { NetworkMode = '', PidMode = '', IpcMode = '', Runtime = '' } = HostConfig;
   const { MaskedPaths, ReadonlyPaths, ...kept } = HostConfig;
-  const mode = NetworkMode === 'default' ? 'bridge' : byName(NetworkMode);
-  const mounted = new Set([
-    ...(HostConfig.Binds ?? []).map((bind) => bind.split(':')[1]),
-    ...(HostConfig.Mounts ?? []).map(({ Target }) => Target),
-  ]);
-  // Those that the image declares: Docker chose their names.
-  const anonymous = (Mounts ?? []).flatMap(({ Type, Name = '', Destination, RW = true }) =>
-    Type === 'volume' && !mounted.has(Destination)
-      ? [{ Type, Source: Name, Target: Destination, ReadOnly: !RW }]
-      : [],
+  const isOnNetworks = !/^(host|none|container:.*)$/.test(NetworkMode);
+  const joinsContainer = NetworkMode.startsWith('container:');
+  const endpoints = Object.entries((isOnNetworks && container.NetworkSettings.Networks) || {}).map(
+    ([name, one]) => [name, convertEndpoint(container, name, one, host, notes)] as const,
   );
-  const endpoint = ([name, one]: readonly [string, Endpoint]) => {
-    const { Aliases, Links, DriverOpts, IPAMConfig } = one;
-    const address = IPAMConfig?.IPv4Address || IPAMConfig?.IPv6Address;
-    if (address && besideOld) {
-      notes.push(`gets another address than ${address}: Docker's bridge has its subnet here`);
-    }
-    const aliases = (Aliases ?? []).filter((alias) => alias !== shortId);
-    return [
-      name,
-      {
-        ...(name !== 'bridge' && { Aliases: aliases }),
-        ...(Links && { Links }),
-        ...(DriverOpts && { DriverOpts }),
-        ...(address && !besideOld && { IPAMConfig }),
-      },
-    ] as const;
-  };
-  const isOnNetworks = !/^(host|none|container:.*)$/.test(mode);
-  const networks = isOnNetworks ? Object.entries(container.NetworkSettings.Networks ?? {}) : [];
-  const { Hostname } = Config;
+  const donors = (HostConfig.VolumesFrom ?? []).flatMap((entry) => {
+    const [reference = '', ...mode] = entry.split(':');
+    const donor = find(reference);
+    return donor === undefined ? [] : [{ donor, entry: [nameOf(donor), ...mode].join(':') }];
+  });
+  const inherited = donors.flatMap(({ donor }) => donor.Mounts ?? []);
+  const options = HostConfig.SecurityOpt ?? [];
+  const addsNoNewPrivileges =
+    host.securityOptions.includes('name=no-new-privileges') &&
+    !options.some((option) => option.startsWith('no-new-privileges'));
+  if (host.securityOptions.includes('name=userns') && HostConfig.UsernsMode !== 'host') {
+    notes.push('runs without the user namespace that userns-remap gave it in Docker');
+  }
+  if (container.State.Status === 'paused') notes.push('is paused in Docker, and runs here');
   return {
     name: nameOf(container),
     body: {
       ...Config,
       Image: image,
-      Hostname: Hostname === shortId || !isOnNetworks ? '' : Hostname,
+      Hostname: hostnameOf(container, host),
+      // After `--entrypoint ''`, inspect shows no entrypoint. Sending none would restore that of the image.
+      Entrypoint: Config.Entrypoint?.length ? Config.Entrypoint : [''],
+      // Inspect shows the ports of the image, which a request cannot combine with this mode.
+      ...(joinsContainer && { ExposedPorts: {} }),
       Labels: { ...Config.Labels, [SOURCE]: Id },
       HostConfig: {
         ...kept,
-        // Docker's lists are the engine's own defaults; an empty one was asked for.
-        ...(MaskedPaths?.length === 0 && { MaskedPaths }),
-        ...(ReadonlyPaths?.length === 0 && { ReadonlyPaths }),
+        ...(MaskedPaths && !isDefaultMask(MaskedPaths) && { MaskedPaths }),
+        ...(ReadonlyPaths && !isDefaultReadonly(ReadonlyPaths) && { ReadonlyPaths }),
+        ...(addsNoNewPrivileges && { SecurityOpt: [...options, 'no-new-privileges'] }),
         ContainerIDFile: '',
-        NetworkMode: mode,
+        NetworkMode: isOnNetworks
+          ? primaryNetwork(
+              NetworkMode,
+              endpoints.map(([name]) => name),
+              host,
+            )
+          : byName(NetworkMode),
         PidMode: byName(PidMode),
         IpcMode: byName(IpcMode),
         Links: (HostConfig.Links ?? []).map(shortLink),
-        VolumesFrom: (HostConfig.VolumesFrom ?? []).map((one) => {
-          const [id = '', ...mode] = one.split(':');
-          return [names.get(id) ?? id, ...mode].join(':');
-        }),
+        VolumesFrom: donors.map(({ entry }) => entry),
         Runtime: /runc/.test(Runtime) ? '' : Runtime,
-        Mounts: [...(HostConfig.Mounts ?? []), ...anonymous],
+        ...convertMounts(container, new Set(inherited.map(({ Destination }) => Destination))),
       },
-      NetworkingConfig: { EndpointsConfig: Object.fromEntries(networks.map(endpoint)) },
+      NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) },
     },
     problems: HostConfig.AutoRemove
       ? ['it was started with --rm, and is gone once it stops: start it anew here']
@@ -115,8 +120,75 @@ export function convertContainer(
   };
 }
 
-/** `/db:/web/db` of an inspect is `db:db` of a create. */
-function shortLink(link: string): string {
+/**
+ * Returns the hostname to request, or an empty string if the daemon must derive it. A generated hostname is kept, because
+ * programs such as RabbitMQ find their data by it. The exception is a container with Docker's socket, which may use its hostname
+ * as its ID.
+ */
+function hostnameOf({ Id, Config, HostConfig, Mounts }: Container, host: SourceHost): string {
+  const { Hostname = '' } = Config;
+  const { NetworkMode = '', UTSMode } = HostConfig;
+  const hasSocket = Mounts?.some(({ Source = '' }) => Source.endsWith('/docker.sock'));
+  const isDerived =
+    UTSMode === 'host' ||
+    NetworkMode.startsWith('container:') ||
+    (NetworkMode === 'host' && Hostname === host.hostname) ||
+    (hasSocket && Hostname === Id.slice(0, 12));
+  return isDerived ? '' : Hostname;
+}
+
+/** `NetworkMode` keeps the value from the creation: it can be an ID, or a network that the container has left. */
+function primaryNetwork(mode: string, attached: readonly string[], host: SourceHost): string {
+  const wanted = ['', 'default'].includes(mode) ? 'bridge' : mode;
+  if (attached.includes(wanted)) return wanted;
+  const byId = host.networks.find(
+    ({ id, name }) => id.startsWith(wanted) && attached.includes(name),
+  );
+  return byId?.name ?? attached[0] ?? 'none';
+}
+
+function convertEndpoint(
+  { Id }: Container,
+  name: string,
+  { Aliases, Links, DriverOpts, IPAMConfig, MacAddress, GwPriority }: Endpoint,
+  host: SourceHost,
+  notes: string[],
+): Endpoint {
+  const network = host.networks.find((one) => one.name === name);
+  const address = IPAMConfig?.IPv4Address || IPAMConfig?.IPv6Address;
+  const losesAddress = Boolean(address) && !network?.keepsSubnet;
+  if (losesAddress) notes.push(`gets another address than ${address}: ${name} gets another subnet`);
+  const addresses = losesAddress ? { LinkLocalIPs: IPAMConfig?.LinkLocalIPs ?? [] } : IPAMConfig;
+  // Before version 28, Docker derives a MAC address with this prefix from the IP address.
+  const keepsMac =
+    MacAddress &&
+    !MacAddress.startsWith('02:42:') &&
+    /^(bridge|macvlan)$/.test(network?.driver ?? '');
+  return {
+    ...(name !== 'bridge' && { Aliases: (Aliases ?? []).filter((one) => one !== Id.slice(0, 12)) }),
+    ...(Links && { Links }),
+    ...(DriverOpts && { DriverOpts }),
+    ...(Object.values(addresses ?? {}).some((value) => value?.length) && {
+      IPAMConfig: addresses ?? null,
+    }),
+    ...(keepsMac && { MacAddress }),
+    ...(GwPriority ? { GwPriority } : {}),
+  };
+}
+
+/** Paths that every supported version of Docker masks. Shoal applies its own current defaults in place of Docker's. */
+const ALWAYS_MASKED = ['/proc/acpi', '/proc/kcore', '/proc/keys', '/proc/scsi', '/sys/firmware'];
+const MASKED_BY_DEFAULT =
+  /^\/proc\/(asound|interrupts|latency_stats|timer_list|timer_stats|sched_debug)$|^\/sys\/devices\/(virtual\/powercap|system\/cpu\/cpu\d+\/thermal_throttle)$/;
+const READONLY_BY_DEFAULT = '/proc/bus /proc/fs /proc/irq /proc/sys /proc/sysrq-trigger';
+
+const isDefaultMask = (paths: readonly string[]) =>
+  ALWAYS_MASKED.every((path) => paths.includes(path)) &&
+  paths.every((path) => ALWAYS_MASKED.includes(path) || MASKED_BY_DEFAULT.test(path));
+const isDefaultReadonly = (paths: readonly string[]) => paths.join(' ') === READONLY_BY_DEFAULT;
+
+/** Converts a link from the form of inspect, `/db:/web/db`, to that of a request, `db:db`. */
+export function shortLink(link: string): string {
   const [name = '', alias = ''] = link.split(':');
   return `${name.replace(/^\//, '')}:${alias.split('/').at(-1) || name}`;
 }

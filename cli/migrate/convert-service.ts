@@ -73,6 +73,9 @@ export function convertService(
     body: withoutOldForm,
     problems,
     notes: [
+      ...(container?.Mounts?.some(({ Type, Source }) => Type === 'volume' && !Source)
+        ? ['its anonymous volumes start empty, as they do for every new task']
+        : []),
       ...(isHeld ? [`stays on ${home}, where its volume is (a constraint is added)`] : []),
       ...(hasHome && !isHeld ? ['keep it by a constraint where its volume is copied to'] : []),
       ...own.flatMap((text) => {
@@ -85,10 +88,25 @@ export function convertService(
   };
 }
 
-/** Names of the volumes that lie on its hosts, and not on a device or with a plugin. */
-export function localVolumes({ TaskTemplate }: ServiceSpec): string[] {
+/**
+ * Returns the names of the service's volumes that are directories of its hosts. A source with a template, such as
+ * `data-{{.Task.Slot}}`, also stands for each volume in `existing` that the template can produce.
+ */
+export function localVolumes(
+  { Name, TaskTemplate }: ServiceSpec,
+  existing: readonly string[],
+): string[] {
   const mounts = TaskTemplate.ContainerSpec?.Mounts ?? [];
-  return mounts.filter(isLocal).map(({ Source = '' }) => Source);
+  return mounts.filter(isLocal).flatMap(({ Source = '' }) => {
+    if (!Source.includes('{{')) return [Source];
+    const parts = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name).split(/(\{\{.*?\}\})/);
+    const patterns = parts.map((part) => {
+      if (!part.startsWith('{{')) return part.replace(/\W/g, '\\$&');
+      return /^\{\{\s*\.Task\.Slot\s*\}\}$/.test(part) ? '\\d+' : '.+';
+    });
+    const pattern = new RegExp(`^${patterns.join('')}$`);
+    return [Source, ...existing.filter((name) => pattern.test(name))];
+  });
 }
 
 function isLocal({ Type, Source = '', VolumeOptions }: Mount): boolean {

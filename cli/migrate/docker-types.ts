@@ -6,6 +6,8 @@ export type DockerInfo = Readonly<{
   ID: string;
   Name: string;
   ServerVersion: string;
+  LoggingDriver?: string;
+  SecurityOptions?: readonly string[] | null;
   Swarm: Readonly<{ NodeID: string; LocalNodeState: string; ControlAvailable: boolean }>;
 }>;
 
@@ -24,7 +26,9 @@ export type Mount = Readonly<{
   Type?: string;
   Source?: string;
   Target?: string;
+  ReadOnly?: boolean;
   VolumeOptions?: Readonly<{
+    NoCopy?: boolean;
     DriverConfig?: Readonly<{ Name?: string; Options?: Labels | null }> | null;
   }> | null;
 }>;
@@ -48,10 +52,13 @@ export type ServiceSpec = Readonly<{
   EndpointSpec?: Readonly<{ Ports?: readonly Port[] | null }>;
   TaskTemplate: Readonly<{
     Runtime?: string;
+    LogDriver?: Readonly<{ Name?: string }> | null;
     Networks?: readonly NetworkTarget[] | null;
     Placement?: Placement | null;
     ContainerSpec?: Readonly<{
       Image: string;
+      /** In nanoseconds. */
+      StopGracePeriod?: number;
       Secrets?: readonly SecretReference[] | null;
       Configs?: readonly ConfigReference[] | null;
       Mounts?: readonly Mount[] | null;
@@ -136,7 +143,13 @@ export type Endpoint = Readonly<{
   Aliases?: readonly string[] | null;
   Links?: readonly string[] | null;
   DriverOpts?: Labels | null;
-  IPAMConfig?: Readonly<{ IPv4Address?: string; IPv6Address?: string }> | null;
+  IPAMConfig?: Readonly<{
+    IPv4Address?: string;
+    IPv6Address?: string;
+    LinkLocalIPs?: readonly string[];
+  }> | null;
+  MacAddress?: string;
+  GwPriority?: number;
 }>;
 
 export type PortBindings = Readonly<
@@ -149,8 +162,15 @@ export type Container = Readonly<{
   Name: string;
   /** The image's id. */
   Image: string;
-  State: Readonly<{ Running: boolean; Status?: string; StartedAt?: string }>;
-  Config: Readonly<{ Image: string; Hostname?: string; Labels?: Labels | null }>;
+  Path?: string;
+  Args?: readonly string[] | null;
+  State: Readonly<{ Running: boolean; Status?: string; StartedAt?: string; ExitCode?: number }>;
+  Config: Readonly<{
+    Image: string;
+    Hostname?: string;
+    Entrypoint?: readonly string[] | null;
+    Labels?: Labels | null;
+  }>;
   HostConfig: Readonly<{
     AutoRemove?: boolean;
     Binds?: readonly string[] | null;
@@ -158,6 +178,14 @@ export type Container = Readonly<{
     NetworkMode?: string;
     PidMode?: string;
     IpcMode?: string;
+    UTSMode?: string;
+    UsernsMode?: string;
+    Tmpfs?: Labels | null;
+    SecurityOpt?: readonly string[] | null;
+    CapAdd?: readonly string[] | null;
+    CapDrop?: readonly string[] | null;
+    PidsLimit?: number | null;
+    MemorySwappiness?: number | null;
     Links?: readonly string[] | null;
     VolumesFrom?: readonly string[] | null;
     Runtime?: string;
@@ -169,6 +197,8 @@ export type Container = Readonly<{
   Mounts?: readonly Readonly<{
     Type: string;
     Name?: string;
+    Source?: string;
+    Driver?: string;
     Destination: string;
     RW?: boolean;
   }>[];

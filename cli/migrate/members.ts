@@ -7,6 +7,7 @@ import {
   neededBy,
   volumesOf,
 } from './convert-container.ts';
+import { convertNetwork } from './convert-network.ts';
 import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
 import type { Container, Service } from './docker-types.ts';
 import type { Sharing } from './groups.ts';
@@ -64,7 +65,10 @@ export function serviceMember(
   const { Spec } = old;
   const spec = restarted(Spec);
   const hosts = beforeOf(Spec)?.hosts ?? world.hostsOf.get(old.ID) ?? [];
-  const volumes = localVolumes(spec);
+  const volumes = localVolumes(
+    spec,
+    world.volumes.map(({ Name }) => Name),
+  );
   const digest = options.digest(canonical(spec));
   const names = {
     networks: world.networkNames,
@@ -78,6 +82,8 @@ export function serviceMember(
     .filter(({ PublishedPort }) => PublishedPort)
     .map(({ PublishedPort, Protocol = 'tcp' }) => `port ${PublishedPort}/${Protocol}`);
   const { ReplicatedJob, GlobalJob } = spec.Mode ?? {};
+  const changesLogDriver = !spec.TaskTemplate.LogDriver?.Name && world.logDriver !== now.logDriver;
+  const logNote = `logs to ${now.logDriver}, the default here, instead of Docker's default ${world.logDriver}`;
   const isAsked = options.only.includes(Spec.Name);
   return {
     kind: 'service',
@@ -89,7 +95,7 @@ export function serviceMember(
     images: [spec.TaskTemplate.ContainerSpec?.Image ?? ''],
     networks: networks.filter((name) => name !== 'host'),
     ports: networks.includes('host') ? [ALL_PORTS] : ports,
-    notes: converted.notes,
+    notes: [...converted.notes, ...(changesLogDriver ? [logNote] : [])],
     problems:
       (ReplicatedJob ?? GlobalJob) && !isAsked
         ? [`it is a job, and would run again: use --service ${Spec.Name} if it may`]
@@ -103,7 +109,7 @@ export function serviceMember(
 
 export function containerMember(
   old: Container,
-  { containers, images }: OldWorld,
+  { containers, images, hostname, networks, pools, securityOptions = [] }: OldWorld,
   { volumes: here, containers: successors }: NewWorld,
   besideOld: boolean,
 ): ContainerMember {
@@ -112,7 +118,19 @@ export function containerMember(
   // Its name may mean another image by now.
   const isNamed = image !== undefined && isCalled(image, old.Config.Image);
   const reference = isNamed ? old.Config.Image : old.Image;
-  const converted = convertContainer(old, reference, names, besideOld);
+  const converted = convertContainer(old, reference, {
+    hostname,
+    containers,
+    securityOptions,
+    networks: networks.map((network) => ({
+      id: network.Id,
+      name: network.Name,
+      driver: network.Driver,
+      keepsSubnet:
+        Boolean(network.ConfigFrom?.Network) ||
+        'IPAM' in convertNetwork(network, pools, besideOld).body,
+    })),
+  });
   const volumes = volumesOf(old);
   const { NetworkMode, PortBindings } = old.HostConfig;
   const bound = Object.entries(PortBindings ?? {}).flatMap(([port, bindings]) =>

@@ -17,6 +17,9 @@ export type OldWorld = Readonly<{
   nodeId: string;
   /** `worker`: the cluster is there, but cannot be seen from this host. */
   role: 'manager' | 'worker' | 'alone';
+  /** Daemon settings from `docker info` that apply to containers and tasks. */
+  logDriver?: string | undefined;
+  securityOptions?: readonly string[];
   nodes: readonly Node[];
   services: readonly Service[];
   /** Hostnames with tasks, by the ids of services. */
@@ -45,6 +48,8 @@ export type NewVolume = Readonly<{
 export type NewWorld = Readonly<{
   hostname: string;
   isManager: boolean;
+  /** The default log driver of this host. */
+  logDriver?: string | undefined;
   nodes: readonly Node[];
   services: readonly Service[];
   networks: readonly Network[];

@@ -30,7 +30,7 @@ test.serial('containers of one host move with their volumes, and back', async (t
   await cluster.ok(docker, 'network create shop');
   await cluster.ok(
     docker,
-    'run -d --name db --network shop --restart always -v data:/data -p 8081:80 --pull never',
+    'run -d --name db --network shop --restart always --stop-timeout 1 -v data:/data -p 8081:80 --pull never',
     IMAGE,
   );
   await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
@@ -78,6 +78,52 @@ test.serial('a container that does not run comes with its flags', async (t) => {
   await cluster.ok(here, 'rm -f flags');
 });
 
+test.serial(
+  'containers keep anonymous and inherited volumes, links and their command',
+  async (t) => {
+    const start = (name: string, flags: string, script: string) =>
+      cluster.ok(docker, `run -d --name ${name} --pull never ${flags}`, IMAGE, 'sh', '-c', script);
+    // The handler needs two seconds, so it only finishes with the container's own signal and timeout.
+    const stopsSlowly = 'trap "sleep 2; echo clean >/a/stop; exit" USR1; sleep 999 & wait';
+    const volumes = '--mount dst=/a -v /b/ --mount dst=/c/,volume-label=k=v';
+    await start('owner', `${volumes} --stop-signal USR1 --stop-timeout 90`, stopsSlowly);
+    const quick = '--stop-timeout 0 --entrypoint=';
+    const flags = '--volumes-from owner:ro --link owner:store --mac-address 02:00:00:00:00:07';
+    await start('reader', `${quick} ${flags}`, 'sleep 999');
+    await start('sidecar', `${quick} --network container:owner --pid container:owner`, 'sleep 999');
+    const fill =
+      'echo a >/a/f; echo b >/b/f; echo c >/c/f; ln /a/f /a/hard; ln -s f /a/soft; mkfifo /a/pipe; chmod 4750 /a/f; chown 7:8 /b; chmod 700 /b';
+    await cluster.ok(docker, 'exec owner sh -c', fill);
+    const look = 'cat /a/f /b/f /c/f; stat -c "%n %a %u:%g %h" /a/f /a/pipe /b; hostname';
+    const before = await cluster.ok(docker, 'exec reader sh -c', look);
+
+    const chosen = ['owner', 'reader', 'sidecar'].flatMap((name) => ['--service', name]);
+    await migrate(...chosen, '--stop-old', '--yes');
+    t.is(await cluster.ok(here, 'exec reader sh -c', look), before);
+    t.is(await cluster.ok(here, 'exec reader cat /a/stop'), 'clean');
+    t.not((await cluster.docker(here, 'exec reader touch /a/new')).code, 0);
+    await cluster.ok(here, 'exec reader ping -c 1 store');
+    t.regex(await cluster.ok(here, 'exec sidecar ps'), /USR1/);
+    for (const host of [here, docker]) await cluster.ok(host, 'rm -fv sidecar reader owner');
+  },
+);
+
+test.serial('a container whose image name means another image here stays in Docker', async (t) => {
+  await cluster.ok(here, `tag ${IMAGE} taken:1`);
+  await cluster.ok(docker, 'run -d --name other', IMAGE);
+  await cluster.ok(docker, 'exec other touch /changed');
+  await cluster.ok(docker, 'commit other taken:1');
+  await cluster.ok(docker, 'rm -fv other');
+  await cluster.ok(docker, 'run -d --name other --stop-timeout 0 -v /data taken:1');
+  await t.throwsAsync(migrate('--service', 'other', '--stop-old', '--yes'), {
+    message: /differs from the original in the image/,
+  });
+  t.is(await cluster.ok(docker, 'inspect -f {{.State.Status}} other'), 'running');
+  t.is(await cluster.ok(here, 'ps -aq'), '');
+  await cluster.ok(docker, 'rm -fv other');
+  await cluster.ok(docker, 'rmi taken:1');
+});
+
 test.serial('a Swarm moves with all that its services need, and back', async (t) => {
   await cluster.ok(docker, `swarm init --advertise-addr ${here.address}`);
   await shoal(
@@ -92,7 +138,7 @@ test.serial('a Swarm moves with all that its services need, and back', async (t)
   await cluster.ok(docker, `node update --label-add disk=ssd ${here.name}`);
   await cluster.ok(
     docker,
-    'service create -d --no-resolve-image --stop-signal KILL --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --mount type=volume,source=files,target=/files',
+    'service create -d --no-resolve-image --stop-signal KILL --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --env A=b --limit-memory 64m --reserve-cpu 0.01 --cap-add NET_ADMIN --ulimit nofile=100 --host a:192.0.2.1 --dns-search example.test --update-delay 1s --rollback-order start-first --restart-max-attempts 3 --stop-grace-period 2s --log-driver json-file --log-opt max-size=1m --mount type=tmpfs,target=/scratch,tmpfs-size=1m --mount type=volume,source=files,target=/files',
     IMAGE,
   );
   const answer = () => cluster.fetchFrom(here, `http://${here.address}:8080${PAGE}`);

@@ -3,9 +3,6 @@ import type { Engine } from '../../io/engine.ts';
 import type { Service } from '../docker-types.ts';
 import { parked, restarted, stopped } from '../marks.ts';
 
-/** Seconds that a container has to end by itself, at least; Docker's default of 10 is short for a database. */
-const GRACE_S = 60;
-
 /** Updates a service from what it is now. */
 export async function changeService(
   engine: Engine,
@@ -24,7 +21,8 @@ export async function stopService(
   signal: AbortSignal,
 ): Promise<void> {
   await changeService(from, id, (spec) => stopped(spec, hosts));
-  await emptied(from, id, signal);
+  const { Spec } = await from.get<Service>(`/services/${id}`);
+  await emptied(from, id, signal, (Spec.TaskTemplate.ContainerSpec?.StopGracePeriod ?? 0) / 1e6);
 }
 
 /** Takes the successor's tasks and ports away. Resolves when both are free for the old service. */
@@ -37,8 +35,9 @@ export async function restartService(from: Engine, id: string): Promise<void> {
   await changeService(from, id, restarted);
 }
 
+/** Stops a container as `docker stop` does, with its own stop signal and timeout. */
 export async function stopContainer(from: Engine, id: string): Promise<void> {
-  await from.post(`/containers/${id}/stop?t=${GRACE_S}`);
+  await from.post(`/containers/${id}/stop`);
 }
 
 /** By name or id. */

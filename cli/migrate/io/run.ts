@@ -2,6 +2,7 @@ import { addAbortSignal } from 'node:stream';
 import { converge } from '../../io/converge.ts';
 import type { Engine } from '../../io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../io/output.ts';
+import type { ContainerBody } from '../differences.ts';
 import type { Node } from '../docker-types.ts';
 import { parked } from '../marks.ts';
 import type {
@@ -28,6 +29,7 @@ import {
 import { makeHelperImage } from './helper-image.ts';
 import { removeHelpers } from './helpers.ts';
 import { readSecrets } from './secrets.ts';
+import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
 import { copyVolume } from './volumes.ts';
 
 /** The old daemon, and this one. */
@@ -161,14 +163,15 @@ export class Migration {
     };
     const createContainers = () =>
       each(containers, async (item) => {
-        const path = `/containers/create?name=${encodeURIComponent(item.name)}`;
-        if (item.job.body) made.set(item, await this.#create(path, item.job.body));
+        if (item.job.body) made.set(item, await this.#createContainer(item.name, item.job.body));
       });
     try {
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;
-        made.set(item, make.update ?? (await this.#create('/services/create', parked(make.body))));
+        const id = make.update ?? (await this.#create('/services/create', parked(make.body)));
+        made.set(item, id);
+        if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
       });
       await each(volumes, (item) => this.#makeVolume(item.job));
       // A container holds its volumes from the beginning, and none that is held can be filled.
@@ -183,7 +186,8 @@ export class Migration {
         });
         await stopService(this.#from, stops, hosts, this.#signal);
       });
-      await each(containers, async (item) => {
+      // Containers stop before those that they depend on.
+      await each(containers.toReversed(), async (item) => {
         const { stops } = item.job;
         if (stops === undefined) return;
         restarts.set(item, async () => {
@@ -201,6 +205,9 @@ export class Migration {
       await each(containers, async ({ name, job }) => {
         if (job.starts) await startContainer(this.#engine, name);
       });
+      await each(containers, async ({ name, job }) => {
+        if (job.starts) await verifyStarted(this.#engine, name, this.#signal);
+      });
       restarts.clear();
       for (const item of containers) {
         current = item;
@@ -209,7 +216,7 @@ export class Migration {
         printLine(`container ${item.name}: done`);
       }
     } catch (error) {
-      for (const [{ kind, name }, restart] of restarts) {
+      for (const [{ kind, name }, restart] of [...restarts].toReversed()) {
         await restart().then(
           () => printLine(`${kind} ${name}: the old one runs again`),
           (cause: Error) => warn(`${kind} ${name}: the old one does not start: ${cause.message}`),
@@ -225,6 +232,18 @@ export class Migration {
     return Id ?? '';
   }
 
+  /** Creates a container and compares it with its original. A container that fails the comparison is removed. */
+  async #createContainer(name: string, body: object): Promise<string> {
+    const id = await this.#create(`/containers/create?name=${encodeURIComponent(name)}`, body);
+    try {
+      await verifyContainer(this.#from, this.#engine, id, body as ContainerBody);
+    } catch (error) {
+      await this.#engine.remove(`/containers/${id}`);
+      throw error;
+    }
+    return id;
+  }
+
   /** Its labels are there before anything is stopped: they tell a later run what ran. */
   async #makeVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);
@@ -237,7 +256,7 @@ export class Migration {
       const progress = showBytes(`of volume ${name} copied`);
       const bytes = await copyVolume(this.#from, this.#engine, image, name, progress, this.#signal);
       clearProgress();
-      printLine(`volume ${name}: done (${bytes} bytes)`);
+      printLine(`volume ${name}: done (${bytes} bytes, verified)`);
     } else printLine(`volume ${name}: done`);
   }
 
@@ -248,6 +267,7 @@ export class Migration {
     }
     const { body } = job.make;
     await changeService(this.#engine, id, () => body);
+    await verifyService(this.#engine, id, body);
     if (job.stops !== undefined) await converge(this.#engine, id, this.#signal);
     printLine(`service ${name}: done`);
   }

@@ -45,6 +45,8 @@ export async function readOld(from: Engine): Promise<OldWorld> {
     hostname: info.Name,
     nodeId: info.Swarm.NodeID,
     role,
+    logDriver: info.LoggingDriver,
+    securityOptions: info.SecurityOptions ?? [],
     networks,
     networkNames: await networkNames(from, networks, cluster.services),
     containers,

@@ -24,6 +24,7 @@ export async function readNew(engine: Engine, volumes: ReadonlySet<string>): Pro
   return {
     hostname: info.Name,
     isManager,
+    logDriver: info.LoggingDriver,
     nodes: await ofCluster<Node>('/nodes'),
     services: await ofCluster<Service>('/services'),
     networks: await engine.get<Network[]>('/networks'),

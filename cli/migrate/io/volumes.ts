@@ -1,15 +1,19 @@
-import { addAbortSignal } from 'node:stream';
+import { once } from 'node:events';
+import { addAbortSignal, PassThrough } from 'node:stream';
 import type { Engine } from '../../io/engine.ts';
 import { counting, TAR, volumePath } from '../../io/volume-file.ts';
 import { HELPER } from '../marks.ts';
+import { changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';
+import { MismatchError } from './verify.ts';
 
 /** The only folder at the top of a volume's archive. */
 const FOLDER = '/data';
 
 /**
  * Copies the files of an old volume into one here that is empty. Docker has no archives of volumes: a container that never
- * starts has it mounted, and gives that folder.
+ * starts has it mounted, and gives that folder. The copy is then read back and compared with what Docker sent. If it cannot be
+ * verified, it is removed, so that a later run does not use it.
  */
 export async function copyVolume(
   from: Engine,
@@ -38,10 +42,34 @@ export async function copyVolume(
   });
   try {
     const tar = await from.stream(`/containers/${Id}/archive?path=${FOLDER}`);
-    const counted = counting(addAbortSignal(signal, tar), progress);
-    await engine.send(volumePath(name), counted, TAR);
+    const indexed = new PassThrough();
+    const counted = counting(copyingTo(indexed, addAbortSignal(signal, tar)), progress);
+    const [original] = await Promise.all([
+      indexArchive(indexed),
+      engine.send(volumePath(name), counted, TAR),
+    ]).finally(() => {
+      tar.destroy();
+      indexed.destroy();
+    });
+    try {
+      const copy = addAbortSignal(signal, await engine.stream(volumePath(name)));
+      const changed = changedPaths(original, await indexArchive(copy));
+      if (changed.length > 0) throw new MismatchError(changed);
+    } catch (error) {
+      await engine.remove(`/volumes/${encodeURIComponent(name)}`);
+      throw error;
+    }
     return counted.bytes();
   } finally {
     await from.remove(`/containers/${Id}?force=1`);
   }
+}
+
+/** Yields the chunks of `source`, and writes each to `copy` as well, at the pace of the slower reader. */
+async function* copyingTo(copy: PassThrough, source: AsyncIterable<Uint8Array>) {
+  for await (const chunk of source) {
+    if (!copy.write(chunk)) await once(copy, 'drain');
+    yield chunk;
+  }
+  copy.end();
 }

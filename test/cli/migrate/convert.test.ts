@@ -2,11 +2,12 @@ import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
 import { convertContainer } from '../../../cli/migrate/convert-container.ts';
 import { convertNetwork } from '../../../cli/migrate/convert-network.ts';
-import { convertService } from '../../../cli/migrate/convert-service.ts';
+import { convertService, localVolumes } from '../../../cli/migrate/convert-service.ts';
 import { groupsOf } from '../../../cli/migrate/groups.ts';
 import { beforeOf, isMeantToRun, restarted, SOURCE, stopped } from '../../../cli/migrate/marks.ts';
 import { container, network, OLD, service, volumeMount } from './worlds.ts';
 
+const HOST = { hostname: 'h1', containers: [], networks: [], securityOptions: [] };
 const NAMES = {
   networks: new Map([['net1', 'front']]),
   nodes: new Map([['n2', 'h2']]),
@@ -150,17 +151,31 @@ test('a container comes with its anonymous volumes, and without what Docker wrot
       RestartPolicy: { Name: 'always' },
     },
   );
-  const names = new Map([['id-of-db', 'db']]);
-  const there = convertContainer(old, 'web:1', names, false);
+  const host = (keepsSubnet: boolean) => ({
+    ...HOST,
+    containers: [container('db', { Id: 'id-of-db' })],
+    networks: [{ id: 'n', name: 'front', driver: 'bridge', keepsSubnet }],
+  });
+  const there = convertContainer(old, 'web:1', host(true));
   t.is(there.name, 'app');
   t.deepEqual(there.body, {
     Image: 'web:1',
-    Hostname: '',
+    Hostname: 'app-00000000',
+    Entrypoint: [''],
     Labels: { [SOURCE]: old.Id },
     HostConfig: {
       NetworkMode: 'front',
       Binds: ['named:/named', '/etc/app:/etc/app:ro'],
-      Mounts: [{ Type: 'volume', Source: 'f00', Target: '/declared', ReadOnly: false }],
+      Mounts: [
+        {
+          Type: 'volume',
+          Source: 'f00',
+          Target: '/declared',
+          ReadOnly: false,
+          VolumeOptions: { NoCopy: true },
+        },
+      ],
+      MaskedPaths: ['/proc/kcore'],
       Links: ['db:store'],
       VolumesFrom: [],
       PidMode: 'container:db',
@@ -175,8 +190,8 @@ test('a container comes with its anonymous volumes, and without what Docker wrot
       },
     },
   });
-  const { notes } = convertContainer(old, 'web:1', names, true);
-  t.deepEqual(notes, ["gets another address than 172.30.0.9: Docker's bridge has its subnet here"]);
+  const { notes } = convertContainer(old, 'web:1', host(false));
+  t.deepEqual(notes, ['gets another address than 172.30.0.9: front gets another subnet']);
 });
 
 test('canonical() ignores the order of keys, and what says nothing', (t) => {
@@ -202,4 +217,31 @@ test('groupsOf() puts together who shares something, by way of others too, in th
     ['abcd', 'e'],
   );
   t.true((names[0] ?? '').indexOf('c') < (names[0] ?? '').indexOf('a'));
+});
+
+test('a container keeps the hostname that it chose, and daemon defaults that inspect does not show', (t) => {
+  const bodyOf = (Hostname: string, NetworkMode: string) =>
+    convertContainer(
+      container('a', { Config: { Image: 'web:1', Hostname } }, { NetworkMode }),
+      'web:1',
+      {
+        ...HOST,
+        securityOptions: ['name=no-new-privileges'],
+      },
+    ).body;
+  t.like(bodyOf('own', 'host'), {
+    Hostname: 'own',
+    HostConfig: { SecurityOpt: ['no-new-privileges'] },
+  });
+  t.like(bodyOf('h1', 'host'), { Hostname: '' });
+  t.like(bodyOf('other', 'container:b'), { Hostname: '', ExposedPorts: {} });
+  t.like(bodyOf('own', 'left-since'), { HostConfig: { NetworkMode: 'bridge' } });
+});
+
+test('localVolumes() finds the volumes that a template in a source stands for', (t) => {
+  const { Spec } = service('db', volumeMount('{{.Service.Name}}.{{.Task.Slot}}'));
+  t.deepEqual(localVolumes(Spec, ['db.1', 'db.12', 'dbx1', 'db.old', 'web.1']).slice(1), [
+    'db.1',
+    'db.12',
+  ]);
 });

@@ -2,8 +2,10 @@ import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Host, type TestCluster, until } from './cluster.ts';
 
-/** Put there by `test/support/docker-daemon.sh`. */
-const DOCKERD = `${process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal'}/dockerd/dockerd`;
+/** Put there by `test/support/docker-daemon.sh`. `SHOAL_TEST_DOCKERD` names another version. */
+const DOCKERD =
+  process.env.SHOAL_TEST_DOCKERD ??
+  `${process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal'}/dockerd/dockerd`;
 
 /** Starts Docker beside Shoal on a host of a cluster; it ends and goes with that host. Gives the host by Docker's socket. */
 export async function startDocker(cluster: TestCluster, host: Host): Promise<Host> {

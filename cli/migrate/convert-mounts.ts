@@ -1,0 +1,47 @@
+import { absolutePath } from '../../shared/compose/paths.ts';
+import type { Container, Mount } from './docker-types.ts';
+
+/** Returns a mount target in the form in which inspect lists it, without a trailing slash. */
+export const cleanTarget = (target = ''): string => absolutePath('/', target);
+
+/**
+ * Returns `Binds` and `Mounts` that give a new container the same volumes as the original. Docker generated the names of
+ * anonymous volumes, and only the top-level `Mounts` of inspect has them. `inherited`: targets that `VolumesFrom` provides.
+ */
+export function convertMounts(
+  { HostConfig, Mounts }: Container,
+  inherited: ReadonlySet<string>,
+): Readonly<{ Binds: readonly string[]; Mounts: readonly Mount[] }> {
+  // An entry of Binds without a colon is an anonymous volume. It is added to Mounts below.
+  const binds = (HostConfig.Binds ?? []).filter((bind) => bind.includes(':'));
+  const own = (HostConfig.Mounts ?? []).map((mount): Mount => {
+    if (mount.Type !== 'volume' || mount.Source) return mount;
+    const point = Mounts?.find(({ Destination }) => Destination === cleanTarget(mount.Target));
+    if (!point?.Name) return mount;
+    return {
+      ...mount,
+      Source: point.Name,
+      VolumeOptions: { ...mount.VolumeOptions, NoCopy: true },
+    };
+  });
+  const declared = new Set(
+    [
+      ...binds.map((bind) => bind.split(':')[1]),
+      ...own.map(({ Target }) => Target),
+      ...Object.keys(HostConfig.Tmpfs ?? {}),
+      ...inherited,
+    ].map(cleanTarget),
+  );
+  // The rest comes from `VOLUME`, from `-v /path`, or from `--volumes-from` of a container that no longer exists.
+  const others = (Mounts ?? [])
+    .filter(({ Destination }) => !declared.has(Destination))
+    .flatMap(({ Type, Name = '', Source = '', Driver, Destination, RW = true }): Mount[] => {
+      const common = { Type, Target: Destination, ReadOnly: !RW };
+      if (Type === 'bind') return [{ ...common, Source }];
+      if (Type !== 'volume') return [];
+      const driver = Driver && Driver !== 'local' ? { DriverConfig: { Name: Driver } } : {};
+      // Without NoCopy, a volume that the application emptied would be filled from the image again.
+      return [{ ...common, Source: Name, VolumeOptions: { NoCopy: true, ...driver } }];
+    });
+  return { Binds: binds, Mounts: [...own, ...others] };
+}

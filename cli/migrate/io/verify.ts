@@ -1,0 +1,71 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Engine } from '../../io/engine.ts';
+import { canonical } from '../canonical.ts';
+import { type ContainerBody, containerDifferences, serviceDifferences } from '../differences.ts';
+import type { Container, Network, Service, ServiceSpec } from '../docker-types.ts';
+import { SOURCE } from '../marks.ts';
+
+/** Maximum number of differences that an error message lists. */
+const MAX_LISTED = 10;
+/** Time after its start in which a container must not fail. */
+const SETTLE_MS = 1_000;
+
+/** A migrated object is not equal to its original. */
+export class MismatchError extends Error {
+  constructor(differences: readonly string[]) {
+    const more = differences.length - MAX_LISTED;
+    const list = [...differences.slice(0, MAX_LISTED), ...(more > 0 ? [`${more} more`] : [])];
+    super(`the copy differs from the original in ${list.join(', ')}. Docker keeps the original`);
+  }
+}
+
+/** Throws MismatchError unless the new container `id`, created from `body`, has the settings and the image of its original. */
+export async function verifyContainer(
+  from: Engine,
+  engine: Engine,
+  id: string,
+  body: ContainerBody,
+): Promise<void> {
+  const original = await from.get<Container>(`/containers/${body.Labels?.[SOURCE]}/json`);
+  const successor = await engine.get<Container>(`/containers/${id}/json`);
+  const differences = containerDifferences(original, body, successor);
+  // With the containerd image store, Docker has another ID for the same image.
+  const isSameImage =
+    original.Image === successor.Image ||
+    (await layersOf(from, original.Image)) === (await layersOf(engine, successor.Image));
+  if (!isSameImage) differences.push(`the image (${body.Image} names another image here)`);
+  if (differences.length > 0) throw new MismatchError(differences);
+}
+
+async function layersOf(engine: Engine, image: string): Promise<string> {
+  return canonical((await engine.get<{ RootFS: object }>(`/images/${image}/json`)).RootFS);
+}
+
+/** Throws MismatchError unless the new service `id` has every setting of `expected`. */
+export async function verifyService(
+  engine: Engine,
+  id: string,
+  expected: ServiceSpec,
+): Promise<void> {
+  const { Spec } = await engine.get<Service>(`/services/${id}`);
+  const names = new Map<string, string>();
+  for (const { Target } of Spec.TaskTemplate.Networks ?? []) {
+    if (expected.TaskTemplate.Networks?.some((one) => one.Target === Target)) continue;
+    names.set(Target, (await engine.get<Network>(`/networks/${encodeURIComponent(Target)}`)).Name);
+  }
+  const differences = serviceDifferences(expected, Spec, names);
+  if (differences.length > 0) throw new MismatchError(differences);
+}
+
+/** Throws if a container that was just started fails at once. */
+export async function verifyStarted(
+  engine: Engine,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  await delay(SETTLE_MS, undefined, { signal });
+  const { State } = await engine.get<Container>(`/containers/${encodeURIComponent(name)}/json`);
+  if (State.Status !== 'running' && State.ExitCode) {
+    throw new Error(`the new container exited with code ${State.ExitCode} right after its start`);
+  }
+}
