@@ -103,6 +103,7 @@ const READERS: Readonly<Record<Word, (entry: Entry) => unknown>> = {
   flag: (entry) => entry.flag,
   number: (entry) => entry.number,
   count: (entry) => entry.count,
+  mode: (entry) => entry.mode,
   duration: (entry) => entry.durationNs,
   bytes: (entry) => entry.bytes,
 };

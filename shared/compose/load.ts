@@ -52,7 +52,7 @@ export type Loaded = Readonly<{
 export function loadCompose(roots: readonly Node[], options: LoadOptions): Loaded {
   const notes: Note[] = [];
   const merged = new Loader(options).merged(roots, options.variables);
-  const file = withEnvironments(withProfiles(merged, options), options, notes);
+  const file = withEnvironments(withProfiles(withoutEmptyNames(merged), options), options, notes);
   const { faults, idle } = check(file);
   if (faults.length > 0) {
     const more = faults.length - MOST_TOLD;
@@ -244,6 +244,21 @@ function withPart(
   return withEntries(file, [...entriesOf(file), [part, withEntries(node, entries)]]);
 }
 
+/** Removes the keys for which compose treats an empty string, usually from an unset variable, as not given. */
+function withoutEmptyNames(file: Node): Node {
+  const without = (keys: readonly string[]) => (_: string, node: Node) =>
+    isMapping(node.value)
+      ? withEntries(
+          node,
+          entriesOf(node).filter(([key, { value }]) => value !== '' || !keys.includes(key)),
+        )
+      : node;
+  return ['networks', 'volumes', 'secrets', 'configs'].reduce(
+    (all, part) => withPart(all, part, without(['name', 'driver'])),
+    withPart(file, 'services', without(['image', 'platform'])),
+  );
+}
+
 /** Leaves out services of other profiles. */
 function withProfiles(file: Node, { profiles }: LoadOptions): Node {
   const away = new Map<string, string>();
@@ -327,19 +342,22 @@ function variablesOf(
     throw wrongAt(entry.place, `${path} does not exist`);
   }
   const place: Place = { file: path, line: 1, folder: folderOf(path) };
-  if (isLong && childOf(entry, 'format')?.value !== 'raw') {
+  // docker rejects `NAME = value` and `export NAME=value`, so a file with such lines was written for compose.
+  const needsCompose = /^[ \t]*(export[ \t]+[\w.-]+[ \t]*|[\w.-]+[ \t]+)=/m.test(text);
+  if (isLong ? childOf(entry, 'format')?.value !== 'raw' : needsCompose) {
     const found = atFile(path, () => parseDotenv(text, variables));
     return Object.entries(found).map(([name, value]) => [name, { value: value ?? null, place }]);
   }
   return atFile(path, () => envOfFile(text, variables)).map((line) => {
     const at = line.indexOf('=');
     const [name, value] = [line.slice(0, at), line.slice(at + 1)];
-    if (/^(["']).*\1$/.test(value)) {
+    const kept = /^(["']).*\1$/.test(value) ? 'quotes' : / #/.test(value) ? 'comment' : '';
+    if (kept !== '') {
       const own = text.split('\n').findIndex((each) => each.includes(line)) + 1;
       notes.push({
         place: { ...place, line: own },
         path: name,
-        text: 'has its quotes in the value',
+        text: `has its ${kept} in the value`,
       });
     }
     return [name, { value, place }];
@@ -404,9 +422,16 @@ function withPaths(file: Node, home: string): Node {
       context,
     ),
   );
+  const bindDevice = (options: Node): Node =>
+    childOf(options, 'o')?.value === 'bind' ? inside(options, 'device', absolute) : options;
+  const volumes = withPart(services, 'volumes', (_, each) =>
+    (childOf(each, 'driver')?.value ?? 'local') === 'local'
+      ? inside(each, 'driver_opts', bindDevice)
+      : each,
+  );
   return ['secrets', 'configs'].reduce(
     (all, part) => withPart(all, part, (_, each) => inside(each, 'file', absolute)),
-    services,
+    volumes,
   );
 }
 

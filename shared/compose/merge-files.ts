@@ -8,6 +8,7 @@ import {
   withEntries,
   wrongAt,
 } from './node.ts';
+import { absolutePath } from './paths.ts';
 import { shortPorts } from './ports.ts';
 
 /** Of the paths in a service. */
@@ -19,9 +20,9 @@ const NAMES = /^(networks|depends_on|models)$/;
 /** What makes entries of a list the same: the later one takes the place of the earlier. */
 const IDENTITIES: Readonly<Record<string, (entry: Node) => string>> = {
   ports: portOf,
-  volumes: (entry) => targetOf(entry, (text) => text.split(':')[1] ?? text),
-  secrets: (entry) => targetOf(entry, (text) => text),
-  configs: (entry) => targetOf(entry, (text) => text),
+  volumes: (entry) => targetOf(entry, (text) => text.split(':')[1] ?? text).replace(/\/+$/, ''),
+  secrets: (entry) => absolutePath('/run/secrets', targetOf(entry, String)),
+  configs: (entry) => absolutePath('/', targetOf(entry, String)),
 };
 
 /** Lays one compose file over another, as the Compose Specification says. */

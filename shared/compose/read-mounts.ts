@@ -40,7 +40,7 @@ function shortTmpfs(entry: Entry): MountSpec {
     .filter(([name]) => !taken.includes(name))
     .map(([name, value]) => (value === undefined ? [name] : [name, value]));
   const SizeBytes = isFixed ? new Entry(options.get('size'), entry.path).bytes : 0;
-  const Mode = options.has('mode') ? fileMode(new Entry(options.get('mode'), entry.path)) : 0;
+  const Mode = options.has('mode') ? new Entry(options.get('mode'), entry.path).mode : 0;
   // In the API 0 is the default, and managers do not keep it.
   const fields = {
     ...(SizeBytes > 0 && { SizeBytes }),
@@ -58,15 +58,6 @@ function shortTmpfs(entry: Entry): MountSpec {
 function sharedMemory(size: Entry): MountSpec[] {
   if (!size.isGiven || size.bytes === 0) return [];
   return [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: size.bytes } }];
-}
-
-/** A text is octal, as for chmod. A number is what YAML has made of `0755`. */
-function fileMode(entry: Entry): number {
-  const { value, text, path } = entry;
-  if (typeof value === 'number') return entry.count;
-  const [, digits] = /^(?:0o?)?([0-7]{1,4})$/.exec(text) ?? [];
-  if (digits === undefined) throw wrong(path, 'a mode, for example 0755', value);
-  return Number.parseInt(digits, 8);
 }
 
 /** `NAME:/path:ro`, `/host:/path`, or a mapping. */
@@ -97,7 +88,9 @@ function mount(entry: Entry, around: Surroundings): MountSpec {
         ...at('tmpfs')
           .at('size')
           .as('SizeBytes', ({ bytes }) => bytes),
-        ...at('tmpfs').at('mode').as('Mode', fileMode),
+        ...at('tmpfs')
+          .at('mode')
+          .as('Mode', ({ mode }) => mode),
       })),
   };
 }

@@ -305,7 +305,7 @@ function file(
       Name: target?.isGiven ? target.text : source.text,
       UID: id('uid'),
       GID: id('gid'),
-      Mode: !isShort && entry.at('mode').isGiven ? entry.at('mode').count : 0o444,
+      Mode: !isShort && entry.at('mode').isGiven ? entry.at('mode').mode : 0o444,
     },
   };
 }
@@ -379,14 +379,18 @@ function ports(entry: Entry): readonly PortSpec[] {
     }
     return short.ports;
   }
-  return [
-    {
-      Protocol: entry.at('protocol').isGiven ? entry.at('protocol').text : 'tcp',
-      TargetPort: entry.at('target').count,
-      ...entry.at('published').as('PublishedPort', ({ count }) => count),
-      PublishMode: entry.at('mode').isGiven ? entry.at('mode').text : 'ingress',
-    },
-  ];
+  const published = entry.at('published');
+  const port: PortSpec = {
+    Protocol: entry.at('protocol').isGiven ? entry.at('protocol').text : 'tcp',
+    TargetPort: entry.at('target').count,
+    PublishMode: entry.at('mode').isGiven ? entry.at('mode').text : 'ingress',
+  };
+  if (!published.isGiven || published.text === '') return [port];
+  if (!published.text.includes('-')) return [{ ...port, PublishedPort: published.count }];
+  const range = shortPorts(`${published.text}:${port.TargetPort}`);
+  if (range === undefined)
+    throw wrong(published.path, 'a port or a range of ports', published.value);
+  return range.ports.map((each) => ({ ...each, ...port }));
 }
 
 function byPort(a: PortSpec, b: PortSpec): number {

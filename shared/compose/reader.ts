@@ -65,6 +65,14 @@ export class Entry {
     throw wrong(this.path, 'a whole number, 0 or more', this.value);
   }
 
+  /** A file mode. A string is octal, as for chmod. The YAML parser has already converted a number such as `0755`. */
+  get mode(): number {
+    if (typeof this.value === 'number') return this.count;
+    const [, digits] = /^(?:0o?)?([0-7]{1,4})$/.exec(this.text) ?? [];
+    if (digits === undefined) throw wrong(this.path, 'a mode, for example 0755', this.value);
+    return Number.parseInt(digits, 8);
+  }
+
   /** `1m30s`; a number is seconds. */
   get durationNs(): number {
     const ms = typeof this.value === 'number' ? this.value * 1000 : parseDuration(this.text);

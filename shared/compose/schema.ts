@@ -7,6 +7,7 @@ import {
   count,
   duration,
   either,
+  fileMode,
   flag,
   idle,
   keys,
@@ -77,7 +78,7 @@ const deploy = keys({
 });
 
 const files = list(
-  either(text, keys({ source: text, target: text, uid: text, gid: text, mode: count })),
+  either(text, keys({ source: text, target: text, uid: text, gid: text, mode: fileMode })),
 );
 
 const build = keys({
@@ -91,6 +92,7 @@ const build = keys({
   cache_from: list(text),
   cache_to: list(text),
   no_cache: flag,
+  no_cache_filter: texts,
   additional_contexts: pairs,
   network: text,
   provenance: text,
@@ -219,6 +221,7 @@ const service = keys({
     ),
   ),
   post_start: idle(),
+  pre_start: idle('run it as a service, and wait for it with service_completed_successfully'),
   pre_stop: idle('use stop_signal and stop_grace_period'),
   privileged: idle('name what it needs in cap_add'),
   profiles: list(text),
@@ -259,7 +262,7 @@ const service = keys({
         read_only: flag,
         source: text,
         target: text,
-        tmpfs: keys({ size: bytes, mode: text }),
+        tmpfs: keys({ size: bytes, mode: fileMode }),
         type: choice('volume', 'bind', 'tmpfs', 'cluster', 'npipe', 'image'),
         volume: keys({
           labels: idle('label the volume below "volumes"'),

@@ -1,5 +1,5 @@
 /** Scalars that `Entry` reads; `text` also takes numbers, as people leave out quotes. */
-export type Word = 'text' | 'flag' | 'number' | 'count' | 'duration' | 'bytes';
+export type Word = 'text' | 'flag' | 'number' | 'count' | 'mode' | 'duration' | 'bytes';
 
 /** What may stand at a place of a compose file. */
 export type Shape =
@@ -25,6 +25,7 @@ export const remarked = (remark: (text: string) => string | undefined): Shape =>
 export const flag: Shape = { kind: 'word', word: 'flag' };
 export const number: Shape = { kind: 'word', word: 'number' };
 export const count: Shape = { kind: 'word', word: 'count' };
+export const fileMode: Shape = { kind: 'word', word: 'mode' };
 export const duration: Shape = { kind: 'word', word: 'duration' };
 export const bytes: Shape = { kind: 'word', word: 'bytes' };
 export const anything: Shape = { kind: 'anything' };

@@ -63,14 +63,17 @@ export function readStack(tree: Tree, stack: string): Stack {
   if (services.length === 0) throw wrong('services', 'at least one service');
   const used = new Set<string>();
   const inCluster = (name: string) => (stack === '' ? name : `${stack}_${name}`);
-  const needs = services.flatMap(([name, service]) =>
-    needsOf(service, file).map(([on, until]) => ({
-      service: inCluster(name),
-      on: inCluster(on),
-      until,
-    })),
-  );
-  checkCircles(needs, file);
+  const needsBy = (read: typeof needsOf) =>
+    services.flatMap(([name, service]) =>
+      read(service, file).map(
+        ([on, until]): Need => ({ service: inCluster(name), on: inCluster(on), until }),
+      ),
+    );
+  const declared = needsBy(needsOf);
+  checkCircles(declared, file);
+  // `docker stack deploy` accepts links that form a cycle. Such links set no order.
+  const withImplied = [...declared, ...needsBy(impliedNeeds)];
+  const needs = inCircles(withImplied).size === 0 ? withImplied : declared;
   const around = surroundings(file, stack, used, needs);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
@@ -104,22 +107,45 @@ function needsOf(service: Entry, file: Entry): readonly (readonly [string, Wait]
   const all: readonly (readonly [string, Entry | undefined])[] = Array.isArray(given.value)
     ? given.list.map((each) => [each.text, undefined])
     : given.entries;
-  return all.map(([name, options]) => {
+  return all.flatMap(([name, options]) => {
     if (!file.at('services').at(name).isGiven) {
+      if (options?.at('required').isGiven && !options.at('required').flag) return [];
       throw wrong(options?.path ?? given.path, `one of the file's services: there is no "${name}"`);
     }
     const condition = options?.at('condition');
-    return [name, WAITS[condition?.isGiven ? condition.text : ''] ?? 'started'];
+    return [[name, WAITS[condition?.isGiven ? condition.text : ''] ?? 'started'] as const];
   });
 }
 
-function checkCircles(needs: readonly Need[], file: Entry): void {
+/** Returns the dependencies that compose derives from references to other services, unless `depends_on` has them. */
+function impliedNeeds(service: Entry, file: Entry): readonly (readonly [string, Wait])[] {
+  const strings = (key: string) =>
+    [service.at(key).value].flat().filter((value) => typeof value === 'string');
+  const names = [
+    ...['links', 'volumes_from'].flatMap(strings).map((text) => text.split(':')[0] ?? ''),
+    ...['network_mode', 'ipc', 'pid']
+      .flatMap(strings)
+      .flatMap((text) => /^service:(.+)/.exec(text)?.[1] ?? []),
+  ];
+  const declared = needsOf(service, file).map(([name]) => name);
+  return [...new Set(names)]
+    .filter((name) => file.at('services').at(name).isGiven && !declared.includes(name))
+    .map((name) => [name, 'started']);
+}
+
+/** Returns the services that wait for each other, or for such a service. */
+function inCircles(needs: readonly Need[]): ReadonlySet<string> {
   const open = new Set(needs.map(({ service }) => service));
   const isFree = (name: string) =>
     needs.every(({ service, on }) => service !== name || !open.has(on));
   for (let free = [...open].filter(isFree); free.length > 0; free = [...open].filter(isFree)) {
     for (const name of free) open.delete(name);
   }
+  return open;
+}
+
+function checkCircles(needs: readonly Need[], file: Entry): void {
+  const open = inCircles(needs);
   if (open.size > 0) {
     throw wrong(
       file.at('services').path,
