@@ -20,6 +20,9 @@ const ENV = {
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
 };
 
+/** Keeps the daemon from asking a registry about the test's images. */
+const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9' };
+
 let folder = '';
 let prefix = '';
 /** Directory with the files of the Debian package. */
@@ -53,7 +56,10 @@ test.serial(
     const installed = join(folder, 'installed');
     await writeFile(installed, '');
 
-    const up = await shoal(['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME]);
+    const up = await shoal(
+      ['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME],
+      OFFLINE,
+    );
     const [, address, endpoint = ''] = up.trim().split(' ');
     socket = endpoint;
     const here = { DOCKER_HOST: socket };
@@ -156,7 +162,7 @@ test.serial('every command runs from the Debian package, against its daemon', as
   for (const [name, text] of Object.entries(INPUT_FILES)) await writeFile(join(cwd, name), text);
   const program = join(unpacked, 'usr/bin/shoal');
   const lib = join(unpacked, 'usr/lib/shoal');
-  await run(program, ['local', 'restart', '--host', 'h1', '--name', NAME, '--root', lib]);
+  await run(program, ['local', 'restart', '--host', 'h1', '--name', NAME, '--root', lib], OFFLINE);
   const env = { ...ENV, DOCKER_HOST: socket };
   await until('the manager to answer', () => run(program, ['node', 'ls'], env));
 
