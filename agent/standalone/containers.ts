@@ -9,6 +9,7 @@ import type { VolumeClaims } from '../container/volume-claims.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';
 import type { Image, Images } from '../image/types.ts';
+import { checkLogTag } from '../logs/drivers/origin.ts';
 import type { HostNetworks } from '../network/bridge/types.ts';
 import type { Container, ContainerConfig, Runtime } from '../runtime/types.ts';
 import type { ImageGate } from '../trust/types.ts';
@@ -135,6 +136,7 @@ export class StandaloneContainers {
           wanted.map(({ name: volume, ...options }) => volumes.ensure(volume, options)),
         );
         const config = planned.configWith(made);
+        checkLogTag(config, host.hostname);
         await runtime.create(config, image, [], new AbortController().signal);
         events.publish(containerEvent(config, 'create'));
       } catch (error) {

@@ -56,7 +56,7 @@ function answer(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Re
 async function containerLogs(deps: EngineDeps, call: Call): Promise<Reply> {
   const options = optionsOf(call, deps.clock.now());
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
-  const details = options.details ? `${detailsOf(config)} ` : '';
+  const details = options.details ? `${detailsOf(config, deps.host.hostname)} ` : '';
   const lines = deps.runtime.logs(config.id, options, call.signal);
   const chunks = containerChunks(lines, { ...options, details }, config.tty, call.signal);
   return answer(call, config.tty, chunks);

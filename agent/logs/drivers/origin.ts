@@ -1,3 +1,5 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isForwarding } from '../../../shared/model/log-driver.ts';
 import type { ContainerConfig } from '../../runtime/types.ts';
 import { expand } from '../../template/expand.ts';
 import { Fields, LenientMap } from '../../template/values.ts';
@@ -36,8 +38,19 @@ export function originOf(config: ContainerConfig, hostname: string): Origin {
   };
 }
 
+/** Throws ShoalError `invalid-argument` if the container's log could not be forwarded because of its tag. */
+export function checkLogTag(config: ContainerConfig, hostname: string): void {
+  if (!isForwarding(config.logDriver ?? '')) return;
+  try {
+    originOf(config, hostname);
+  } catch (cause) {
+    const message = `failed to initialize logging driver: ${messageOf(cause)}`;
+    throw new ShoalError('invalid-argument', message, { cause });
+  }
+}
+
 /** What `docker logs --details` shows before each line: `env=prod,tag=web`. */
-export function detailsOf(config: ContainerConfig, hostname = ''): string {
+export function detailsOf(config: ContainerConfig, hostname: string): string {
   const { logOptions = {} } = config;
   const { extra, tag } = originOf(config, hostname);
   const shown = { ...extra, ...(logOptions.tag ? { tag } : {}) };

@@ -120,6 +120,15 @@ test('a container has a name of its own, made up where nobody gave one', async (
   t.regex(containers.get(other.id)?.config.name ?? '', /^[a-z]+_[a-z]+$/);
 });
 
+test('a container with an invalid log tag is rejected and leaves no volume', async (t) => {
+  const { standalone, volumeCount } = host(t);
+  const HostConfig = { LogConfig: { Type: 'syslog', Config: { tag: '{{nope}}' } } };
+  await t.throwsAsync(standalone.create('web', { ...WEB, HostConfig }), {
+    message: /^failed to initialize logging driver: .*function "nope" not defined/,
+  });
+  t.is(await volumeCount(), 0);
+});
+
 test('of two that ask for one name at a time, one gets it', async (t) => {
   const { standalone } = host(t);
   const asked = [1, 2, 3].map(() => standalone.create('web', WEB));

@@ -38,8 +38,11 @@ test('a log says where it comes from, by its tag, labels and variables', (t) => 
   t.is(origin.tag, 'web:1/web/abababababab');
   t.deepEqual(origin.extra, { team: 'a', 'com.example.zone': 'z', STAGE: 'prod' });
   t.is(originOf({ ...config, logOptions: {} }, 'h1').tag, ID.slice(0, 12));
-  t.is(detailsOf(config), 'STAGE=prod,com.example.zone=z,tag=web%3A1%2Fweb%2Fabababababab,team=a');
-  t.is(detailsOf({ ...config, logOptions: {} }), '');
+  t.is(
+    detailsOf(config, 'h1'),
+    'STAGE=prod,com.example.zone=z,tag=web%3A1%2Fweb%2Fabababababab,team=a',
+  );
+  t.is(detailsOf({ ...config, logOptions: {} }, 'h1'), '');
   t.throws(() => originOf({ ...config, logOptions: { tag: '{{.Nothing}}' } }, 'h1'));
 });
 
