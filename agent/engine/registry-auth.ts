@@ -16,7 +16,7 @@ export function registryAuths(header: string | undefined): ReadonlyMap<string, R
   const auths = new Map<string, RegistryAuth>();
   for (const [address, value] of isObject(config) ? Object.entries(config) : []) {
     const auth = credentialsOf(value);
-    if (auth !== undefined) auths.set(loginDomain(address), auth);
+    if (auth !== undefined) auths.set(loginDomain(address), { ...auth, serverAddress: address });
   }
   return auths;
 }
@@ -32,12 +32,20 @@ function parsed(header: string | undefined): unknown {
 
 function credentialsOf(value: unknown): RegistryAuth | undefined {
   if (!isObject(value)) return undefined;
-  const field = (name: string) => (typeof value[name] === 'string' ? value[name] : '');
+  // Docker matches keys in any case, and SDKs send `IdentityToken` or `serverAddress`.
+  const fields = new Map(Object.entries(value).map(([key, each]) => [key.toLowerCase(), each]));
+  const field = (name: string) => {
+    const found = fields.get(name);
+    return typeof found === 'string' ? found : '';
+  };
+  const [registryToken, serverAddress] = [field('registrytoken'), field('serveraddress')];
   const [user = '', ...rest] = Buffer.from(field('auth'), 'base64').toString('utf8').split(':');
   const auth = {
     username: field('username') || user,
     password: field('password') || rest.join(':'),
     identityToken: field('identitytoken'),
+    ...(registryToken !== '' && { registryToken }),
+    ...(serverAddress !== '' && { serverAddress }),
   };
-  return auth.username === '' && auth.identityToken === '' ? undefined : auth;
+  return auth.username || auth.identityToken || registryToken ? auth : undefined;
 }

@@ -1,24 +1,30 @@
-/** What a registry answers with 401: how to prove who we are. */
+import { parseChallenges } from './challenges.ts';
+import { loginDomain } from './reference.ts';
+import type { RegistryAuth } from './types.ts';
+
+/** An authentication scheme that a registry offers in a 401 response. */
 export type Challenge =
   | Readonly<{ scheme: 'basic' }>
   | Readonly<{ scheme: 'bearer'; realm: string; service: string; scope: string }>;
 
-/** The header `WWW-Authenticate`; undefined for a scheme that we do not know. */
-export function parseChallenge(header: string | undefined): Challenge | undefined {
-  const [, scheme = '', rest = ''] = /^\s*(\S+)\s*(.*)$/.exec(header ?? '') ?? [];
-  if (scheme.toLowerCase() === 'basic') return { scheme: 'basic' };
-  if (scheme.toLowerCase() !== 'bearer') return undefined;
-  const values: Record<string, string> = {};
-  for (const [, key = '', quoted, plain] of rest.matchAll(/(\w+)=(?:"([^"]*)"|([^\s,]+))/g)) {
-    values[key.toLowerCase()] = quoted ?? plain ?? '';
-  }
-  if (values.realm === undefined || !URL.canParse(values.realm)) return undefined;
-  return {
-    scheme: 'bearer',
-    realm: values.realm,
-    service: values.service ?? '',
-    scope: values.scope ?? '',
-  };
+/** Returns the usable challenges of a `WWW-Authenticate` header. Bearer comes first, because it also works without a login. */
+export function supportedChallenges(header: string | undefined): readonly Challenge[] {
+  const offered = parseChallenges(header ?? '');
+  const bearer = offered.flatMap(({ scheme, parameters }): Challenge[] => {
+    const { realm = '', service = '', scope = '' } = Object.fromEntries(parameters);
+    return scheme === 'bearer' && URL.canParse(realm) ? [{ scheme, realm, service, scope }] : [];
+  });
+  const hasBasic = offered.some(({ scheme }) => scheme === 'basic');
+  return [...bearer.slice(0, 1), ...(hasBasic ? [{ scheme: 'basic' } as const] : [])];
+}
+
+/** Reports whether credentials may be sent to the registry `domain`. Credentials without an address are valid for any. */
+export function isForRegistry({ serverAddress }: RegistryAuth, domain: string): boolean {
+  const canonical = (address: string) =>
+    loginDomain(address.toLowerCase())
+      .replace(/:(443|80)$/, '')
+      .replace(/^(registry\.)?hub\.docker\.com$/, 'docker.io');
+  return serverAddress === undefined || canonical(serverAddress) === canonical(domain);
 }
 
 /** Where to ask for a token: one for `scope` (several with spaces between them), or for none, which only proves who asks. */

@@ -54,6 +54,7 @@ import {
   loginDomain,
   normalisedName,
   parseReference,
+  type Reference,
 } from './reference.ts';
 import { SharedWork } from './shared-work.ts';
 import type { BlobTarget, ImageSource, LayersTarget, LooseLayers } from './source.ts';
@@ -115,7 +116,7 @@ export class ContainerdImages implements Images {
     this.#store = new ImageStore(client, content, { snapshotter, platform: this.#platform });
     this.#names = new ImageNames({ store: this.#store, clock, log });
     this.#shared = new HostImages(content, this.#transits, (name) => this.named(name));
-    this.#registries = registries;
+    this.#registries = { ...registries, throttling: { clock } };
     this.#clock = clock;
     this.#log = log;
   }
@@ -228,10 +229,11 @@ export class ContainerdImages implements Images {
       const layers = sent.manifest.layers.map(({ digest }) => digest);
       const mounts = mountSources(wanted, layers, catalog);
       const sources = [...new Set(mounts.values())];
-      const { credentials: _, ...anonymous } = this.#registries;
+      const reporting = this.#reportingTo(onProgress);
+      const { credentials: _, ...anonymous } = reporting;
       const registries = options.isInsecure
         ? { ...anonymous, insecure: [wanted.domain] }
-        : this.#registries;
+        : reporting;
       const repository = await PushRepository.open(wanted, sources, auth, registries);
       const pushed = await pushImage(repository, content, sent, {
         tag: options.byDigest ? undefined : (wanted.tag ?? 'latest'),
@@ -271,7 +273,12 @@ export class ContainerdImages implements Images {
       });
     if (!('reference' in to)) return send(to, 'latest');
     const reference = parseReference(to.reference);
-    const repository = await PushRepository.open(reference, [], to.auth, this.#registries);
+    const repository = await PushRepository.open(
+      reference,
+      [],
+      to.auth,
+      this.#reportingTo(options.onProgress),
+    );
     return send(repository, reference.tag ?? 'latest');
   }
 
@@ -524,7 +531,7 @@ export class ContainerdImages implements Images {
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): ReturnType<Images['resolve']> {
-    const repository = new Repository(parseReference(reference), auth, this.#registries);
+    const repository = await this.#repository(parseReference(reference), auth, this.#registries);
     const { descriptor, bytes } = await repository.top(signal);
     const document = parseManifest(bytes);
     const platforms = isIndexDocument(document)
@@ -557,7 +564,7 @@ export class ContainerdImages implements Images {
     const onFound = () => onProgress({ id: tag, status: `Pulling from ${reference.path}` });
     const before = (await this.#names.read()).named.find((each) => each.name === name);
     const target = await this.#store.content.withLease('pull', async (lease) => {
-      const registry = new Repository(reference, auth, this.#registries);
+      const registry = await this.#repository(reference, auth, this.#reportingTo(onProgress));
       const work = { lease, platform, downloads: this.#downloads, onFound, onProgress, signal };
       const clock = this.#clock;
       const pulled =
@@ -583,6 +590,27 @@ export class ContainerdImages implements Images {
       status: `Status: ${same ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarFull(reference)}`,
     });
     return image;
+  }
+
+  /** Opens a repository. If this host has none of its images, a HEAD request would only cost time and is omitted. */
+  async #repository(
+    reference: Reference,
+    auth: RegistryAuth | undefined,
+    options: RegistryOptions,
+  ): Promise<Repository> {
+    const { named } = await this.#names.read();
+    const prefixes = [':', '@'].map((mark) => `${reference.domain}/${reference.path}${mark}`);
+    const isKnown = named.some(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)));
+    const stored = (digest: string) =>
+      this.#store.content.document(digest).catch((error: unknown) => {
+        if (isShoalError(error, 'not-found')) return undefined;
+        throw error;
+      });
+    return new Repository(reference, auth, options, isKnown ? stored : undefined);
+  }
+
+  #reportingTo(onProgress: (line: ImageProgress) => void): RegistryOptions {
+    return { ...this.#registries, throttling: { clock: this.#clock, onProgress } };
   }
 
   /** An image that somebody else put here may lack its snapshots. */

@@ -84,7 +84,16 @@ export type FoundRepository = Readonly<{
   isAutomated: boolean;
 }>;
 
-export type RegistryAuth = Readonly<{ username: string; password: string; identityToken: string }>;
+export type RegistryAuth = Readonly<{
+  username: string;
+  password: string;
+  /** An OAuth2 refresh token, which the registry's token server exchanges for a bearer token. */
+  identityToken: string;
+  /** A bearer token that is sent to the registry as it is. */
+  registryToken?: string;
+  /** The registry that the credentials belong to, as the client wrote it. No other registry receives them. */
+  serverAddress?: string;
+}>;
 
 /** A container that was made from an image. */
 export type ImageUser = Readonly<{ id: string; isRunning: boolean }>;

@@ -21,7 +21,8 @@ export async function registryLogins(): Promise<(image: string) => Promise<strin
     const registry = registryOf(image);
     const helper = credHelpers[registry] ?? credsStore;
     const login = helper === undefined ? auths[registry] : await askHelper(helper, registry);
-    return login && Buffer.from(JSON.stringify(login)).toString('base64url');
+    const addressed = login && { ...login, serveraddress: registry };
+    return addressed && Buffer.from(JSON.stringify(addressed)).toString('base64url');
   };
 }
 

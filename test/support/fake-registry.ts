@@ -120,7 +120,10 @@ export class FakeRegistry {
       response.end('{}');
       return;
     }
-    if (request.method !== 'GET' || request.url?.includes('/uploads/')) {
+    const isRead =
+      request.method === 'GET' ||
+      (request.method === 'HEAD' && request.url?.includes('/manifests/'));
+    if (!isRead || request.url?.includes('/uploads/')) {
       this.#write(request, response);
       return;
     }

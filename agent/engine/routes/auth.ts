@@ -9,12 +9,14 @@ type Credentials = {
   username: string;
   password: string;
   identityToken: string;
+  registryToken: string;
   address: string;
 };
 const credentials = struct<Credentials>({
   username: ['username', text],
   password: ['password', text],
   identityToken: ['identitytoken', text],
+  registryToken: ['registrytoken', text],
   address: ['serveraddress', text],
 });
 
@@ -23,8 +25,8 @@ const LOGIN_MS = 60_000;
 /** `docker login`: asks the registry whether it accepts these credentials; nothing is kept here. */
 export async function authenticate(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = credentials.decode(await call.json(), '');
-  const { address, username, identityToken } = given;
-  if (username === '' && identityToken === '') {
+  const { address, username, identityToken, registryToken } = given;
+  if (username === '' && identityToken === '' && registryToken === '') {
     throw new HttpError(400, 'invalid login: username is required');
   }
   const accepted = await withDeadline(deps.clock, LOGIN_MS, call.signal, (signal) =>

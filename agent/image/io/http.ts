@@ -49,7 +49,7 @@ export type HttpOptions = Readonly<{
 const LIMITS: HttpLimits = { ...CONNECT_LIMITS, answerMs: 900_000, silenceMs: 30_000 };
 /** Connections that nobody uses are closed after it. */
 const UNUSED_MS = 5_000;
-const MAX_REDIRECTS = 5;
+const MAX_REDIRECTS = 10;
 /** Small, so that a slow line is not taken for a silent one. */
 const SENT_BYTES = 64 << 10;
 

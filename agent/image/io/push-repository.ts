@@ -8,6 +8,7 @@ import { credentialSources, registryMessage } from './registry.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { RegistrySession } from './registry-session.ts';
 import { retrying } from './retrying.ts';
+import { statusError } from './throttling.ts';
 
 /** Up to here a blob goes in one request; a larger one in one that can be taken up again. */
 const SINGLE_REQUEST_BYTES = 1 << 20;
@@ -202,13 +203,7 @@ async function refusal(response: HttpResponse): Promise<ShoalError> {
     }
     return new ShoalError('unauthenticated', detail ?? 'unauthorized: authentication required');
   }
-  if (status === 429) {
-    const why = detail ?? 'the registry asks to slow down';
-    return new ShoalError('resource-exhausted', `toomanyrequests: ${why}`);
-  }
+  if (status === 429 || status >= 500) return statusError(response, detail);
   const unexpected = `${url}: received unexpected HTTP status: ${status}`;
-  return new ShoalError(
-    status >= 500 ? 'unavailable' : 'invalid-argument',
-    detail === undefined ? unexpected : status >= 500 ? `${unexpected} (${detail})` : detail,
-  );
+  return new ShoalError('invalid-argument', detail ?? unexpected);
 }

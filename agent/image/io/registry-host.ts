@@ -4,6 +4,7 @@ import type { ProxySettings } from '../proxy.ts';
 import { isLoopback, registryName } from '../reference.ts';
 import type { RegistryAuth } from '../types.ts';
 import { HttpClient, type HttpOptions } from './http.ts';
+import type { Throttling } from './throttling.ts';
 import { certificatesFor } from './trust.ts';
 
 export type RegistryOptions = Readonly<{
@@ -20,10 +21,16 @@ export type RegistryOptions = Readonly<{
   /** Credentials that this host has for a registry; undefined: none. */
   credentials?: (host: string) => Promise<RegistryAuth | undefined>;
   limits?: HttpOptions['limits'];
+  throttling?: Throttling | undefined;
 }>;
 
 /** How a registry is reached: with TLS, and where that may be left out also without. */
-export type RegistryHost = Readonly<{ name: string; bases: readonly string[]; http: HttpClient }>;
+export type RegistryHost = Readonly<{
+  name: string;
+  bases: readonly string[];
+  http: HttpClient;
+  throttling: Throttling | undefined;
+}>;
 
 /** Certificates are read each time, so that new ones count without a restart. */
 export async function registryHost(
@@ -33,14 +40,14 @@ export async function registryHost(
 ): Promise<RegistryHost> {
   const insecure = await isInsecure(host, options.insecure ?? []);
   const certificates = await certificatesFor(host, options.certificates ?? []);
-  const { proxies, limits } = options;
+  const { proxies, limits, throttling } = options;
   const http = new HttpClient({
     tls: { ...certificates, ...(insecure && { rejectUnauthorized: false }) },
     ...(proxies && { proxies }),
     ...(limits && { limits }),
   });
   const schemes = scheme ? [scheme] : insecure ? ['https:', 'http:'] : ['https:'];
-  return { name: host, bases: schemes.map((each) => `${each}//${host}`), http };
+  return { name: host, bases: schemes.map((each) => `${each}//${host}`), http, throttling };
 }
 
 async function isInsecure(host: string, allowed: readonly string[]): Promise<boolean> {

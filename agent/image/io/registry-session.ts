@@ -1,8 +1,9 @@
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import { type Challenge, parseChallenge, tokenUrl } from '../auth.ts';
+import { type Challenge, supportedChallenges, tokenUrl } from '../auth.ts';
 import type { RegistryAuth } from '../types.ts';
 import { type HttpRequest, type HttpResponse, readBody } from './http.ts';
 import type { RegistryHost } from './registry-host.ts';
+import { honoringRetryAfter } from './throttling.ts';
 
 /** Gives credentials when a registry demands some. */
 export type CredentialSource = () => Promise<RegistryAuth | undefined>;
@@ -60,7 +61,7 @@ export class RegistrySession {
     if (!target.startsWith('/')) {
       const { origin } = new URL(target);
       const isOwn = this.#bases.some((base) => new URL(base).origin === origin);
-      return isOwn ? this.#authorized(target, request) : this.#host.http.fetch(target, request);
+      return isOwn ? this.#authorized(target, request) : this.#fetch(target, request);
     }
     let failure: unknown;
     for (const base of this.#bases) {
@@ -82,10 +83,12 @@ export class RegistrySession {
       const current = this.#authorization;
       const outcome = await current;
       const used = outcome !== undefined && 'header' in outcome ? outcome : undefined;
-      const response = await this.#host.http.fetch(url, {
+      const response = await this.#fetch(url, {
         ...request,
         headers: { ...headers, ...(used && { authorization: used.header }) },
       });
+      // A challenge from the target of a redirect must not obtain this registry's credentials.
+      if (new URL(response.url).origin !== new URL(url).origin) return response;
       // With an authorization that is good elsewhere, a 403 is about rights: no other one is better.
       const refused =
         response.status === 401 || (response.status === 403 && used?.accepted === false);
@@ -114,20 +117,33 @@ export class RegistrySession {
     used: Authorization | undefined,
     signal: AbortSignal,
   ): Promise<Outcome> {
-    const challenge = parseChallenge(headers['www-authenticate']);
+    const challenges = supportedChallenges(headers['www-authenticate']);
+    const [challenge] = challenges;
+    const offersBasic = challenges.some(({ scheme }) => scheme === 'basic');
     let source = used === undefined ? 0 : used.accepted ? used.source : used.source + 1;
     if (used?.accepted === false && source >= this.#sources.length) return undefined;
     for (; ; source += 1) {
       const auth = await this.#sources[source]?.();
       const isLast = source + 1 >= this.#sources.length;
+      if (auth?.registryToken) {
+        if (/^[!-~]+$/.test(auth.registryToken)) {
+          return { header: `Bearer ${auth.registryToken}`, source, accepted: false };
+        }
+        throw new ShoalError('invalid-argument', 'the registry token contains invalid characters');
+      }
       if (challenge?.scheme === 'bearer') {
         const response = await this.#askToken(challenge, auth, signal);
         if (response.status === 200) {
           const header = `Bearer ${await tokenOf(response, challenge.realm)}`;
           return { header, source, accepted: false };
         }
-        if (isLast) return { refusal: response };
+        const fallback = offersBasic ? basic(auth) : undefined;
+        if (fallback === undefined && isLast) {
+          // OAuth2 rejects an expired refresh token with 400.
+          return { refusal: response.status === 400 ? { ...response, status: 401 } : response };
+        }
         response.body.resume();
+        if (fallback !== undefined) return { header: fallback, source, accepted: false };
       } else {
         const header = basic(auth);
         if (header !== undefined) return { header, source, accepted: false };
@@ -136,31 +152,40 @@ export class RegistrySession {
     }
   }
 
-  #askToken(
+  async #askToken(
     challenge: Challenge & { scheme: 'bearer' },
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<HttpResponse> {
-    const { http } = this.#host;
     const scope = this.#fixedScope ? this.#scope : challenge.scope || this.#scope;
-    const { username = '', identityToken = '' } = auth ?? {};
-    if (identityToken === '') {
-      const authorization = basic(auth);
-      const headers: Record<string, string> = authorization ? { authorization } : {};
-      return http.fetch(tokenUrl(challenge, scope, username || undefined), { headers, signal });
+    const { username = '', password = '', identityToken = '' } = auth ?? {};
+    const post = (grant: Readonly<Record<string, string>>) => {
+      const form = { ...grant, service: challenge.service, scope, client_id: 'shoal' };
+      return this.#fetch(challenge.realm, {
+        method: 'POST',
+        headers: { 'content-type': 'application/x-www-form-urlencoded' },
+        body: new URLSearchParams(form).toString(),
+        // The body contains a secret, which must not follow a redirect.
+        redirect: 'manual',
+        signal,
+      });
+    };
+    if (identityToken !== '') {
+      return post({ grant_type: 'refresh_token', refresh_token: identityToken });
     }
-    return http.fetch(challenge.realm, {
-      method: 'POST',
-      headers: { 'content-type': 'application/x-www-form-urlencoded' },
-      body: new URLSearchParams({
-        grant_type: 'refresh_token',
-        refresh_token: identityToken,
-        service: challenge.service,
-        scope,
-        client_id: 'shoal',
-      }).toString(),
-      signal,
-    });
+    const authorization = basic(auth);
+    const headers: Record<string, string> = authorization ? { authorization } : {};
+    const url = tokenUrl(challenge, scope, username || undefined);
+    const response = await this.#fetch(url, { headers, signal });
+    if (username === '' || (response.status !== 404 && response.status !== 405)) return response;
+    // Some token servers only implement OAuth2.
+    response.body.resume();
+    return post({ grant_type: 'password', username, password });
+  }
+
+  #fetch(url: string, request: HttpRequest): Promise<HttpResponse> {
+    const { http, throttling } = this.#host;
+    return honoringRetryAfter(() => http.fetch(url, request), throttling, request.signal);
   }
 }
 

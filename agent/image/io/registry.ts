@@ -1,4 +1,5 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isForRegistry } from '../auth.ts';
 import {
   DOCKER_INDEX,
   DOCKER_MANIFEST,
@@ -14,23 +15,36 @@ import { sha256 } from './digest.ts';
 import { bodyOf, type HttpResponse, readBody } from './http.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { type CredentialSource, RegistrySession } from './registry-session.ts';
+import { statusError } from './throttling.ts';
 
 const ACCEPT = [OCI_INDEX, DOCKER_INDEX, OCI_MANIFEST, DOCKER_MANIFEST, '*/*;q=0.1'].join(', ');
 const MAX_ERROR_BYTES = 1 << 20;
 /** A mirror is near, or not worth waiting for: each pull would wait for one that is away. */
 const MIRROR_DIAL_MS = 5_000;
 const MAX_TAGS = 10_000;
+const DIGEST = /^sha256:[0-9a-f]{64}$/;
+
+/** Returns a manifest or configuration that this host already has. */
+export type StoredDocuments = (digest: string) => Promise<Buffer | undefined>;
 
 /** One repository of one registry and its mirrors, with the credentials and the tokens for it; short-lived. */
 export class Repository implements ImageSource {
   readonly #reference: Reference;
   readonly #auth: RegistryAuth | undefined;
   readonly #options: RegistryOptions;
+  readonly #stored: StoredDocuments | undefined;
   /** A mirror that failed once is not asked again. */
   #mirrors: Promise<readonly RegistrySession[]> | undefined;
   #own: Promise<RegistrySession> | undefined;
 
-  constructor(reference: Reference, auth: RegistryAuth | undefined, options: RegistryOptions) {
+  /** With `stored`, unchanged documents are not downloaded again. Docker Hub counts a GET of a manifest as a pull, but not a HEAD. */
+  constructor(
+    reference: Reference,
+    auth: RegistryAuth | undefined,
+    options: RegistryOptions,
+    stored?: StoredDocuments,
+  ) {
+    this.#stored = stored;
     this.#reference = reference;
     this.#auth = auth;
     this.#options = options;
@@ -38,34 +52,24 @@ export class Repository implements ImageSource {
 
   /** By the reference's digest, else its tag; the body is verified against the digest asked for. */
   async top(signal: AbortSignal): Promise<FetchedManifest> {
-    return this.manifest(this.#reference.digest ?? this.#reference.tag ?? 'latest', signal);
+    const name = this.#reference.digest ?? this.#reference.tag ?? 'latest';
+    return this.#first(
+      signal,
+      async (session) =>
+        (await this.#unchanged(session, name, signal)) ?? this.#download(session, name, signal),
+    );
   }
 
-  manifest(tagOrDigest: string, signal: AbortSignal): Promise<FetchedManifest> {
-    return this.#first(signal, async (session) => {
-      const response = await this.#get(
-        session,
-        `manifests/${tagOrDigest}`,
-        { accept: ACCEPT },
-        signal,
-      );
-      const bytes = await readBody(response, MAX_DOCUMENT_BYTES);
-      const digest = sha256(bytes);
-      const claimed = response.headers['docker-content-digest'];
-      const expected = tagOrDigest.startsWith('sha256:') ? tagOrDigest : (claimed ?? digest);
-      if (digest !== expected) {
-        throw new ShoalError(
-          'invalid-argument',
-          `manifest verification failed for digest ${String(expected)}: the registry sent ${digest}`,
-        );
-      }
-      const mediaType = mediaTypeOf(bytes, response.headers['content-type'] ?? '');
-      return { descriptor: { mediaType, digest, size: bytes.length }, bytes };
-    });
+  async manifest(tagOrDigest: string, signal: AbortSignal): Promise<FetchedManifest> {
+    const bytes = DIGEST.test(tagOrDigest) ? await this.#stored?.(tagOrDigest) : undefined;
+    if (bytes !== undefined) return fetchedManifest(bytes);
+    return this.#first(signal, (session) => this.#download(session, tagOrDigest, signal));
   }
 
   /** A small blob, whole and verified. */
-  document(digest: string, signal: AbortSignal): Promise<Buffer> {
+  async document(digest: string, signal: AbortSignal): Promise<Buffer> {
+    const stored = await this.#stored?.(digest);
+    if (stored !== undefined) return stored;
     return this.#first(signal, async (session) => {
       const response = await this.#get(session, `blobs/${digest}`, {}, signal);
       const bytes = await readBody(response, MAX_DOCUMENT_BYTES);
@@ -90,16 +94,65 @@ export class Repository implements ImageSource {
     });
   }
 
-  /** All tags that the registry itself has, in its order. */
-  async tags(signal: AbortSignal): Promise<readonly string[]> {
-    const session = await this.#registry();
-    const tags: string[] = [];
+  /** Returns the tags of the first mirror that has any, or else those of the registry. */
+  tags(signal: AbortSignal): Promise<readonly string[]> {
+    return this.#first(signal, async (session, isMirror) => {
+      const tags = await this.#listTags(session, signal);
+      if (isMirror && tags.length === 0)
+        throw new ShoalError('not-found', 'the mirror has no tags');
+      return tags;
+    });
+  }
+
+  /** Returns the stored manifest if a HEAD request shows that it is current. Not all registries support that request. */
+  async #unchanged(
+    session: RegistrySession,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<FetchedManifest | undefined> {
+    if (this.#stored === undefined) return undefined;
+    const path = `/v2/${this.#reference.path}/manifests/${name}`;
+    const response = await session.send(path, {
+      method: 'HEAD',
+      headers: { accept: ACCEPT },
+      signal,
+    });
+    if (response.status === 429) throw await this.#refusal(response);
+    response.body.resume();
+    const digest = DIGEST.test(name) ? name : String(response.headers['docker-content-digest']);
+    if (response.status !== 200 || !DIGEST.test(digest)) return undefined;
+    const bytes = await this.#stored(digest);
+    return bytes && fetchedManifest(bytes, response.headers['content-type']);
+  }
+
+  async #download(
+    session: RegistrySession,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<FetchedManifest> {
+    const response = await this.#get(session, `manifests/${name}`, { accept: ACCEPT }, signal);
+    const bytes = await readBody(response, MAX_DOCUMENT_BYTES);
+    const digest = sha256(bytes);
+    // The header may use another algorithm.
+    const claimed = [name, String(response.headers['docker-content-digest'])];
+    const expected = claimed.find((each) => each.startsWith('sha256:')) ?? digest;
+    if (digest !== expected) {
+      throw new ShoalError(
+        'invalid-argument',
+        `manifest verification failed for digest ${expected}: the registry sent ${digest}`,
+      );
+    }
+    return fetchedManifest(bytes, response.headers['content-type']);
+  }
+
+  async #listTags(session: RegistrySession, signal: AbortSignal): Promise<readonly string[]> {
+    const tags = new Set<string>();
     let path: string | undefined = 'tags/list';
-    while (path !== undefined) {
+    for (let pages = 1; path !== undefined; pages += 1) {
       const response = await this.#get(session, path, {}, signal);
       const body = await readBody(response, MAX_DOCUMENT_BYTES);
-      tags.push(...tagsIn(body));
-      if (tags.length > MAX_TAGS) {
+      for (const tag of tagsIn(body)) tags.add(tag);
+      if (tags.size > MAX_TAGS || pages > MAX_TAGS) {
         throw new ShoalError(
           'resource-exhausted',
           `${familiarRepository(this.#reference)} has more than ${MAX_TAGS} tags: pull those that you need by name`,
@@ -107,9 +160,10 @@ export class Repository implements ImageSource {
       }
       const [, next] = /<([^>]+)>\s*;\s*rel="?next/.exec(String(response.headers.link ?? '')) ?? [];
       const query: string | undefined = next && new URL(next, response.url).search;
-      path = query && `tags/list${query}`;
+      const following: string | undefined = query ? `tags/list${query}` : undefined;
+      path = following === path ? undefined : following;
     }
-    return tags;
+    return [...tags];
   }
 
   /** Mirrors, then the registry itself. A mirror need not have everything, nor be up, nor be right. */
@@ -160,7 +214,9 @@ export class Repository implements ImageSource {
       (mirrors[this.#reference.domain] ?? []).map(async (mirror) => {
         const { protocol, host: name, pathname } = new URL(mirror);
         const limits = { dialMs: MIRROR_DIAL_MS, ...this.#options.limits };
-        const host = await registryHost(name, { ...this.#options, limits }, protocol);
+        // A throttled mirror is skipped without waiting.
+        const options = { ...this.#options, limits, throttling: undefined };
+        const host = await registryHost(name, options, protocol);
         const bases = host.bases.map((base) => `${base}${pathname.replace(/\/+$/, '')}`);
         const sources = credentials === undefined ? [] : [() => credentials(name)];
         return new RegistrySession({ ...host, bases }, this.#scope, sources);
@@ -194,16 +250,8 @@ export class Repository implements ImageSource {
           'not-found',
           `manifest for ${familiarFull(this.#reference)} not found: ${detail ?? 'manifest unknown: manifest unknown'}`,
         );
-      case 429:
-        return new ShoalError(
-          'resource-exhausted',
-          `toomanyrequests: ${detail ?? 'the registry asks to slow down'}`,
-        );
       default:
-        return new ShoalError(
-          'unavailable',
-          `${response.url}: received unexpected HTTP status: ${response.status}${detail ? ` (${detail})` : ''}`,
-        );
+        return statusError(response, detail);
     }
   }
 }
@@ -215,7 +263,7 @@ export function credentialSources(
   { credentials }: RegistryOptions,
 ): readonly CredentialSource[] {
   return [
-    ...(given === undefined ? [] : [async () => given]),
+    ...(given === undefined || !isForRegistry(given, domain) ? [] : [async () => given]),
     ...(credentials === undefined ? [] : [() => credentials(domain)]),
   ];
 }
@@ -239,6 +287,11 @@ export async function login(
     'unavailable',
     `${response.url}: received unexpected HTTP status: ${response.status}`,
   );
+}
+
+function fetchedManifest(bytes: Buffer, contentType = ''): FetchedManifest {
+  const mediaType = mediaTypeOf(bytes, contentType);
+  return { descriptor: { mediaType, digest: sha256(bytes), size: bytes.length }, bytes };
 }
 
 function tagsIn(body: Buffer): string[] {

@@ -18,6 +18,14 @@ export interface CredentialsResponse {
   secret: string;
 }
 
+export interface FetchTokenRequest {
+  host: string;
+}
+
+export interface FetchTokenResponse {
+  token: string;
+}
+
 export interface GetSecretRequest {
   id: string;
 }
@@ -148,6 +156,116 @@ export const CredentialsResponse: MessageFns<CredentialsResponse> = {
     const message = createBaseCredentialsResponse();
     message.username = object.username ?? "";
     message.secret = object.secret ?? "";
+    return message;
+  },
+};
+
+function createBaseFetchTokenRequest(): FetchTokenRequest {
+  return { host: "" };
+}
+
+export const FetchTokenRequest: MessageFns<FetchTokenRequest> = {
+  encode(message: FetchTokenRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.host !== "") {
+      writer.uint32(18).string(message.host);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchTokenRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchTokenRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FetchTokenRequest>): FetchTokenRequest {
+    return FetchTokenRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FetchTokenRequest>): FetchTokenRequest {
+    const message = createBaseFetchTokenRequest();
+    message.host = object.host ?? "";
+    return message;
+  },
+};
+
+function createBaseFetchTokenResponse(): FetchTokenResponse {
+  return { token: "" };
+}
+
+export const FetchTokenResponse: MessageFns<FetchTokenResponse> = {
+  encode(message: FetchTokenResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.token !== "") {
+      writer.uint32(10).string(message.token);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchTokenResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchTokenResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FetchTokenResponse>): FetchTokenResponse {
+    return FetchTokenResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FetchTokenResponse>): FetchTokenResponse {
+    const message = createBaseFetchTokenResponse();
+    message.token = object.token ?? "";
     return message;
   },
 };

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { parseChallenge, tokenUrl } from '../../../agent/image/auth.ts';
+import { supportedChallenges, tokenUrl } from '../../../agent/image/auth.ts';
 import {
   choosePlatform,
   type Descriptor,
@@ -94,6 +94,7 @@ test('a configuration with nothing in it is an image without defaults', (t) => {
 });
 
 test('challenges of registries are understood', (t) => {
+  const parseChallenge = (header: string | undefined) => supportedChallenges(header)[0];
   t.deepEqual(parseChallenge('Basic realm="x"'), { scheme: 'basic' });
   const header = 'Bearer realm="https://a/token",service="reg,istry",scope="repository:x:pull"';
   const bearer = parseChallenge(header);

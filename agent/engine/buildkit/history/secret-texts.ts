@@ -65,7 +65,8 @@ export function notedSecrets(client: ClientSecrets, texts: SecretTexts): ClientS
     credentials: async (registry, signal) => {
       const auth = await client.credentials(registry, signal);
       if (auth !== undefined)
-        for (const each of [auth.password, auth.identityToken]) texts.add(each);
+        for (const each of [auth.password, auth.identityToken, auth.registryToken ?? ''])
+          texts.add(each);
       return auth;
     },
     sshSocket: (id, signal) => client.sshSocket(id, signal),

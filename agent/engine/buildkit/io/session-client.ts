@@ -7,6 +7,8 @@ import {
   CheckAgentRequest,
   CredentialsRequest,
   CredentialsResponse,
+  FetchTokenRequest,
+  FetchTokenResponse,
   GetSecretRequest,
   GetSecretResponse,
 } from '../../../../shared/gen/buildkit/session.ts';
@@ -18,6 +20,7 @@ import { askClient, type Session } from '../sessions.ts';
 
 const GET_SECRET = '/moby.buildkit.secrets.v1.Secrets/GetSecret';
 const CREDENTIALS = '/moby.filesync.v1.Auth/Credentials';
+const FETCH_TOKEN = '/moby.filesync.v1.Auth/FetchToken';
 const CHECK_AGENT = '/moby.sshforward.v1.SSH/CheckAgent';
 const FORWARD_AGENT = '/moby.sshforward.v1.SSH/ForwardAgent';
 const DEFAULT_AGENT = 'default';
@@ -54,7 +57,7 @@ export class SessionClient implements ClientSecrets {
     const answer = await this.#ask(CREDENTIALS, request, signal);
     if (answer === undefined) return undefined;
     const { username, secret } = CredentialsResponse.decode(answer);
-    if (secret === '') return undefined;
+    if (secret === '') return this.#registryToken(host, signal);
     // A token of `docker login` has no user.
     return username === ''
       ? { username, password: '', identityToken: secret }
@@ -70,6 +73,22 @@ export class SessionClient implements ClientSecrets {
 
   async close(): Promise<void> {
     for (const close of this.#closing.splice(0)) await close();
+  }
+
+  /**
+   * Returns the `registrytoken` of the client's configuration, which only FetchToken reveals. The request names no token
+   * server, so a client without such a token fails at once and contacts nothing.
+   */
+  async #registryToken(host: string, signal: AbortSignal): Promise<RegistryAuth | undefined> {
+    const request = FetchTokenRequest.encode({ host }).finish();
+    const answer = await this.#ask(FETCH_TOKEN, request, signal).catch((error: unknown) => {
+      if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
+      return undefined;
+    });
+    const registryToken = answer && FetchTokenResponse.decode(answer).token;
+    return registryToken
+      ? { username: '', password: '', identityToken: '', registryToken }
+      : undefined;
   }
 
   /** Undefined when the client has no such thing. */
