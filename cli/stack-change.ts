@@ -8,6 +8,7 @@ import { isTree, PlaceError, type Tree } from '../shared/compose/reader.ts';
 import { IMAGE_LABEL, type ServiceSpec, STACK_LABEL } from '../shared/compose/spec.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../shared/compose/stack.ts';
 import { writeStack } from '../shared/compose/write-stack.ts';
+import { messageOf } from '../shared/errors.ts';
 import { parseAutoscaleLabels } from '../shared/model/autoscale-labels.ts';
 import { parseCronLabels } from '../shared/model/cron-labels.ts';
 import { isSameImageName } from '../shared/model/image-digest.ts';
@@ -82,7 +83,8 @@ export async function stackChange(
     ...wanted,
     services: wanted.services.map((spec) => withFiles(spec, files.names)),
   };
-  const after = withLiveCounts(await withWantedImages(engine, renamed, specs, resolveImage), specs);
+  const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
+  const after = withLiveCounts(pinned, specs);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -97,6 +99,7 @@ export async function stackChange(
     notes: [
       ...project.notes.map(noteText),
       ...files.notes,
+      ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
         labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
           (warning) => `${Name}: ${warning}`,
@@ -218,7 +221,8 @@ async function withWantedImages(
   after: Stack,
   specs: readonly ServiceSpec[],
   resolve: ResolveImage,
-): Promise<Stack> {
+): Promise<Readonly<{ stack: Stack; warnings: readonly string[] }>> {
+  const warnings: string[] = [];
   const live = new Map(specs.map((spec) => [spec.Name, spec]));
   const images = new Map<string, Promise<FoundImage | undefined>>();
   const services = await Promise.all(
@@ -233,7 +237,14 @@ async function withWantedImages(
       if (resolve === 'never' || (resolve === 'changed' && isNamedSo)) {
         return isNamedSo ? withImage(spec, imageOf(now)) : spec;
       }
-      const asked = images.get(image) ?? findImage(engine, image);
+      const warn = (error: unknown) => {
+        // The server warns about a name that is new to the service.
+        if (!isNamedSo) return;
+        warnings.push(
+          `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
+        );
+      };
+      const asked = images.get(image) ?? findImage(engine, image, warn);
       images.set(image, asked);
       const found = await asked;
       if (isNamedSo && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
@@ -242,7 +253,7 @@ async function withWantedImages(
       return found === undefined ? spec : withFoundImage(spec, found);
     }),
   );
-  return { ...after, services };
+  return { stack: { ...after, services }, warnings };
 }
 
 /** Docker runs a job again with each deployment of its file. Those with a schedule wait for it. */

@@ -4,7 +4,7 @@ import type { Need } from '../shared/compose/stack.ts';
 import { messageOf } from '../shared/errors.ts';
 import { removeUnused } from './file-versions.ts';
 import type { Engine } from './io/engine.ts';
-import { printLine } from './io/output.ts';
+import { printLine, warn } from './io/output.ts';
 import { type WatchOptions, watchServices } from './io/service-watch.ts';
 import type { StackChange } from './stack-change.ts';
 
@@ -34,7 +34,10 @@ export async function deploy(
     watch.signal.throwIfAborted();
     printLine(`${WORDS[step.kind][1]} ${step.name}`);
     try {
-      await applyStep(engine, step, false);
+      const response = await applyStep(engine, step, false);
+      // Warnings about the compose file were printed before the deployment.
+      for (const warning of response?.Warnings ?? [])
+        if (warning.startsWith('image ')) warn(warning);
     } catch (error) {
       throw new Error(`cannot ${WORDS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
         cause: error,

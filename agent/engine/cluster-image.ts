@@ -1,20 +1,32 @@
-import { isShoalError } from '../../shared/errors.ts';
-import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { digestOfName, withTag } from '../../shared/model/image-digest.ts';
+import { sleep } from '../../shared/clock.ts';
+import { isShoalError, messageOf } from '../../shared/errors.ts';
+import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import { digestOfName, isSameImageName, withTag } from '../../shared/model/image-digest.ts';
 import type { FoundImage } from '../image/found-image.ts';
 import type { RegistryAuth } from '../image/types.ts';
 import type { EngineDeps } from './deps.ts';
+import type { Call } from './http.ts';
+import { shownTaskSpec } from './json/service-defaults.ts';
+import { registryAuth } from './registry-auth.ts';
+import { canQueryRegistries } from './rights.ts';
 import { withDeadline } from './routes/common.ts';
 
-type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock'>;
+type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;
 type Resolved = Awaited<ReturnType<EngineDeps['images']['resolve']>>;
+/** `copy` is an image that a node pulled earlier. It may be outdated. */
+type Failure = Readonly<{ error: unknown; copy: FoundImage | undefined }>;
+type Lookup = Readonly<{ image: Resolved }> | Failure;
+export type PinnedSpec = Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>;
 
-/** The CLI asks the registry before each service create and goes on without an answer. */
-const RESOLVE_MS = 3000;
+/** Time limit for the up to five requests that resolve a tag: challenge, token, HEAD, manifest and configuration. */
+const REGISTRY_MS = 20_000;
+/** Time limit if another node built or loaded an image with the name. Such a cluster may have no route to a registry. */
+const REGISTRY_BEFORE_LOCAL_MS = 3_000;
 
 /**
- * The one image that a name stands for in the whole cluster: what was made or loaded on this host, what its registry has,
- * what this host has of it, what another node has.
+ * Resolves a name for the whole cluster. Throws if the registry fails and nodes have at most a pulled copy, because clients
+ * take any result as current and only warn about an error.
  */
 export async function resolveImage(
   deps: Deps,
@@ -22,71 +34,134 @@ export async function resolveImage(
   auth: RegistryAuth | undefined,
   signal: AbortSignal,
 ): Promise<Resolved> {
-  const here = await deps.images.named(name);
-  if (here?.isPulled === false) return resolved(here);
-  try {
-    return await inRegistry(deps, name, auth, signal);
-  } catch (error) {
-    signal.throwIfAborted();
-    const found = here ?? (await deps.membership.findImage(name, signal));
-    if (found !== undefined) return resolved(found);
-    throw error;
-  }
+  const lookup = await lookUp(deps, name, auth, signal);
+  if ('image' in lookup) return lookup.image;
+  // A copy of a digest cannot be outdated.
+  if (lookup.copy !== undefined && digestOfName(name) !== undefined) return resolved(lookup.copy);
+  throw lookup.error;
 }
 
 /**
- * Puts the digest of an image that a node has into the name, so that all nodes run the same one, and get it from each
- * other. Clients that asked a registry, as the docker CLI, have put it there. `before` is the service that is updated.
+ * Pins the tag of a service's image to a digest, unless the client did. All nodes then run the same image and can fetch it
+ * from each other, so a failover needs no registry. `before` is the stored spec of a service that is being updated.
  */
-export async function withOneImage(
+export async function withPinnedImage(
   deps: Deps,
   spec: ServiceSpec,
-  auth: RegistryAuth | undefined,
-  signal: AbortSignal,
-  before?: Service,
-): Promise<ServiceSpec> {
-  const container = spec.task?.container;
-  if (container === undefined || digestOfName(container.image) !== undefined) return spec;
-  const named = withTag(container.image);
-  const known = before?.spec?.task?.container?.image ?? '';
+  { caller, headers, signal }: Pick<Call, 'caller' | 'headers' | 'signal'>,
+  before?: ServiceSpec,
+): Promise<PinnedSpec> {
+  const name = spec.task?.container?.image ?? '';
+  const unchanged = { spec, warnings: [] };
+  if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
+  const current = before?.task?.container?.image ?? '';
+  const isSameTag = isSameImageName(current.replace(/@.*/, ''), name);
+  if (before !== undefined && isSameTag && keepsTasks(before, spec)) {
+    return { spec: withImageOf(before, spec), warnings: [] };
+  }
+  let lookup: Lookup;
   try {
-    const here = await deps.images.named(container.image);
-    // Another manager's host, which may not have it, is asked for the same again.
-    if (here === undefined && known.startsWith(`${named}@`)) return withImage(spec, known);
-    const digest = here?.digest ?? (await digestElsewhere(deps, container.image, auth, signal));
-    return digest === undefined ? spec : withImage(spec, `${named}@${digest}`);
+    if (await isImageId(deps, name)) return unchanged;
+    lookup = await lookUp(deps, name, registryAuth(headers['x-registry-auth']), signal);
   } catch (error) {
-    // What is no name of an image is refused by the managers.
-    if (isShoalError(error, 'invalid-argument')) return spec;
+    // The managers reject an invalid reference.
+    if (isShoalError(error, 'invalid-argument')) return unchanged;
     throw error;
   }
+  const pinnedTo = (digest: string) =>
+    before !== undefined && isSameTag && digest === digestOfName(current)
+      ? withImageOf(before, spec)
+      : withImage(spec, `${withTag(name)}@${digest}`);
+  if ('image' in lookup) return { spec: pinnedTo(lookup.image.digest), warnings: [] };
+
+  const digest = (isSameTag ? digestOfName(current) : undefined) ?? lookup.copy?.digest;
+  const reason = messageOf(lookup.error);
+  deps.log.warn('cannot resolve the image of a service', { image: name, error: reason });
+  const consequence =
+    digest === undefined
+      ? 'Each node will pull the tag independently, so nodes may run different versions.'
+      : `The service uses ${digest}, which the cluster already has and which may be outdated.`;
+  return {
+    spec: digest === undefined ? spec : pinnedTo(digest),
+    warnings: [`image ${name} could not be accessed on its registry: ${reason}. ${consequence}`],
+  };
 }
 
-/** The registry goes first: no worker shall put an image of its own in the place of a public one. */
-async function digestElsewhere(
-  deps: Deps,
+/**
+ * Prefers an image that was built or loaded on this host, then the registry's, then one that was built or loaded on another
+ * node. The registry precedes other nodes so that a worker cannot substitute its own image for a public one.
+ */
+async function lookUp(
+  { images, membership, clock }: Deps,
   name: string,
   auth: RegistryAuth | undefined,
   signal: AbortSignal,
-): Promise<string | undefined> {
-  const found = await deps.membership.findImage(name, signal);
-  // Without the registry's word each node asks it for itself: it may be slow, and is not needed to declare a service.
-  if (found === undefined) return undefined;
+): Promise<Lookup> {
+  const here = await images.named(name);
+  if (here?.isPulled === false) return { image: resolved(here) };
+  const done = new AbortController();
+  const running = AbortSignal.any([signal, done.signal]);
   try {
-    return (await inRegistry(deps, name, auth, signal)).digest;
-  } catch {
+    const registry = withDeadline(clock, REGISTRY_MS, running, (limited) =>
+      images.resolve(name, auth, limited),
+    ).then(
+      (image) => ({ image }),
+      (error: unknown) => ({ error }),
+    );
+    const early = await Promise.race([registry, sleep(clock, REGISTRY_BEFORE_LOCAL_MS, running)]);
+    if (early !== undefined && 'image' in early) return early;
+    const copy = here ?? (await membership.findImage(name, signal));
+    if (copy?.isPulled === false) return { image: resolved(copy) };
+    const result = await registry;
     signal.throwIfAborted();
-    return found.digest;
+    return { ...result, copy };
+  } finally {
+    done.abort();
   }
 }
 
-function inRegistry(
-  { images, clock }: Deps,
-  name: string,
-  auth: RegistryAuth | undefined,
-  signal: AbortSignal,
-): Promise<Resolved> {
-  return withDeadline(clock, RESOLVE_MS, signal, (limited) => images.resolve(name, auth, limited));
+/** Reports whether `name` is an image id, or the prefix of one on this host. No registry resolves ids. */
+async function isImageId({ images }: Deps, name: string): Promise<boolean> {
+  if (/^(sha256:[0-9a-f]+|[0-9a-f]{64})$/.test(name)) return true;
+  if (!/^[0-9a-f]+$/.test(name)) return false;
+  const all = await images.list();
+  if (all.some(({ tags }) => tags.includes(withTag(name)))) return false;
+  return all.some(({ id }) => id.startsWith(`sha256:${name}`));
+}
+
+/**
+ * Reports whether an update with an unchanged tag must keep the running image. That applies if the update scales the service,
+ * or if the service is not pinned, where a client that changes any other field sends the bare tag back.
+ */
+function keepsTasks(before: ServiceSpec, after: ServiceSpec): boolean {
+  // Clients name networks that are stored by id, and add platforms when they resolve a tag.
+  const comparable = ({ task }: ServiceSpec) =>
+    task && {
+      ...shownTaskSpec(task),
+      container: { ...shownTaskSpec(task).container, image: '', registryAuth: '' },
+      networks: task.networks.length,
+      placement: undefined,
+    };
+  if (!sameValue(comparable(before), comparable(after))) return false;
+  const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
+  const count = taskCount(after);
+  return !isPinned || (count !== undefined && count !== taskCount(before));
+}
+
+function taskCount({ mode }: ServiceSpec): number | undefined {
+  if (mode?.$case === 'replicatedJob') return mode.value.totalCompletions;
+  return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
+}
+
+/** Also keeps the platforms that a client recorded with the digest, because dropping them would replace the tasks. */
+function withImageOf(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const kept = withImage(spec, before.task?.container?.image ?? '');
+  const platforms = before.task?.placement?.platforms ?? [];
+  const given = spec.task?.placement;
+  const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
+  if (!isPinned || platforms.length === 0 || (given?.platforms.length ?? 0) > 0) return kept;
+  const placement = { constraints: [], spreadOver: [], maxReplicasPerNode: 0, ...given, platforms };
+  return { ...kept, task: { ...kept.task, placement } } as ServiceSpec;
 }
 
 function resolved({ mediaType, digest, sizeBytes, architecture, os }: FoundImage): Resolved {

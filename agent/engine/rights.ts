@@ -83,6 +83,11 @@ export function checkRoute(caller: Caller, route: string): void {
   checkHostUse(caller);
 }
 
+/** Reports whether the caller is allowed to make this host contact a registry. */
+export function canQueryRegistries(caller: Caller): boolean {
+  return hasRole(caller.role, 'operator') || usesHosts(caller);
+}
+
 /** Throws ShoalError `permission-denied`. */
 export function checkHostUse(caller: Caller): void {
   const missing = missingRight(caller, 'use', HOST);

@@ -10,18 +10,24 @@ export interface ClusterApi {
   remove(path: string): Promise<void>;
 }
 
+type Warned = Readonly<{ Warnings?: readonly string[] | null }> | undefined;
+
 /** Managers note how an update goes, so that a spec may be older when it is sent than when it was read. */
 const ATTEMPTS = 5;
 
 /** Changes an object as it stands now, and never what somebody else changed in between. */
 export async function changeObject<
   T extends Readonly<{ Version: { Index: number }; Spec: object }>,
->(api: ClusterApi, path: string, changed: (spec: T['Spec']) => object, query = ''): Promise<void> {
+>(
+  api: ClusterApi,
+  path: string,
+  changed: (spec: T['Spec']) => object,
+  query = '',
+): Promise<Warned> {
   for (let attempt = 1; ; attempt++) {
     const { Version, Spec } = await api.getForUpdate<T>(path);
     try {
-      await api.post(`${path}/update?version=${Version.Index}${query}`, changed(Spec));
-      return;
+      return await api.post(`${path}/update?version=${Version.Index}${query}`, changed(Spec));
     } catch (error) {
       const isOld = error instanceof Error && error.message.includes('out of sequence');
       if (!isOld || attempt === ATTEMPTS) throw error;
@@ -32,7 +38,11 @@ export async function changeObject<
 type Live = Readonly<{ Version: { Index: number }; Spec: ServiceSpec }>;
 
 /** `asksRegistry`: images that are new get the digest that their names have now. */
-export async function applyStep(api: ClusterApi, step: Step, asksRegistry: boolean): Promise<void> {
+export async function applyStep(
+  api: ClusterApi,
+  step: Step,
+  asksRegistry: boolean,
+): Promise<Warned> {
   const final = (spec: ServiceSpec) => (asksRegistry ? pinned(api, spec) : spec);
   const path = `/services/${encodeURIComponent(step.name)}`;
   switch (step.kind) {
@@ -56,7 +66,8 @@ export async function applyStep(api: ClusterApi, step: Step, asksRegistry: boole
       });
     }
     case 'remove':
-      return api.remove(path);
+      await api.remove(path);
+      return undefined;
   }
 }
 
@@ -70,7 +81,11 @@ type Platform = Readonly<{ architecture?: string; os?: string }>;
 export type FoundImage = Readonly<{ name: string; platforms: readonly Platform[] }>;
 
 /** The image that a name stands for now, with its digest; undefined for a name that has one, and where nobody knows it. */
-export async function findImage(api: ClusterApi, image: string): Promise<FoundImage | undefined> {
+export async function findImage(
+  api: ClusterApi,
+  image: string,
+  onError: (error: unknown) => void = () => undefined,
+): Promise<FoundImage | undefined> {
   if (image.includes('@')) return undefined;
   type Answer = Readonly<{
     Descriptor?: { digest?: string };
@@ -78,7 +93,10 @@ export async function findImage(api: ClusterApi, image: string): Promise<FoundIm
   }>;
   const { Descriptor, Platforms } = await api
     .get<Answer>(`/distribution/${image}/json`)
-    .catch((): Answer => ({}));
+    .catch((error: unknown): Answer => {
+      onError(error);
+      return {};
+    });
   if (Descriptor?.digest === undefined) return undefined;
   return { name: `${image}@${Descriptor.digest}`, platforms: Platforms ?? [] };
 }

@@ -16,7 +16,7 @@ import { endpointWarnings } from '../../../shared/model/endpoint-options.ts';
 import { labelWarnings } from '../../../shared/model/service-labels.ts';
 import { checkTemplates } from '../../task/template.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
-import { withOneImage } from '../cluster-image.ts';
+import { withPinnedImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Filters, parseFilters, valuesIn } from '../filters.ts';
 import {
@@ -34,7 +34,6 @@ import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
-import { registryAuth } from '../registry-auth.ts';
 import { Rendered } from '../rendered.ts';
 import type { Route } from '../router.ts';
 import { versionOf, withDeadline } from './common.ts';
@@ -138,35 +137,37 @@ async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Ca
 }
 
 async function create(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { given, object } = await createdBy(deps, call);
+  const { given, object, warnings } = await createdBy(deps, call);
   const created = await deps.access.control(call.caller).create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
-  return json({ ID: service.id, Warnings: warningsOf(given, undefined, service) }, 201);
+  return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
 }
 
 async function createdBy(deps: EngineDeps, call: Call) {
   const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
   checkTemplates(given);
-  const spec = await withOneImage(deps, withoutIgnoredSettings(given), authOf(call), call.signal);
+  const { spec, warnings } = await withPinnedImage(deps, withoutIgnoredSettings(given), call);
   const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
-  return { given, object };
+  return { given, object, warnings };
 }
 
 async function update(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { given, before, request } = await updateBy(deps, call);
+  const { given, before, request, warnings } = await updateBy(deps, call);
   const updated = await deps.access.control(call.caller).update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   const isTold = after !== undefined && !request.rollback;
-  return json({ Warnings: isTold ? warningsOf(given, before, after) : null });
+  return json({ Warnings: isTold ? warningsOf(given, before, after, warnings) : null });
 }
 
 function warningsOf(
   spec: ServiceSpec,
   before: Service | undefined,
   after: Service,
+  imageWarnings: readonly string[],
 ): string[] | null {
   const all = [
+    ...imageWarnings,
     ...(autoscaleWarnings(spec, before, after) ?? []),
     ...ignoredSettingWarnings(spec),
     ...labelWarnings(spec.labels, spec.task?.container?.labels),
@@ -186,13 +187,12 @@ async function updateBy(deps: EngineDeps, call: Call) {
   const before = await deps.access.control(call.caller).get('service', call.params.id ?? '');
   const { id } = before;
   if (rollback === 'none') checkTemplates(given);
-  const pinned = await withOneImage(
-    deps,
-    withoutIgnoredSettings(given),
-    authOf(call),
-    call.signal,
-    before,
-  );
+  const wanted = withoutIgnoredSettings(given);
+  // A rollback ignores the given spec.
+  const { spec: pinned, warnings } =
+    rollback === 'none'
+      ? await withPinnedImage(deps, wanted, call, before.spec)
+      : { spec: wanted, warnings: [] };
   const spec = withStoredParts(pinned, before.spec);
   const request: UpdateRequest = {
     id,
@@ -202,7 +202,7 @@ async function updateBy(deps: EngineDeps, call: Call) {
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
     removeAutoscale: saysNull(body, 'autoscale'),
   };
-  return { given, before, request };
+  return { given, before, request, warnings };
 }
 
 async function explain(deps: EngineDeps, call: Call): Promise<Reply> {
@@ -284,8 +284,6 @@ function saysNull(body: unknown, field: string): boolean {
     Object.entries(body).some(([name, value]) => name.toLowerCase() === field && value === null)
   );
 }
-
-const authOf = (call: Call) => registryAuth(call.headers['x-registry-auth']);
 
 /** Registry credentials travel beside the spec and are kept in it. `e30=` is how clients say none. */
 function withCredentials(spec: ServiceSpec, call: Call): ServiceSpec {

@@ -1,9 +1,10 @@
 // Which image a service's tasks run: one for all nodes.
 
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import type { FoundImage } from '../../../agent/image/found-image.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import { EngineHost } from '../../support/engine-host.ts';
-import { httpJson } from '../../support/engine-http.ts';
+import { http, httpJson } from '../../support/engine-http.ts';
 import { imageFixture } from '../../support/fake-host.ts';
 
 const digestOf = (digit: string) => `sha256:${digit.repeat(64)}`;
@@ -85,4 +86,110 @@ test('a service gets the image of another node, unless a registry has one of its
   const registrys = { ...onNode(digestOf('5')), platforms: [] };
   host.images.resolve = async () => registrys;
   t.is(await imageOf('public', 'there:1'), `there:1@${digestOf('5')}`);
+});
+
+const TAG = 'registry.test/app:latest';
+
+/** Starts a host that pulled `TAG` earlier, and a registry whose digest for it the test controls. Without one it responds with 429. */
+async function withRegistry(t: ExecutionContext) {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const pulled = imageFixture({
+    id: digestOf('a'),
+    tags: [TAG],
+    repoDigests: ['x'],
+    targetDigest: digestOf('1'),
+  });
+  host.images.images.set(pulled.id, pulled);
+  const registry: { digest: string | undefined; requests: number } = {
+    digest: digestOf('2'),
+    requests: 0,
+  };
+  host.images.resolve = async () => {
+    registry.requests += 1;
+    if (registry.digest === undefined)
+      throw new ShoalError('resource-exhausted', 'toomanyrequests');
+    return { ...onNode(registry.digest), platforms: [] };
+  };
+  let version: number | undefined;
+  /** Creates the service, or updates it after the first call. */
+  const deploy = async ({
+    image = TAG,
+    replicas = 1,
+    task = {},
+    labels = {},
+    userAgent = 'test',
+  } = {}) => {
+    const path =
+      version === undefined ? '/services/create' : `/services/app/update?version=${version}`;
+    const headers = { 'Content-Type': 'application/json', 'User-Agent': userAgent };
+    const body = JSON.stringify({
+      Name: 'app',
+      Labels: labels,
+      Mode: { Replicated: { Replicas: replicas } },
+      TaskTemplate: { ContainerSpec: { Image: image }, ...task },
+    });
+    const response = await http(host.socketPath, 'POST', path, { body, headers });
+    t.true(response.status < 300, response.body);
+    const shown = JSON.parse(
+      (await http(host.socketPath, 'GET', '/services/app', { headers })).body,
+    );
+    version = shown.Version.Index;
+    const stored = host.store.get('service', shown.ID)?.spec?.task;
+    return {
+      stored,
+      image: stored?.container?.image,
+      shown: shown.Spec.TaskTemplate.ContainerSpec.Image,
+      warnings: (JSON.parse(response.body).Warnings ?? []).join('\n'),
+    };
+  };
+  return { host, registry, deploy };
+}
+
+test('a create and an update check the registry for a tag that was pulled earlier', async (t) => {
+  const { registry, deploy } = await withRegistry(t);
+  t.like(await deploy(), { image: `${TAG}@${digestOf('2')}`, warnings: '' });
+  registry.digest = digestOf('3');
+  t.like(await deploy(), { image: `${TAG}@${digestOf('3')}`, warnings: '' });
+});
+
+test('an update that only scales keeps the image and does not contact the registry', async (t) => {
+  const { registry, deploy } = await withRegistry(t);
+  const { stored } = await deploy();
+  registry.digest = digestOf('3');
+  t.deepEqual((await deploy({ replicas: 2 })).stored, stored);
+  t.is(registry.requests, 1);
+  const forced = await deploy({ replicas: 3, task: { ForceUpdate: 1 } });
+  t.is(forced.image, `${TAG}@${digestOf('3')}`);
+});
+
+test('a failed check gives a warning and changes no task', async (t) => {
+  const { host, registry, deploy } = await withRegistry(t);
+  const task = { Placement: { Platforms: [{ Architecture: 'amd64', OS: 'linux' }] } };
+  const { stored } = await deploy({ image: `${TAG}@${digestOf('2')}`, task });
+  registry.digest = undefined;
+  t.true((await httpJson(host.socketPath, 'GET', `/distribution/${TAG}/json`)).status >= 400);
+  const second = await deploy();
+  t.deepEqual(second.stored, stored);
+  t.regex(second.warnings, /could not be accessed on its registry: toomanyrequests.*outdated/);
+});
+
+test('without a registry a new service uses a pulled copy, or else the bare tag, with a warning', async (t) => {
+  const { registry, deploy } = await withRegistry(t);
+  registry.digest = undefined;
+  const copy = await deploy();
+  t.is(copy.image, `${TAG}@${digestOf('1')}`);
+  t.regex(copy.warnings, /may be outdated/);
+  const image = 'registry.test/other:1';
+  t.regex((await deploy({ image })).warnings, /Each node will pull the tag independently/);
+  registry.digest = digestOf('3');
+  t.like(await deploy({ image, labels: { tier: 'web' } }), { image, warnings: '' });
+});
+
+test('images that were built here and image ids are not looked up in a registry', async (t) => {
+  const { registry, deploy } = await withRegistry(t);
+  t.like(await deploy({ image: 'web:1' }), { image: `web:1@${HERE}`, warnings: '' });
+  for (const image of [digestOf('a'), 'aaaaaaaaaaaa'])
+    t.like(await deploy({ image }), { warnings: '' });
+  t.is(registry.requests, 0);
 });
