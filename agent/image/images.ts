@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { isShoalError, ShoalError } from '../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { digestOfName } from '../../shared/model/image-digest.ts';
@@ -86,6 +86,8 @@ export type ImagesOptions = Readonly<{
 }>;
 
 const MAX_ASKED = 4_096;
+/** Maximum delay that updating a tag adds to the start of a task. */
+const CONFIRM_TAG_MS = 3_000;
 
 /** Images of this host, in containerd's content store, snapshots and image names. */
 export class ContainerdImages implements Images {
@@ -580,6 +582,8 @@ export class ContainerdImages implements Images {
       // Another platform of the same index may have been read before.
       this.#store.forget(pulled.target.digest);
       await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
+      if (neighbours !== undefined)
+        await this.#updateTag(reference, registry, pulled.target, signal);
       return pulled.target;
     });
     await this.#names.dropDangling(target.digest);
@@ -590,6 +594,26 @@ export class ContainerdImages implements Images {
       status: `Status: ${same ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarFull(reference)}`,
     });
     return image;
+  }
+
+  /**
+   * Gives the image of a task its tag as well, as a pull of the bare tag would, if the registry confirms the tag. An image that
+   * was built or loaded here keeps its name.
+   */
+  async #updateTag(
+    reference: Reference,
+    registry: Repository,
+    target: Descriptor,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const name = normalisedName({ ...reference, digest: undefined });
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(CONFIRM_TAG_MS)]);
+    const isCurrent = await registry.confirmsTag(limited).catch((error: unknown) => {
+      this.#log.debug('image: cannot confirm a tag', { image: name, error: messageOf(error) });
+      return false;
+    });
+    if (!isCurrent || (await this.named(name))?.isPulled === false) return;
+    await this.#names.set(name, target, { [PULLED_LABEL]: 'true' });
   }
 
   /** Opens a repository. If this host has none of its images, a HEAD request would only cost time and is omitted. */

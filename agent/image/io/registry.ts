@@ -36,6 +36,7 @@ export class Repository implements ImageSource {
   /** A mirror that failed once is not asked again. */
   #mirrors: Promise<readonly RegistrySession[]> | undefined;
   #own: Promise<RegistrySession> | undefined;
+  #hasServedTop = false;
 
   /** With `stored`, unchanged documents are not downloaded again. Docker Hub counts a GET of a manifest as a pull, but not a HEAD. */
   constructor(
@@ -53,11 +54,23 @@ export class Repository implements ImageSource {
   /** By the reference's digest, else its tag; the body is verified against the digest asked for. */
   async top(signal: AbortSignal): Promise<FetchedManifest> {
     const name = this.#reference.digest ?? this.#reference.tag ?? 'latest';
-    return this.#first(
+    const top = await this.#first(
       signal,
       async (session) =>
         (await this.#unchanged(session, name, signal)) ?? this.#download(session, name, signal),
     );
+    this.#hasServedTop = true;
+    return top;
+  }
+
+  /** Reports whether the tag of a `name:tag@digest` still has that digest. Sends no request unless `top` has succeeded. */
+  async confirmsTag(signal: AbortSignal): Promise<boolean> {
+    const { tag, digest } = this.#reference;
+    if (!this.#hasServedTop || tag === undefined || digest === undefined) return false;
+    return this.#first(signal, async (session) => {
+      const { status, headers } = await this.#head(session, tag, signal);
+      return status === 200 && headers['docker-content-digest'] === digest;
+    });
   }
 
   async manifest(tagOrDigest: string, signal: AbortSignal): Promise<FetchedManifest> {
@@ -111,6 +124,14 @@ export class Repository implements ImageSource {
     signal: AbortSignal,
   ): Promise<FetchedManifest | undefined> {
     if (this.#stored === undefined) return undefined;
+    const response = await this.#head(session, name, signal);
+    const digest = DIGEST.test(name) ? name : String(response.headers['docker-content-digest']);
+    if (response.status !== 200 || !DIGEST.test(digest)) return undefined;
+    const bytes = await this.#stored(digest);
+    return bytes && fetchedManifest(bytes, response.headers['content-type']);
+  }
+
+  async #head(session: RegistrySession, name: string, signal: AbortSignal): Promise<HttpResponse> {
     const path = `/v2/${this.#reference.path}/manifests/${name}`;
     const response = await session.send(path, {
       method: 'HEAD',
@@ -119,10 +140,7 @@ export class Repository implements ImageSource {
     });
     if (response.status === 429) throw await this.#refusal(response);
     response.body.resume();
-    const digest = DIGEST.test(name) ? name : String(response.headers['docker-content-digest']);
-    if (response.status !== 200 || !DIGEST.test(digest)) return undefined;
-    const bytes = await this.#stored(digest);
-    return bytes && fetchedManifest(bytes, response.headers['content-type']);
+    return response;
   }
 
   async #download(

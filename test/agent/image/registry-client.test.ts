@@ -195,3 +195,13 @@ test('tags come from a mirror, page by page, or from the registry if the mirror 
   mirror.manifests.clear();
   t.deepEqual(await tags(), ['1']);
 });
+
+test('a tag is confirmed only if it has the digest that the registry just served', async (t) => {
+  const { registry, digest, reference } = await start(t);
+  const repository = new Repository({ ...reference, digest }, undefined, {});
+  t.false(await repository.confirmsTag(soon()));
+  await repository.top(soon());
+  t.true(await repository.confirmsTag(soon()));
+  registry.image('1', [], { Cmd: ['new'] });
+  t.false(await repository.confirmsTag(soon()));
+});
