@@ -40,7 +40,10 @@ test.serial('a login is sent for images of its registry alone', async (t) => {
   await writeFile(join(folder, 'config.json'), JSON.stringify({ auths }));
   const loginOf = await registryLogins();
   const header = (await loginOf('registry.example/web')) ?? '';
-  t.deepEqual(JSON.parse(Buffer.from(header, 'base64url').toString()), auths['registry.example']);
+  t.deepEqual(JSON.parse(Buffer.from(header, 'base64url').toString()), {
+    ...auths['registry.example'],
+    serveraddress: 'registry.example',
+  });
   t.is(await loginOf('other.example/web'), undefined);
   await writeFile(join(folder, 'config.json'), '{"auths": {"a.example": {"auth": hush}}}');
   const { message } = await t.throwsAsync(registryLogins());

@@ -73,6 +73,7 @@ test.serial('an image is pulled, unpacked, named, and told about as by docker pu
     [],
     'nothing is loaded twice',
   );
+  t.deepEqual(log, ['HEAD /v2/team/web/manifests/1 200']);
   for (const each of [`${name}:1`, `${name}@${digest}`, image.id, image.id.slice(7, 19)]) {
     t.is((await images.get(each)).id, image.id);
   }
@@ -278,7 +279,7 @@ test.serial('a registry in trouble is asked again a few times, a refusal is fina
     await refused(images.pull(name, quiet())),
     `not-found: manifest for ${name} not found: manifest unknown: manifest unknown`,
   );
-  t.is(registry.count('/manifests/'), 1);
+  t.is(registry.count('GET /v2/busy/manifests/'), 1);
   t.is(await refused(images.ensure(name, undefined, soon())), `not-found: No such image: ${name}`);
 });
 
