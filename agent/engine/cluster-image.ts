@@ -1,5 +1,5 @@
 import { sleep } from '../../shared/clock.ts';
-import { isShoalError, messageOf } from '../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { digestOfName, isSameImageName, withTag } from '../../shared/model/image-digest.ts';
@@ -9,6 +9,7 @@ import type { EngineDeps } from './deps.ts';
 import type { Call } from './http.ts';
 import { shownTaskSpec } from './json/service-defaults.ts';
 import { registryAuth } from './registry-auth.ts';
+import { comparesImages, requestedImage, withRequestedImage } from './requested-image.ts';
 import { canQueryRegistries } from './rights.ts';
 import { withDeadline } from './routes/common.ts';
 
@@ -16,7 +17,8 @@ type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;
 type Resolved = Awaited<ReturnType<EngineDeps['images']['resolve']>>;
 /** `copy` is an image that a node pulled earlier. It may be outdated. */
 type Failure = Readonly<{ error: unknown; copy: FoundImage | undefined }>;
-type Lookup = Readonly<{ image: Resolved }> | Failure;
+type Lookup = Readonly<{ image: Resolved; isLocal?: boolean }> | Failure;
+type Request = Pick<Call, 'caller' | 'headers' | 'signal'>;
 export type PinnedSpec = Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>;
 
 /** Time limit for the up to five requests that resolve a tag: challenge, token, HEAD, manifest and configuration. */
@@ -28,14 +30,21 @@ const REGISTRY_BEFORE_LOCAL_MS = 3_000;
  * Resolves a name for the whole cluster. Throws if the registry fails and nodes have at most a pulled copy, because clients
  * take any result as current and only warn about an error.
  */
-export async function resolveImage(
-  deps: Deps,
-  name: string,
-  auth: RegistryAuth | undefined,
-  signal: AbortSignal,
-): Promise<Resolved> {
-  const lookup = await lookUp(deps, name, auth, signal);
-  if ('image' in lookup) return lookup.image;
+export async function resolveImage(deps: Deps, name: string, call: Request): Promise<Resolved> {
+  const lookup = await lookUp(
+    deps,
+    name,
+    registryAuth(call.headers['x-registry-auth']),
+    call.signal,
+  );
+  if ('image' in lookup) {
+    if (!lookup.isLocal || !comparesImages(call) || name.includes('@')) return lookup.image;
+    // As with dockerd, the client then sends the bare tag, and reads the same tag back.
+    throw new ShoalError(
+      'not-found',
+      `image ${name} was built or loaded in the cluster, not pulled from a registry`,
+    );
+  }
   // A copy of a digest cannot be outdated.
   if (lookup.copy !== undefined && digestOfName(name) !== undefined) return resolved(lookup.copy);
   throw lookup.error;
@@ -48,15 +57,27 @@ export async function resolveImage(
 export async function withPinnedImage(
   deps: Deps,
   spec: ServiceSpec,
-  { caller, headers, signal }: Pick<Call, 'caller' | 'headers' | 'signal'>,
+  call: Request,
   before?: ServiceSpec,
 ): Promise<PinnedSpec> {
+  const pinned = await pin(deps, spec, call, before);
+  if (!comparesImages(call)) return pinned;
+  return { ...pinned, spec: withRequestedImage(pinned.spec, spec.task?.container?.image ?? '') };
+}
+
+async function pin(
+  deps: Deps,
+  spec: ServiceSpec,
+  call: Request,
+  before: ServiceSpec | undefined,
+): Promise<PinnedSpec> {
+  const { caller, headers, signal } = call;
   const name = spec.task?.container?.image ?? '';
   const unchanged = { spec, warnings: [] };
   if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const current = before?.task?.container?.image ?? '';
   const isSameTag = isSameImageName(current.replace(/@.*/, ''), name);
-  if (before !== undefined && isSameTag && keepsTasks(before, spec)) {
+  if (before !== undefined && isSameTag && keepsTasks(before, spec, call)) {
     return { spec: withImageOf(before, spec), warnings: [] };
   }
   let lookup: Lookup;
@@ -98,7 +119,7 @@ async function lookUp(
   signal: AbortSignal,
 ): Promise<Lookup> {
   const here = await images.named(name);
-  if (here?.isPulled === false) return { image: resolved(here) };
+  if (here?.isPulled === false) return { image: resolved(here), isLocal: true };
   const done = new AbortController();
   const running = AbortSignal.any([signal, done.signal]);
   try {
@@ -111,7 +132,7 @@ async function lookUp(
     const early = await Promise.race([registry, sleep(clock, REGISTRY_BEFORE_LOCAL_MS, running)]);
     if (early !== undefined && 'image' in early) return early;
     const copy = here ?? (await membership.findImage(name, signal));
-    if (copy?.isPulled === false) return { image: resolved(copy) };
+    if (copy?.isPulled === false) return { image: resolved(copy), isLocal: true };
     const result = await registry;
     signal.throwIfAborted();
     return { ...result, copy };
@@ -131,9 +152,9 @@ async function isImageId({ images }: Deps, name: string): Promise<boolean> {
 
 /**
  * Reports whether an update with an unchanged tag must keep the running image. That applies if the update scales the service,
- * or if the service is not pinned, where a client that changes any other field sends the bare tag back.
+ * or if the client reads the image without a digest and therefore sends the bare tag back with any change.
  */
-function keepsTasks(before: ServiceSpec, after: ServiceSpec): boolean {
+function keepsTasks(before: ServiceSpec, after: ServiceSpec, call: Request): boolean {
   // Clients name networks that are stored by id, and add platforms when they resolve a tag.
   const comparable = ({ task }: ServiceSpec) =>
     task && {
@@ -143,6 +164,7 @@ function keepsTasks(before: ServiceSpec, after: ServiceSpec): boolean {
       placement: undefined,
     };
   if (!sameValue(comparable(before), comparable(after))) return false;
+  if (comparesImages(call) && requestedImage(before) !== undefined) return true;
   const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
   const count = taskCount(after);
   return !isPinned || (count !== undefined && count !== taskCount(before));

@@ -236,9 +236,7 @@ export function publishRemoved(deps: EngineDeps, removed: Removed): void {
 }
 
 async function distribution(deps: EngineDeps, call: Call): Promise<Reply> {
-  const auth = registryAuth(call.headers['x-registry-auth']);
-  const name = call.params.name ?? '';
-  const found = await resolveImage(deps, name, auth, call.signal).catch((error: unknown) => {
+  const found = await resolveImage(deps, call.params.name ?? '', call).catch((error: unknown) => {
     throw pullError(error);
   });
   return json({

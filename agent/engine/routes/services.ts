@@ -35,6 +35,7 @@ import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { Rendered } from '../rendered.ts';
+import { asRequested, comparesImages } from '../requested-image.ts';
 import type { Route } from '../router.ts';
 import { versionOf, withDeadline } from './common.ts';
 
@@ -111,8 +112,13 @@ async function inspect(deps: EngineDeps, rendered: Rendered<Service>, call: Call
   const control = deps.access.control(call.caller, call.reads);
   const service = await control.get('service', call.params.id ?? '', call.signal);
   const status = await autoscaleStatus(deps, service, call);
-  if (isTrue(call.query.get('insertDefaults'))) {
-    return json({ ...serviceJson(service, true), ...(status && { AutoscaleStatus: status }) });
+  const shown = comparesImages(call) ? asRequested(service) : service;
+  const insertDefaults = isTrue(call.query.get('insertDefaults'));
+  if (insertDefaults || shown !== service) {
+    return json({
+      ...serviceJson(shown, insertDefaults),
+      ...(status && { AutoscaleStatus: status }),
+    });
   }
   const text = rendered.textOf(service);
   return jsonText(

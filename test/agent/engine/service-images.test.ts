@@ -193,3 +193,18 @@ test('images that were built here and image ids are not looked up in a registry'
     t.like(await deploy({ image }), { warnings: '' });
   t.is(registry.requests, 0);
 });
+
+test('a client that compares images reads back the tag that it sent', async (t) => {
+  const { host, registry, deploy } = await withRegistry(t);
+  const userAgent = 'Go-http-client/1.1';
+  const expected = { image: `${TAG}@${digestOf('2')}`, shown: TAG, warnings: '' };
+  t.like(await deploy({ userAgent }), expected);
+  registry.digest = digestOf('3');
+  t.like(await deploy({ userAgent, labels: { tier: 'web' } }), expected);
+  const image = `${TAG}@${digestOf('3')}`;
+  t.like(await deploy({ userAgent, task: { ForceUpdate: 1 } }), { image, shown: TAG });
+  t.like(await deploy({ userAgent, image }), { image, shown: image });
+  const headers = { 'User-Agent': userAgent };
+  t.is((await http(host.socketPath, 'GET', '/distribution/web:1/json', { headers })).status, 404);
+  t.like(await deploy({ userAgent, image: 'web:1' }), { image: `web:1@${HERE}`, shown: 'web:1' });
+});
