@@ -32,7 +32,7 @@ export type SuiteOptions = Readonly<{
   /** Up to three characters, unique among the test files. */
   name: string;
   /** The section of docs/compatibility.md that this file owns. A full run fails if a pattern there matches nothing. */
-  section: string;
+  section?: string;
   /** Whether each engine starts as the manager of a new cluster. */
   swarm?: boolean;
   /** One Shoal host is started for each runtime. The default is the machine's crun. */
@@ -87,14 +87,15 @@ export function differentialSuite(options: SuiteOptions): (title: string, run: S
       t.true(docker.observations.length > 0, 'the scenario recorded nothing');
       const unlisted = new Map<string, string>();
       for (const shoal of shoals) {
-        for (const { field, example } of compare(docker, shoal)) {
+        for (const { field, label, values } of compare(docker, shoal)) {
           const listed = known.filter(({ pattern }) => matches(pattern, field));
           for (const each of listed) unused.delete(each);
           report(field, listed.length > 0);
-          if (listed.length === 0 && !unlisted.has(field)) unlisted.set(field, example);
+          if (listed.length === 0)
+            unlisted.set(`${field} ${values}`, `${field}  (${label})${values}`);
         }
       }
-      const lines = [...unlisted].map(([field, example]) => `${field}  ${example}`);
+      const lines = [...unlisted.values()];
       if (lines.length > 0) t.log(lines.join('\n'));
       t.is(lines.length, 0, 'differences that docs/compatibility.md does not list');
     });
@@ -136,24 +137,25 @@ function testHost(options: SuiteOptions, runtime: Runtime | undefined, index: nu
   return { cluster, start };
 }
 
-function* compare(docker: Engine, shoal: Engine): Generator<{ field: string; example: string }> {
+function* compare(docker: Engine, shoal: Engine) {
   const [expected, found] = [byKey(docker.observations), byKey(shoal.observations)];
-  const describe = (label: string, a: unknown, b: unknown) =>
-    `(${label})\n    dockerd: ${show(a).slice(0, 600)}\n    ${shoal.running.name}: ${show(b).slice(0, 600)}`;
   for (const key of new Set([...expected.keys(), ...found.keys()])) {
     const [a, b] = [expected.get(key), found.get(key)];
     const { kind = '', options = {} } = a ?? b ?? {};
-    const label = options.label ?? '';
+    const difference = (path: string, left: unknown, right: unknown) => ({
+      field: `${kind} ${path}`,
+      label: options.label ?? '',
+      values: `\n    dockerd: ${show(left).slice(0, 600)}\n    ${shoal.running.name}: ${show(right).slice(0, 600)}`,
+    });
     if (a === undefined || b === undefined) {
-      yield { field: `${kind} recorded`, example: describe(label, a?.parts, b?.parts) };
+      yield difference('recorded', a?.parts, b?.parts);
     } else if (a.parts.status !== b.parts.status) {
       // Every other part differs as a consequence.
-      yield { field: `${kind} status`, example: describe(label, a.parts, b.parts) };
+      yield difference(`status ${a.parts.status} ${b.parts.status}`, a.parts, b.parts);
     } else {
       for (const name of Object.keys(a.parts)) {
         for (const each of differences(a.parts[name], b.parts[name], options, name)) {
-          const field = `${kind} ${each.path || 'body'}`;
-          yield { field, example: describe(label, each.docker, each.shoal) };
+          yield difference(each.path || 'body', each.docker, each.shoal);
         }
       }
     }

@@ -7,8 +7,6 @@ import { type Host, IMAGE, type TestCluster } from './cluster.ts';
 
 const FILES = mkdtempSync(join(tmpdir(), 'shoal-e2e-flags-'));
 process.once('exit', () => rmSync(FILES, { recursive: true, force: true }));
-/** Where `--cidfile` writes. The CLI refuses to overwrite it. */
-export const CID_FILE = `${FILES}/id`;
 /** The cgroup of containers with a real-time CPU budget. Test files run concurrently, so each has its own. */
 const PARENT = `/shoal-e2e-flags-${process.pid}`;
 /** /dev/shm is shared with the machine. */
@@ -106,9 +104,9 @@ export const GROUPS: Readonly<Record<string, Group>> = {
       ...words('--dns-option ndots:3 --user www --group-add 5 --workdir /tmp --env COLOR=blue'),
       ...words(`--env-file ${FILES}/env --label color=blue --label-file ${FILES}/labels`),
       ...words('--annotation org.example.a=b --entrypoint /bin/busybox --tty --init'),
-      ...words(`--cidfile ${CID_FILE} --pull never --quiet --platform linux/amd64`),
+      ...words(`--cidfile ${FILES}/id --pull never --quiet --platform linux/amd64`),
       ...words('--stop-signal USR1 --stop-timeout 3 --detach-keys ctrl-x --sig-proxy=false'),
-      ...words('--disable-content-trust --runtime io.containerd.runc.v2 --isolation default'),
+      ...words('--runtime io.containerd.runc.v2 --isolation default'),
     ],
     flags: {
       hostname: ['hostname', 'web.example'],
