@@ -52,6 +52,7 @@ import {
   CGROUP_PARENT,
   CLUSTER_LINKS,
   CONNECTIONS,
+  CONTAINERD_NAMESPACE,
   CONTEXTS,
   containerdSocket,
   EVENTS,
@@ -83,10 +84,12 @@ import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
+import { cdiDeviceNames } from './runtime/cdi.ts';
 import { containersParent, inContainersScope } from './runtime/containers-scope.ts';
 import { cgroupMounts } from './runtime/io/cgroup-files.ts';
 import { hostConfinement } from './runtime/io/confinement.ts';
 import { accepts, containerdCommand, waitReady } from './runtime/io/containerd-daemon.ts';
+import { readCdiSpecs } from './runtime/io/devices.ts';
 import { hostLimits } from './runtime/io/host.ts';
 import { linkToPort } from './runtime/io/port-link.ts';
 import { textOf } from './runtime/io/processes.ts';
@@ -332,6 +335,7 @@ async function main(): Promise<void> {
     host: await hostFacts({
       hostname: flags.hostname,
       stateDirectory: flags.stateDir,
+      containerd: { address: containerdSocket(flags), namespace: CONTAINERD_NAMESPACE },
       labels: Object.entries(flags.labels).map(([key, value]) => `${key}=${value}`),
       genericResources: flags.genericResources,
       registries: {
@@ -353,6 +357,7 @@ async function main(): Promise<void> {
     }),
     processes: processTable(),
     ownMetrics: () => processMetrics('shoald'),
+    cdiDevices: () => cdiDeviceNames(readCdiSpecs(log)),
     sessions,
     examine: (signal) =>
       examineHost(

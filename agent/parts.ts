@@ -26,6 +26,7 @@ import { publishHealth } from './events/container-events.ts';
 import { eventedRuntime } from './events/evented-runtime.ts';
 import { type EventBus, LocalEventBus } from './events/events.ts';
 import { networkEvent } from './events/network-events.ts';
+import { volumeEvent } from './events/volume-events.ts';
 import { FileTool } from './file-tool/io/file-tool.ts';
 import { ContainerFiles } from './files/container-files.ts';
 import { ContainerLayers } from './files/io/container-layers.ts';
@@ -95,6 +96,8 @@ export const IMAGES = token<ContainerdImages>('Images');
 export const TRUST = token<ImageTrust>('Trust');
 export const PACKAGES = token<ImagePackages>('Packages');
 const VOLUME_PLUGINS = token<VolumePlugins>('VolumePlugins');
+export const CONTAINERD_NAMESPACE = 'shoal';
+
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
@@ -144,6 +147,7 @@ container.register(VOLUMES, {
         clock: systemClock,
         random: systemRandom,
         plugins: c.resolve(VOLUME_PLUGINS),
+        onChange: (change) => c.resolve(EVENTS).publish(volumeEvent(change)),
       }),
   ),
 });
@@ -160,7 +164,10 @@ container.register(MOUNTED_VOLUMES, {
 container.register(CONTAINERD, {
   useFactory: once(
     (c) =>
-      new ContainerdClient({ address: containerdSocket(c.resolve(FLAGS)), namespace: 'shoal' }),
+      new ContainerdClient({
+        address: containerdSocket(c.resolve(FLAGS)),
+        namespace: CONTAINERD_NAMESPACE,
+      }),
   ),
 });
 container.register(IMAGES, {

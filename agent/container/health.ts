@@ -34,7 +34,7 @@ export function afterProbe(
   nowMs: number,
 ): { state: HealthState; verdict: Health | undefined } {
   if (probe.ok) {
-    const verdict = state.healthy ? undefined : { healthy: true, output: probe.output };
+    const verdict = state.healthy ? undefined : { healthy: true, output: probe.output.trim() };
     return { state: { ...state, healthy: true, unhealthy: false, failures: 0 }, verdict };
   }
   const failures = isStarting(state, check, nowMs) ? 0 : state.failures + 1;
@@ -43,7 +43,7 @@ export function afterProbe(
   }
   return {
     state: { ...state, healthy: false, unhealthy: true, failures },
-    verdict: { healthy: false, output: probe.output },
+    verdict: { healthy: false, output: probe.output.trim() },
   };
 }
 

@@ -45,7 +45,7 @@ export async function runInside(
     }
     const exitCode = await process.wait();
     if (late.signal.aborted) return { kind: 'late' };
-    return { kind: 'ended', exitCode, output: output.slice(0, outputBytes).trim() };
+    return { kind: 'ended', exitCode, output: output.slice(0, outputBytes) };
   } catch (error) {
     return late.signal.aborted ? { kind: 'late' } : { kind: 'failed', message: messageOf(error) };
   } finally {

@@ -59,6 +59,8 @@ export type EngineDeps = Readonly<{
   processes: ProcessTable;
   /** What this program itself takes. */
   ownMetrics: () => readonly Metric[];
+  /** Returns the names of the devices that this host's CDI files describe. */
+  cdiDevices: () => readonly string[];
   /** That clients have opened for their builds. */
   sessions: Sessions;
   /** Looks at this host for what is wrong with it. */

@@ -203,6 +203,9 @@ export interface ControlClient {
 
 /** What this host is, as `docker info` and `docker version` show it. Read once. */
 export type HostFacts = Readonly<{
+  /** Identifies this daemon, in a cluster or not, for as long as its state directory exists. */
+  id: string;
+  containerd: Readonly<{ address: string; namespace: string }>;
   hostname: string;
   kernelVersion: string;
   operatingSystem: string;

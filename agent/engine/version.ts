@@ -1,6 +1,6 @@
 import { type Call, HttpError } from './http.ts';
 
-const MAX_MINOR = 51;
+export const MAX_MINOR = 51;
 const MIN_MINOR = 24;
 export const API_VERSION = `1.${MAX_MINOR}`;
 export const MIN_API_VERSION = `1.${MIN_MINOR}`;

@@ -1,8 +1,10 @@
 import type { Caller } from '../../shared/access/caller.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Log } from '../../shared/log.ts';
+import { MODE_NETWORK_IDS } from '../network/bridge/definitions.ts';
 import type { ContainerConfig, Runtime } from '../runtime/types.ts';
 import type { EventBus, NewEvent } from './events.ts';
+import { networkEvent } from './network-events.ts';
 
 /** An event of a container in Docker's form: its image, name and labels go with it. */
 export function containerEvent(
@@ -45,6 +47,9 @@ export async function publishContainerLives(
   signal: AbortSignal,
 ): Promise<void> {
   for await (const event of runtime.events(signal)) {
+    if (event.kind === 'start' || event.kind === 'exit') {
+      for (const each of attachmentEvents(event.config, event.kind)) events.publish(each);
+    }
     if (event.kind === 'start' || event.kind === 'oom')
       events.publish(containerEvent(event.config, event.kind));
     if (event.kind !== 'exit') continue;
@@ -56,4 +61,29 @@ export async function publishContainerLives(
       }),
     );
   }
+}
+
+/** Returns the events of the volumes that a container uses, and of the network `host` or `none`, which needs no set-up. */
+function attachmentEvents(
+  { id, mounts, network }: ContainerConfig,
+  at: 'start' | 'exit',
+): NewEvent[] {
+  const isStart = at === 'start';
+  const events = mounts.flatMap((mount): NewEvent[] => {
+    if (mount.type !== 'volume') return [];
+    const details = {
+      destination: mount.target,
+      'read/write': String(!mount.readOnly),
+      propagation: '',
+    };
+    const attributes = { container: id, driver: mount.driver || 'local', ...(isStart && details) };
+    return [
+      { type: 'volume', action: isStart ? 'mount' : 'unmount', actorId: mount.name, attributes },
+    ];
+  });
+  const { mode } = network;
+  if (mode === 'netns') return events;
+  const named = { id: MODE_NETWORK_IDS[mode], name: mode, driver: mode === 'none' ? 'null' : mode };
+  const action = isStart ? 'connect' : 'disconnect';
+  return [...events, networkEvent({ action, network: named, containerId: id })];
 }

@@ -84,8 +84,8 @@ export function stamp(
 export function eventLine(event: EngineEvent): string {
   const hasShortForm = event.type === 'container' || event.type === 'image';
   const head = {
-    ...(hasShortForm && { status: event.action, id: event.actorId }),
-    ...(event.type === 'container' && { from: event.attributes.image ?? '' }),
+    ...(hasShortForm && { status: event.action, id: event.actorId || undefined }),
+    ...(event.type === 'container' && { from: event.attributes.image }),
     Type: event.type,
     Action: event.action,
     Actor: { ID: event.actorId, Attributes: event.attributes },

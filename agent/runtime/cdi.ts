@@ -166,3 +166,8 @@ function applied(spec: OciSpec, edits: CdiEdits, host: HostDevices): OciSpec {
     },
   };
 }
+
+/** Returns the qualified names of all devices, such as `nvidia.com/gpu=0`. */
+export function cdiDeviceNames(specs: readonly CdiSpec[]): string[] {
+  return specs.flatMap(({ kind, devices = [] }) => devices.map(({ name }) => `${kind}=${name}`));
+}

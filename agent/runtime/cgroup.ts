@@ -48,30 +48,28 @@ export function parseOomKills(text: string): number {
   return parseKeyed(text).get('oom_kill') ?? 0;
 }
 
-export type BlockBytes = Readonly<{ readBytes: number; writeBytes: number }>;
+/** One counter of one block device. */
+export type BlockCounter = Readonly<{ major: number; minor: number; op: string; value: number }>;
 
-/** v2 io.stat: `MAJ:MIN rbytes=N wbytes=N ...`. */
-export function parseIoStat(text: string): BlockBytes {
-  let readBytes = 0;
-  let writeBytes = 0;
-  for (const field of text.split(/\s+/)) {
-    const [key, value] = field.split('=');
-    if (key === 'rbytes') readBytes += Number(value);
-    if (key === 'wbytes') writeBytes += Number(value);
-  }
-  return { readBytes, writeBytes };
+/** Returns the byte counters of cgroup v2's io.stat, whose lines are `MAJ:MIN rbytes=N wbytes=N ...`. */
+export function parseIoStat(text: string): BlockCounter[] {
+  return [...text.matchAll(/^(\d+):(\d+) .*?rbytes=(\d+) wbytes=(\d+)/gm)].flatMap(
+    ([, major, minor, read, write]) => [
+      blockCounter(major, minor, 'read', read),
+      blockCounter(major, minor, 'write', write),
+    ],
+  );
 }
 
-/** v1 blkio.throttle.io_service_bytes: `MAJ:MIN Read N`. */
-export function parseServiceBytes(text: string): BlockBytes {
-  let readBytes = 0;
-  let writeBytes = 0;
-  for (const line of text.split('\n')) {
-    const [, operation, value] = line.split(' ');
-    if (operation === 'Read') readBytes += Number(value);
-    if (operation === 'Write') writeBytes += Number(value);
-  }
-  return { readBytes, writeBytes };
+/** Returns the counters of a blkio file of cgroup v1, whose lines are `MAJ:MIN Read N`. */
+export function parseBlkio(text: string): BlockCounter[] {
+  return [...text.matchAll(/^(\d+):(\d+) (\w+) (\d+)$/gm)].map(([, major, minor, op = '', value]) =>
+    blockCounter(major, minor, op, value),
+  );
+}
+
+function blockCounter(major: unknown, minor: unknown, op: string, value: unknown): BlockCounter {
+  return { major: Number(major), minor: Number(minor), op, value: Number(value) };
 }
 
 /** First line of /proc/stat: all CPU time of the machine in ns, and how many CPUs are online. */

@@ -59,8 +59,10 @@ export class Entry {
   }
 
   began(pid: number, startedAtMs: number, paused = false): void {
+    // As in Docker, inspect keeps showing when the previous run ended.
+    const { finishedAtMs } = this.life;
     this.life = { ...NEW_LIFE, startedAtMs };
-    this.state = { ...this.life, status: paused ? 'paused' : 'running', pid };
+    this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
     this.taskLeft = true;
     this.logsDone = false;
     this.removing = false; // that had failed

@@ -49,7 +49,8 @@ export class Execs {
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
       stdin: exec.attachStdin,
-      stdout: exec.attachStdout,
+      // The shim cannot create a terminal without a reader for its output.
+      stdout: exec.attachStdout || exec.tty,
       stderr: exec.attachStderr,
     };
     try {

@@ -329,7 +329,7 @@ export class ContainerdRuntime implements Runtime {
         if (!force) {
           throw new ShoalError(
             'failed-precondition',
-            `cannot remove container "/${entry.config.name}": container is running: stop the container before removing or force remove`,
+            `cannot remove container "${entry.config.name}": container is running: stop the container before removing or force remove`,
           );
         }
         await this.#killForGood(entry);

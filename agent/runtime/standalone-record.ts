@@ -1,4 +1,4 @@
-import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Healthcheck, LargeIntegers } from '../../shared/gen/shoal/v1/objects.ts';
 
 export const RESTART_POLICIES = ['no', 'always', 'unless-stopped', 'on-failure'] as const;
 
@@ -20,6 +20,8 @@ export type StandaloneRecord = Readonly<{
   config: DockerJson;
   hostConfig: DockerJson;
   networkingConfig: DockerJson;
+  /** The exact digits of those integers in `hostConfig` that exceed 53 bits. */
+  largeIntegers?: LargeIntegers;
   /** Its user took it off its last network. Its next start leads back to that of `HostConfig.NetworkMode`, as in Docker. */
   isOffNetworks?: boolean;
   healthcheck?: Healthcheck;

@@ -1,9 +1,9 @@
 import {
+  parseBlkio,
   parseIoStat,
   parseKeyed,
   parseNetDev,
   parseProcStat,
-  parseServiceBytes,
   parseSingle,
 } from './cgroup.ts';
 import type { ContainerStats } from './types.ts';
@@ -18,19 +18,24 @@ export const STATS_FILES: Readonly<Record<1 | 2, readonly StatsFile[]>> = {
     { name: 'usage', controller: 'cpuacct', file: 'cpuacct.usage' },
     { name: 'usageUser', controller: 'cpuacct', file: 'cpuacct.usage_user' },
     { name: 'usageKernel', controller: 'cpuacct', file: 'cpuacct.usage_sys' },
+    { name: 'usagePerCpu', controller: 'cpuacct', file: 'cpuacct.usage_percpu' },
     { name: 'cpu', controller: 'cpu', file: 'cpu.stat' },
     { name: 'memory', controller: 'memory', file: 'memory.usage_in_bytes' },
     { name: 'memoryLimit', controller: 'memory', file: 'memory.limit_in_bytes' },
     { name: 'memoryStat', controller: 'memory', file: 'memory.stat' },
+    { name: 'memoryPeak', controller: 'memory', file: 'memory.max_usage_in_bytes' },
+    { name: 'memoryFailures', controller: 'memory', file: 'memory.failcnt' },
     { name: 'pids', controller: 'pids', file: 'pids.current' },
     { name: 'pidsLimit', controller: 'pids', file: 'pids.max' },
     { name: 'io', controller: 'blkio', file: 'blkio.throttle.io_service_bytes' },
+    { name: 'ioRequests', controller: 'blkio', file: 'blkio.throttle.io_serviced' },
   ],
   2: [
     { name: 'cpu', controller: '', file: 'cpu.stat' },
     { name: 'memory', controller: '', file: 'memory.current' },
     { name: 'memoryLimit', controller: '', file: 'memory.max' },
     { name: 'memoryStat', controller: '', file: 'memory.stat' },
+    { name: 'memoryEvents', controller: '', file: 'memory.events' },
     { name: 'pids', controller: '', file: 'pids.current' },
     { name: 'pidsLimit', controller: '', file: 'pids.max' },
     { name: 'io', controller: '', file: 'io.stat' },
@@ -54,8 +59,10 @@ export function containerStats(
   const single = (name: string) => parseSingle(files[name] ?? '');
   const cpu = parseKeyed(files.cpu ?? '');
   const memoryStat = parseKeyed(files.memoryStat ?? '');
-  const io = version === 1 ? parseServiceBytes(files.io ?? '') : parseIoStat(files.io ?? '');
+  const io = version === 1 ? parseBlkio(files.io ?? '') : parseIoStat(files.io ?? '');
   const v1 = version === 1;
+  const bytes = (operation: string) =>
+    io.reduce((sum, { op, value }) => sum + (op.toLowerCase() === operation ? value : 0), 0);
   const usec = (name: string) => (cpu.get(name) ?? 0) * 1000;
   return {
     readAtMs,
@@ -72,8 +79,16 @@ export function containerStats(
     memoryLimitBytes: Math.min(single('memoryLimit') || machine.memoryBytes, machine.memoryBytes),
     pids: single('pids'),
     pidsLimit: single('pidsLimit'),
-    blockReadBytes: io.readBytes,
-    blockWriteBytes: io.writeBytes,
+    blockReadBytes: bytes('read'),
+    blockWriteBytes: bytes('write'),
+    cpuPerCoreNs: files.usagePerCpu?.match(/\d+/g)?.map(Number) ?? [],
+    memoryStat,
+    memoryPeakBytes: single('memoryPeak'),
+    memoryFailures: v1
+      ? single('memoryFailures')
+      : (parseKeyed(files.memoryEvents ?? '').get('oom') ?? 0),
+    blockBytes: io,
+    blockRequests: parseBlkio(files.ioRequests ?? ''),
     networks: parseNetDev(netDev),
     cgroupVersion: version,
   };

@@ -1,5 +1,6 @@
 import type { LogDriverName } from '../../shared/model/log-driver.ts';
 import type { Image } from '../image/types.ts';
+import type { BlockCounter } from './cgroup.ts';
 import type {
   BlockLimits,
   ContainerDevices,
@@ -363,6 +364,17 @@ export type ContainerStats = Readonly<{
   pidsLimit: number;
   blockReadBytes: number;
   blockWriteBytes: number;
+  /** Empty with cgroup v2. */
+  cpuPerCoreNs: readonly number[];
+  /** The counters of the cgroup's memory.stat. */
+  memoryStat: ReadonlyMap<string, number>;
+  /** 0 with cgroup v2. */
+  memoryPeakBytes: number;
+  /** Number of times that the memory limit was reached. */
+  memoryFailures: number;
+  blockBytes: readonly BlockCounter[];
+  /** Empty with cgroup v2. */
+  blockRequests: readonly BlockCounter[];
   networks: Readonly<
     Record<
       string,

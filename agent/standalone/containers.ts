@@ -259,7 +259,7 @@ export class StandaloneContainers {
   #refuseWhileUp(container: Container): void {
     const { config, state } = container;
     const refuse = (why: string) =>
-      new ShoalError('failed-precondition', `cannot remove container "/${config.name}": ${why}`);
+      new ShoalError('failed-precondition', `cannot remove container "${config.name}": ${why}`);
     const first = 'stop the container before removing or force remove';
     if (state.status === 'paused') {
       throw refuse('container is paused and must be unpaused first');

@@ -146,8 +146,10 @@ export class Lifecycle {
       life.holds += 1;
       try {
         await this.#quiet(life);
+        const wasUp = isUp(await this.#need(id));
         await this.#halt(id, options);
         await this.settle(id);
+        if (wasUp) this.#deps.events.publish(containerEvent(config, 'stop'));
       } finally {
         life.holds -= 1;
       }

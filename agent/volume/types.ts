@@ -14,6 +14,8 @@ export type Volume = Readonly<{
   anonymous: boolean;
 }>;
 
+export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;
+
 /**
  * Local volumes: directories that containers share and that outlive them. Errors are ShoalError:
  * `not-found` ("get x: no such volume", a plugin that is not here), `invalid-argument` (name, options), `unavailable` (a plugin),

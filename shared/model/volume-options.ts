@@ -11,8 +11,9 @@ const NEEDS: Readonly<Record<string, readonly string[]>> = {
   size: [],
 };
 
-/** Throws ShoalError `invalid-argument`, in Docker's words where it has some. */
-export function checkVolumeOptions(options: VolumeOptions): void {
+/** Throws ShoalError `invalid-argument`, with `prefix` before the message. */
+export function checkVolumeOptions(options: VolumeOptions, prefix = ''): void {
+  const invalid = (message: string) => new ShoalError('invalid-argument', prefix + message);
   for (const [name, value] of Object.entries(options)) {
     const needed = Object.hasOwn(NEEDS, name) ? NEEDS[name] : undefined;
     if (needed === undefined) throw invalid(`invalid option: "${name}"`);
@@ -26,8 +27,4 @@ export function checkVolumeOptions(options: VolumeOptions): void {
   if (type === 'cifs' && /^(cifs:|smb:)?\/\/[^/]*:\d+(\/|$)/.test(device)) {
     throw invalid("port not allowed in CIFS device URL, include 'port' in 'o='");
   }
-}
-
-function invalid(message: string): ShoalError {
-  return new ShoalError('invalid-argument', message);
 }

@@ -98,7 +98,7 @@ test.serial('containers are stopped, started, renamed, limited and removed as wi
     ...
     => 125
     $ docker rm one
-    ... cannot remove container "/one": container is running: stop the container before removing or force remove
+    ... cannot remove container "one": container is running: stop the container before removing or force remove
     => 1
     $ docker pause one; docker ps --format '{{.Names}} {{.Status}}'; docker unpause one
     one

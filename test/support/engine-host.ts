@@ -35,6 +35,7 @@ import type {
 import { eventedRuntime } from '../../agent/events/evented-runtime.ts';
 import { LocalEventBus } from '../../agent/events/events.ts';
 import { networkEvent } from '../../agent/events/network-events.ts';
+import { volumeEvent } from '../../agent/events/volume-events.ts';
 import { FileTool } from '../../agent/file-tool/io/file-tool.ts';
 import { ContainerFiles } from '../../agent/files/container-files.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
@@ -119,6 +120,8 @@ const FACTS: HostFacts = {
     CPUSet: true,
     PidsLimit: true,
   },
+  id: '0c4e6f52-7b1d-4a39-9d58-2f6a1e8b3c70',
+  containerd: { address: '/run/shoal/containerd.sock', namespace: 'shoal' },
   stateDirectory: '/var/lib/shoal',
   labels: ['rack=1'],
   genericResources: [{ kind: 'gpu', value: { $case: 'discrete', value: 2 } }],
@@ -231,6 +234,7 @@ export class EngineHost {
         mounter: kernelMounter(join(folder, 'mounts')),
         clock: systemClock,
         random: systemRandom,
+        onChange: (change) => this.events.publish(volumeEvent(change)),
       });
     const volumes = volumesIn('volumes');
     const farVolumes = volumesIn('far-volumes');
@@ -299,6 +303,7 @@ export class EngineHost {
       events: this.events,
       host: { ...FACTS, warnings: plainHostWarnings(tcpHosts) },
       processes: processTable(),
+      cdiDevices: () => ['nvidia.com/gpu=0'],
       ownMetrics: () => processMetrics('shoald'),
       sessions: new Sessions(systemClock),
       examine: async () => this.check,

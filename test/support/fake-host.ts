@@ -252,6 +252,18 @@ export class FakeRuntime implements Runtime {
       memoryLimitBytes: 100 << 20,
       pids: 3,
       pidsLimit: 100,
+      cpuPerCoreNs: [],
+      memoryStat: new Map([
+        ['inactive_file', 2 << 20],
+        ['total_inactive_file', 2 << 20],
+      ]),
+      memoryPeakBytes: 0,
+      memoryFailures: 0,
+      blockBytes: [
+        { major: 8, minor: 0, op: 'read', value: 1000 },
+        { major: 8, minor: 0, op: 'write', value: 2000 },
+      ],
+      blockRequests: [],
       blockReadBytes: 1000,
       blockWriteBytes: 2000,
       networks: {

@@ -1,7 +1,10 @@
 import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { arch, cpus, machine, release, totalmem } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { HostFacts } from '../types.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
@@ -11,6 +14,7 @@ export async function hostFacts(
   known: Pick<
     HostFacts,
     | 'hostname'
+    | 'containerd'
     | 'stateDirectory'
     | 'labels'
     | 'genericResources'
@@ -25,7 +29,8 @@ export async function hostFacts(
   > &
     Readonly<{ ociRuntime: string }>,
 ): Promise<HostFacts> {
-  const [osRelease, version] = await Promise.all([
+  const [id, osRelease, version] = await Promise.all([
+    engineId(known.stateDirectory),
     readFile('/etc/os-release', 'utf8').catch(() => ''),
     versionOf(known.ociRuntime),
   ]);
@@ -33,6 +38,7 @@ export async function hostFacts(
     new RegExp(`^${name}="?([^"\n]*)"?$`, 'm').exec(osRelease)?.[1] ?? '';
   return {
     ...known,
+    id,
     kernelVersion: release(),
     operatingSystem: field('PRETTY_NAME') || 'Linux',
     osVersion: field('VERSION_ID'),
@@ -42,6 +48,19 @@ export async function hostFacts(
     memoryBytes: totalmem(),
     ociRuntime: { name: known.ociRuntime, version },
   };
+}
+
+/** Returns the id in the state directory, and creates one at the first start. */
+async function engineId(stateDirectory: string): Promise<string> {
+  const path = join(stateDirectory, 'engine-id');
+  const stored = (await readFile(path, 'utf8').catch(() => '')).trim();
+  if (stored !== '') return stored;
+  const id = randomUUID();
+  // A full disk must not keep shoald from starting. The next start then tries again.
+  return replaceFile(path, `${id}\n`).then(
+    () => id,
+    () => id,
+  );
 }
 
 async function versionOf(program: string): Promise<string> {

@@ -1,14 +1,16 @@
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
 import type { HealthView } from '../../container/health-book.ts';
 import type { ImageConfig } from '../../image/types.ts';
-import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-record.ts';
-import type {
-  ContainerConfig,
-  ContainerEndpoint,
-  ContainerMount,
-  ContainerNetwork,
-  ContainerState,
-} from '../../runtime/types.ts';
+import type { ContainerConfig, ContainerState } from '../../runtime/types.ts';
+import type { Call } from '../http.ts';
+import type { HostFacts } from '../types.ts';
+import { MAX_MINOR } from '../version.ts';
+import { mountPointsJson, shownHostConfig } from './container-host-config.ts';
+import {
+  networkMode,
+  networkSettingsJson,
+  networksJson,
+  requestedMacAddress,
+} from './container-networks.ts';
 import { humanDuration } from './human.ts';
 import { healthcheckJson } from './image.ts';
 import { rfc3339 } from './meta.ts';
@@ -20,17 +22,6 @@ export type ShownContainer = Readonly<{
   state: Omit<ContainerState, 'status'> &
     Readonly<{ status: ContainerState['status'] | 'restarting' }>;
 }>;
-
-/** Docker's word for where a container's network comes from. */
-export function networkMode({ network, standalone }: ContainerConfig): string {
-  if (standalone !== undefined) return String(standalone.hostConfig.NetworkMode ?? 'default');
-  if (network.mode !== 'netns') return network.mode;
-  return network.endpoints[0]?.networkName ?? 'default';
-}
-
-export function endpointsOf(network: ContainerNetwork): readonly ContainerEndpoint[] {
-  return network.mode === 'netns' ? network.endpoints : [];
-}
 
 /** "Up 3 seconds (healthy)", "Exited (137) 2 minutes ago". */
 export function statusText(
@@ -60,6 +51,11 @@ function healthText(health: HealthView | undefined): string {
   return health.status === 'starting' ? ' (health: starting)' : ` (${health.status})`;
 }
 
+/** Returns the ports that the list shows and filters by. A container that is not running has none. */
+export function openPortsJson({ config, state }: ShownContainer, image: ImageConfig | undefined) {
+  return state.pid > 0 ? portsJson(config, reachablePorts(config, image)) : [];
+}
+
 /** One row of `GET /containers/json`. */
 export function containerSummaryJson(
   { config, state }: ShownContainer,
@@ -72,9 +68,11 @@ export function containerSummaryJson(
     Names: [`/${config.name}`],
     Image: config.image,
     ImageID: config.imageId,
-    Command: [...config.entrypoint, ...config.cmd].join(' '),
+    Command: [...config.entrypoint, ...config.cmd]
+      .map((word, i) => (i > 0 && word.includes(' ') ? `'${word}'` : word))
+      .join(' '),
     Created: Math.floor(config.createdAtMs / 1000),
-    Ports: state.pid > 0 ? portsJson(config, exposedBy(config, image)) : [],
+    Ports: openPortsJson({ config, state }, image),
     Labels: config.labels,
     State: state.status,
     Status: statusText(state, nowMs, health),
@@ -82,8 +80,8 @@ export function containerSummaryJson(
       NetworkMode: networkMode(config),
       ...(config.annotations && { Annotations: config.annotations }),
     },
-    NetworkSettings: { Networks: networksJson(config, state.pid > 0) },
-    Mounts: config.mounts.filter((mount) => mount.type !== 'tmpfs').map(mountPointJson),
+    NetworkSettings: { Networks: networksJson({ config, state }, MAX_MINOR) },
+    Mounts: mountPointsJson(config),
   };
 }
 
@@ -91,6 +89,12 @@ export function containerSummaryJson(
 function exposedBy({ standalone }: ContainerConfig, image: ImageConfig | undefined) {
   const own = standalone?.config.ExposedPorts;
   return own === undefined ? (image?.exposedPorts ?? []) : Object.keys(own ?? {});
+}
+
+/** Returns the exposed ports of a container that has a network of its own. */
+function reachablePorts(config: ContainerConfig, image: ImageConfig | undefined) {
+  const isOwn = config.network.mode === 'netns' && !networkMode(config).startsWith('container:');
+  return isOwn ? exposedBy(config, image) : [];
 }
 
 /** What inspect shows beside what a container is and does. */
@@ -101,18 +105,26 @@ export type ContainerFacts = Readonly<{
   execIds?: readonly string[];
   /** The program that makes this host's containers. */
   ociRuntime?: string;
+  cgroupVersion?: HostFacts['cgroupVersion'];
+  version?: Pick<Call, 'api' | 'hasVersion'>;
 }>;
 
 /** `GET /containers/{id}/json`. */
 export function containerJson(
   { config, state }: ShownContainer,
   image: ImageConfig | undefined,
-  { health, folder = '', execIds = [], ociRuntime = 'runc' }: ContainerFacts = {},
+  {
+    health,
+    folder = '',
+    execIds = [],
+    ociRuntime = 'runc',
+    cgroupVersion = 2,
+    version = { api: MAX_MINOR, hasVersion: true },
+  }: ContainerFacts = {},
 ) {
   const [path = '', ...args] = [...config.entrypoint, ...config.cmd];
-  const isUp = state.pid > 0;
-  const portMap = portMapJson(config, exposedBy(config, image));
-  const endpoint = endpointsOf(config.network).find(() => isUp);
+  const portMap = portMapJson(config, reachablePorts(config, image));
+  const macAddress = requestedMacAddress(config);
   const isRestarting = state.status === 'restarting';
   const file = (name: string) => folder && `${folder}/${name}`;
   return {
@@ -148,53 +160,28 @@ export function containerJson(
     ProcessLabel: '',
     AppArmorProfile: config.security?.apparmor ?? '',
     ExecIDs: execIds.length > 0 ? execIds : null,
-    HostConfig: config.standalone?.hostConfig ?? hostConfigJson(config, ociRuntime),
+    HostConfig: shownHostConfig(config, ociRuntime, cgroupVersion),
     GraphDriver: { Name: 'overlayfs', Data: null },
-    Mounts: config.mounts.filter((mount) => mount.type !== 'tmpfs').map(mountPointJson),
-    Config: config.standalone?.config ?? taskConfigJson(config, portMap, health),
-    NetworkSettings: {
-      Bridge: '',
-      SandboxID: isUp ? config.id : '',
-      SandboxKey: isUp && config.network.mode === 'netns' ? config.network.path : '',
-      Ports: isUp ? portMap : {},
-      HairpinMode: false,
-      LinkLocalIPv6Address: '',
-      LinkLocalIPv6PrefixLen: 0,
-      SecondaryIPAddresses: null,
-      SecondaryIPv6Addresses: null,
-      // Of the default bridge, for clients that know no other network.
-      ...defaultEndpointJson(endpoint?.networkName === DEFAULT_BRIDGE ? endpoint : undefined),
-      MacAddress: endpoint?.macAddress ?? '',
-      Networks: networksJson(config, isUp),
+    Mounts: mountPointsJson(config),
+    Config: {
+      // Docker omits the default signal. Requests without a version have always received it.
+      ...(!version.hasVersion && { StopSignal: config.stopSignal }),
+      ...(config.standalone?.config ?? taskConfigJson(config, image, health)),
+      ...(macAddress && { MacAddress: macAddress }),
     },
-  };
-}
-
-const DEFAULT_BRIDGE = 'bridge';
-
-function defaultEndpointJson(endpoint: ContainerEndpoint | undefined) {
-  return { EndpointID: endpoint?.endpointId ?? '', ...addressesJson(endpoint) };
-}
-
-function addressesJson(endpoint: ContainerEndpoint | undefined) {
-  const [address = '', prefix = '0'] = endpoint?.address.split('/') ?? [];
-  const [address6 = '', prefix6 = '0'] = endpoint?.address6?.split('/') ?? [];
-  return {
-    Gateway: endpoint?.gateway ?? '',
-    IPAddress: address,
-    IPPrefixLen: Number(prefix),
-    IPv6Gateway: endpoint?.gateway6 ?? '',
-    GlobalIPv6Address: address6,
-    GlobalIPv6PrefixLen: Number(prefix6),
+    NetworkSettings: networkSettingsJson({ config, state }, portMap, version.api),
   };
 }
 
 /** What the container of a task was asked to run. */
 function taskConfigJson(
   config: ContainerConfig,
-  portMap: ReturnType<typeof portMapJson>,
+  image: ImageConfig | undefined,
   health: HealthView | undefined,
 ) {
+  const portMap = portMapJson(config, exposedBy(config, image));
+  const isOfImage = (entry: string) => image?.env.includes(entry) ?? false;
+  const isDefaultSignal = ['', 'SIGTERM'].includes(config.stopSignal) && !image?.stopSignal;
   return {
     Hostname: config.hostname,
     Domainname: '',
@@ -208,7 +195,8 @@ function taskConfigJson(
     Tty: config.tty,
     OpenStdin: config.openStdin,
     StdinOnce: false,
-    Env: config.env,
+    // Docker lists the service's variables before those of the image.
+    Env: config.env.toSorted((a, b) => Number(isOfImage(a)) - Number(isOfImage(b))),
     Cmd: config.cmd.length > 0 ? config.cmd : null,
     ...(health && { Healthcheck: healthcheckJson(health.check) }),
     Image: config.image,
@@ -217,7 +205,7 @@ function taskConfigJson(
     Entrypoint: config.entrypoint.length > 0 ? config.entrypoint : null,
     OnBuild: null,
     Labels: config.labels,
-    ...(config.stopSignal !== '' && { StopSignal: config.stopSignal }),
+    ...(!isDefaultSignal && { StopSignal: config.stopSignal }),
     StopTimeout: Math.ceil(config.stopGraceMs / 1000),
   };
 }
@@ -232,190 +220,5 @@ function healthJson({ status, failingStreak, log }: HealthView) {
       ExitCode: probe.exitCode,
       Output: probe.output,
     })),
-  };
-}
-
-/** A container that does not run has no addresses, but the networks that it will get them on. */
-function networksJson(config: ContainerConfig, isUp: boolean) {
-  const { network, standalone } = config;
-  const asked = standalone && networksAsked(standalone, networkMode(config));
-  const request = (name: string, id = '') => endpointAsked(standalone?.networkingConfig, name, id);
-  if (network.mode !== 'netns') {
-    return { [network.mode]: endpointJson(config, undefined) };
-  }
-  const wired = isUp || asked === undefined ? network.endpoints : [];
-  return Object.fromEntries([
-    ...(isUp ? [] : (asked ?? [])).map((name) => {
-      // Compose makes a container anew that is on another network than the one of now.
-      const last = network.endpoints.find(({ networkName }) => networkName === name);
-      const shown = { ...endpointJson(config, undefined), NetworkID: last?.networkId ?? '' };
-      return [name, { ...shown, ...request(name) }];
-    }),
-    ...wired.map((endpoint) => {
-      const { networkName: name, networkId } = endpoint;
-      return [name, { ...endpointJson(config, endpoint), ...request(name, networkId) }];
-    }),
-  ]);
-}
-
-/** Addresses and names that a client chose, as it gave them; nothing of those that it left open. */
-function endpointAsked(networkingConfig: DockerJson | undefined, name: string, id: string) {
-  const all = networkingConfig?.EndpointsConfig as Record<string, AskedEndpoint> | undefined;
-  const { IPAMConfig, Links, Aliases, MacAddress, DriverOpts } = all?.[name] ?? all?.[id] ?? {};
-  const addresses = Object.entries(IPAMConfig ?? {}).filter(([, value]) => value?.length);
-  return {
-    ...(addresses.length > 0 && { IPAMConfig: Object.fromEntries(addresses) }),
-    ...(Links?.length && { Links }),
-    ...(Aliases?.length && { Aliases }),
-    ...(MacAddress && { MacAddress }),
-    ...(Object.keys(DriverOpts ?? {}).length > 0 && { DriverOpts }),
-  };
-}
-
-type AskedEndpoint = Readonly<{
-  IPAMConfig?: Readonly<Record<string, string | readonly string[]>> | null;
-  Links?: readonly string[] | null;
-  Aliases?: readonly string[] | null;
-  MacAddress?: string;
-  DriverOpts?: Readonly<Record<string, string>> | null;
-}>;
-
-/** Names of the networks that it was asked to be on; none in another container's namespace. */
-function networksAsked(
-  { networkingConfig, isOffNetworks }: StandaloneRecord,
-  mode: string,
-): string[] {
-  if (mode.startsWith('container:') || isOffNetworks) return [];
-  const named = Object.keys(networkingConfig.EndpointsConfig ?? {}).map((name) =>
-    name === 'default' ? DEFAULT_BRIDGE : name,
-  );
-  return named.length > 0 ? named : [mode];
-}
-
-function endpointJson(config: ContainerConfig, endpoint: ContainerEndpoint | undefined) {
-  const address = withoutPrefix(endpoint?.address ?? '');
-  const isTask = config.standalone === undefined;
-  const names = isTask ? [config.name, config.id.slice(0, 12)] : (endpoint?.dnsNames ?? null);
-  return {
-    IPAMConfig: endpoint === undefined || !isTask ? null : { IPv4Address: address },
-    Links: null,
-    Aliases: endpoint?.aliases.length === 0 ? null : (endpoint?.aliases ?? null),
-    MacAddress: endpoint?.macAddress ?? '',
-    DriverOpts: null,
-    GwPriority: 0,
-    NetworkID: endpoint?.networkId ?? '',
-    EndpointID: endpoint === undefined ? '' : (endpoint.endpointId ?? config.id),
-    ...addressesJson(endpoint),
-    DNSNames: endpoint === undefined ? null : names,
-  };
-}
-
-function mountPointJson(mount: ContainerMount) {
-  const common = { Type: mount.type, Destination: mount.target, RW: !mount.readOnly };
-  switch (mount.type) {
-    case 'bind':
-      return {
-        ...common,
-        Source: mount.source,
-        Mode: '',
-        Propagation: mount.propagation || 'rprivate',
-      };
-    case 'volume':
-      return {
-        ...common,
-        Name: mount.name,
-        Source: mount.source,
-        Driver: mount.driver || 'local',
-        Mode: 'z',
-        Propagation: '',
-      };
-    default:
-      return { ...common, Source: '', Mode: '', Propagation: '' };
-  }
-}
-
-function hostConfigMount(mount: ContainerMount) {
-  return {
-    Type: mount.type,
-    ...(mount.type === 'bind' && { Source: mount.source }),
-    ...(mount.type === 'volume' && { Source: mount.name }),
-    Target: mount.target,
-    ...(mount.readOnly && { ReadOnly: true }),
-    ...(mount.type === 'tmpfs' && {
-      TmpfsOptions: { SizeBytes: mount.sizeBytes, Mode: mount.mode },
-    }),
-  };
-}
-
-function securityOptions({ security = {} }: ContainerConfig): string[] | null {
-  const { noNewPrivileges, seccomp, apparmor, labels = [] } = security;
-  const options = [
-    ...(noNewPrivileges ? ['no-new-privileges'] : []),
-    ...(seccomp ? [`seccomp=${seccomp}`] : []),
-    ...(apparmor ? [`apparmor=${apparmor}`] : []),
-    ...labels.map((label) => `label=${label}`),
-  ];
-  return options.length > 0 ? options : null;
-}
-
-function hostConfigJson(config: ContainerConfig, ociRuntime: string) {
-  const { resources } = config;
-  return {
-    Binds: null,
-    ContainerIDFile: '',
-    LogConfig: {
-      Type: config.logDriver ?? 'json-file',
-      Config:
-        config.logDriver === 'none'
-          ? {}
-          : (config.logOptions ?? {
-              'max-size': String(config.logMaxBytes),
-              'max-file': String(config.logMaxFiles),
-            }),
-    },
-    NetworkMode: networkMode(config),
-    PortBindings: portMapJson(config, [], ''),
-    RestartPolicy: { Name: 'no', MaximumRetryCount: 0 },
-    AutoRemove: false,
-    VolumeDriver: '',
-    VolumesFrom: null,
-    ConsoleSize: [0, 0],
-    CapAdd: config.capabilityAdd.length > 0 ? config.capabilityAdd : null,
-    CapDrop: config.capabilityDrop.length > 0 ? config.capabilityDrop : null,
-    CgroupnsMode: 'host',
-    Dns: null,
-    DnsOptions: null,
-    DnsSearch: null,
-    ExtraHosts: null,
-    GroupAdd: config.groups.length > 0 ? config.groups : null,
-    IpcMode: 'private',
-    Cgroup: '',
-    Links: null,
-    OomScoreAdj: config.oomScoreAdj,
-    PidMode: '',
-    Privileged: false,
-    PublishAllPorts: false,
-    ReadonlyRootfs: config.readOnly,
-    SecurityOpt: securityOptions(config),
-    UTSMode: '',
-    UsernsMode: '',
-    ShmSize: 67_108_864,
-    Sysctls: config.sysctls,
-    Runtime: ociRuntime,
-    Isolation: '',
-    CpuShares: 0,
-    Memory: resources.memoryBytes,
-    NanoCpus: resources.nanoCpus,
-    CgroupParent: '',
-    MemoryReservation: resources.memoryReservationBytes,
-    MemorySwap: resources.memorySwapBytes ?? 0,
-    MemorySwappiness: resources.memorySwappiness ?? null,
-    OomKillDisable: null,
-    PidsLimit: resources.pids > 0 ? resources.pids : null,
-    Ulimits: config.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
-    Init: config.init,
-    Mounts: config.mounts.map(hostConfigMount),
-    MaskedPaths: null,
-    ReadonlyPaths: null,
   };
 }

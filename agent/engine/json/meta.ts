@@ -16,3 +16,8 @@ export function metaFields(object: { id: string; meta: Meta | undefined }) {
     UpdatedAt: rfc3339(object.meta?.updatedAtMs ?? 0),
   };
 }
+
+/** Returns null for an empty list, as Go encodes a slice that nothing was appended to. */
+export function orNull<T>(items: readonly T[]): readonly T[] | null {
+  return items.length > 0 ? items : null;
+}

@@ -14,7 +14,8 @@ import type { IpamConfig, Network, NetworkSpec } from '../../../shared/gen/shoal
 import { VXLAN_OPTION } from '../../../shared/model/network-options.ts';
 import type { LocalDriver } from '../../../shared/model/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../network/bridge/types.ts';
-import { rfc3339, ZERO_TIME } from './meta.ts';
+import type { Call } from '../http.ts';
+import { orNull, rfc3339, ZERO_TIME } from './meta.ts';
 
 const ipamConfig: Codec<IpamConfig> = struct<IpamConfig>({
   subnet: ['Subnet', sparse(text)],
@@ -23,7 +24,11 @@ const ipamConfig: Codec<IpamConfig> = struct<IpamConfig>({
   auxAddresses: ['AuxiliaryAddresses', sparse(textMap)],
 });
 
-type WireIpam = { driver: string; config: IpamConfig[] };
+type WireIpam = {
+  driver: string;
+  config: IpamConfig[];
+  options: Record<string, string> | undefined;
+};
 
 /** The body of `POST /networks/create`, for a network of the cluster or of this host. */
 export type NetworkRequest = Omit<NetworkSpec, 'ipam' | 'configFrom'> & {
@@ -50,9 +55,11 @@ export const networkRequest: Codec<NetworkRequest> = struct<NetworkRequest>({
   ipam: [
     'IPAM',
     maybe(
-      struct<WireIpam>({ driver: ['Driver', text], config: ['Config', list(ipamConfig)] }, [
-        'Options',
-      ]),
+      struct<WireIpam>({
+        driver: ['Driver', text],
+        config: ['Config', list(ipamConfig)],
+        options: ['Options', maybe(textMap)],
+      }),
     ),
   ],
 });
@@ -80,6 +87,8 @@ export function hostNetworkSpec(
     internal,
     ipv6,
     pools: addressesOf(request),
+    ...(request.attachable && { attachable: true }),
+    ...(request.ipam?.options && { hasIpamOptions: true }),
     ...configOf(request),
   };
 }
@@ -113,6 +122,8 @@ function addressesOf({ ipv4, ipam }: NetworkRequest): IpamConfig[] {
   if (ipam !== undefined && ipam.driver !== '' && ipam.driver !== 'default') {
     throw fieldNotSupported(`IPAM.Driver "${ipam.driver}"`);
   }
+  const [option] = Object.entries(ipam?.options ?? {}).find(([, value]) => value !== '') ?? [];
+  if (option !== undefined) throw fieldNotSupported(`IPAM.Options.${option}`);
   return ipam?.config ?? [];
 }
 
@@ -212,8 +223,14 @@ function allocatedOptions({ spec, vni }: Network): Record<string, string> {
 export function hostNetworkJson(
   network: HostNetwork,
   members: readonly NetworkMember[],
+  { hasVersion }: Pick<Call, 'hasVersion'>,
   scope: 'local' | 'swarm' = 'local',
 ) {
+  // Docker returns the pools as they were requested, and Terraform replaces a network whose pools differ.
+  // Requests without a version have always received the gateway.
+  const pools = network.pools.map((pool) =>
+    ipamConfig.encode(pool.isGatewayChosen && hasVersion ? { ...pool, gateway: '' } : pool),
+  );
   return {
     Name: network.name,
     Id: scope === 'swarm' ? network.name : network.id,
@@ -224,11 +241,11 @@ export function hostNetworkJson(
     EnableIPv6: network.ipv6,
     IPAM: {
       Driver: 'default',
-      Options: null,
-      Config: network.pools.map((pool) => ipamConfig.encode(pool)),
+      Options: network.hasIpamOptions ? {} : null,
+      Config: network.configOnly ? pools : orNull(pools),
     },
     Internal: network.internal,
-    Attachable: false,
+    Attachable: network.attachable ?? false,
     Ingress: false,
     ConfigFrom: { Network: network.configFrom ?? '' },
     ConfigOnly: network.configOnly ?? false,

@@ -1,3 +1,4 @@
+import { exactInteger } from '../../../shared/json-integers.ts';
 import type { ContainerConfig, ContainerStats } from '../../runtime/types.ts';
 import { ZERO_TIME } from './meta.ts';
 
@@ -50,6 +51,7 @@ function at(stats: ContainerStats | undefined): string {
 function cpuJson(stats: ContainerStats | undefined) {
   const usage = {
     total_usage: stats?.cpuTotalNs ?? 0,
+    ...(stats?.cpuPerCoreNs.length && { percpu_usage: stats.cpuPerCoreNs }),
     usage_in_kernelmode: stats?.cpuKernelNs ?? 0,
     usage_in_usermode: stats?.cpuUserNs ?? 0,
   };
@@ -67,33 +69,74 @@ function cpuJson(stats: ContainerStats | undefined) {
   };
 }
 
-/** The page cache that the kernel can take back has a name of its own in each cgroup version. */
+const V1_COUNTERS = [
+  ...['cache', 'rss', 'rss_huge', 'mapped_file', 'dirty', 'writeback', 'pgpgin', 'pgpgout'],
+  ...[
+    'pgfault',
+    'pgmajfault',
+    'inactive_anon',
+    'active_anon',
+    'inactive_file',
+    'active_file',
+    'unevictable',
+  ],
+];
+/** The counters of memory.stat that Docker returns, by cgroup version. A counter that the kernel lacks is 0. */
+const MEMORY_COUNTERS = {
+  1: [
+    ...V1_COUNTERS.flatMap((name) => [name, `total_${name}`]),
+    ...['hierarchical_memory_limit', 'hierarchical_memsw_limit'],
+  ],
+  2: [
+    ...['anon', 'file', 'kernel_stack', 'slab', 'sock', 'shmem', 'file_mapped', 'file_dirty'],
+    ...[
+      'file_writeback',
+      'anon_thp',
+      'inactive_anon',
+      'active_anon',
+      'inactive_file',
+      'active_file',
+    ],
+    ...['unevictable', 'slab_reclaimable', 'slab_unreclaimable', 'pgfault', 'pgmajfault'],
+    ...[
+      'workingset_refault',
+      'workingset_activate',
+      'workingset_nodereclaim',
+      'pgrefill',
+      'pgscan',
+    ],
+    ...['pgsteal', 'pgactivate', 'pgdeactivate', 'pglazyfree', 'pglazyfreed'],
+    ...['thp_fault_alloc', 'thp_collapse_alloc'],
+  ],
+};
+
 function memoryJson(stats: ContainerStats | undefined) {
   if (stats === undefined) return {};
-  const cacheName = stats.cgroupVersion === 2 ? 'inactive_file' : 'total_inactive_file';
+  const counters = MEMORY_COUNTERS[stats.cgroupVersion].map((name) => {
+    const value = stats.memoryStat.get(name) ?? 0;
+    // "No limit" is 2^63 less one page. JavaScript would print it with rounded digits.
+    return [name, Number.isSafeInteger(value) ? value : exactInteger(String(BigInt(value)))];
+  });
   return {
     usage: stats.memoryUsageBytes,
-    stats: { [cacheName]: stats.memoryInactiveFileBytes },
+    ...(stats.memoryPeakBytes > 0 && { max_usage: stats.memoryPeakBytes }),
+    stats: Object.fromEntries(counters),
+    ...(stats.memoryFailures > 0 && { failcnt: stats.memoryFailures }),
     limit: stats.memoryLimitBytes,
   };
 }
 
+/** Docker returns a list without counters as empty with cgroup v1, and as null otherwise. */
 function blockJson(stats: ContainerStats | undefined) {
-  const io_service_bytes_recursive =
-    stats === undefined
-      ? null
-      : [
-          { major: 0, minor: 0, op: 'read', value: stats.blockReadBytes },
-          { major: 0, minor: 0, op: 'write', value: stats.blockWriteBytes },
-        ];
+  const none = stats?.cgroupVersion === 1 ? [] : null;
   return {
-    io_service_bytes_recursive,
-    io_serviced_recursive: null,
-    io_queue_recursive: null,
-    io_service_time_recursive: null,
-    io_wait_time_recursive: null,
-    io_merged_recursive: null,
-    io_time_recursive: null,
-    sectors_recursive: null,
+    io_service_bytes_recursive: stats?.blockBytes.length ? stats.blockBytes : none,
+    io_serviced_recursive: stats?.blockRequests.length ? stats.blockRequests : none,
+    io_queue_recursive: none,
+    io_service_time_recursive: none,
+    io_wait_time_recursive: none,
+    io_merged_recursive: none,
+    io_time_recursive: none,
+    sectors_recursive: none,
   };
 }

@@ -1,5 +1,6 @@
 import { buildkitRoutes } from '../buildkit/routes.ts';
 import type { EngineDeps } from '../deps.ts';
+import { ExecTable } from '../exec-table.ts';
 import type { Route } from '../router.ts';
 import { archiveRoutes } from './archive.ts';
 import { attachRoutes } from './attach.ts';
@@ -35,6 +36,7 @@ import { volumeRoutes } from './volumes.ts';
 
 /** The whole API. */
 export function engineRoutes(deps: EngineDeps): Route[] {
+  const execs = new ExecTable(deps.random);
   return [
     ...systemRoutes(deps),
     ...metricsRoutes(deps),
@@ -51,14 +53,14 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...networkRoutes(deps),
     ...networkMemberRoutes(deps),
     ...logRoutes(deps),
-    ...containerRoutes(deps),
+    ...containerRoutes(deps, execs),
     ...containerLifeRoutes(deps),
     ...archiveRoutes(deps),
     ...changeRoutes(deps),
     ...exportRoutes(deps),
     ...commitRoutes(deps),
     ...statsRoutes(deps),
-    ...execRoutes(deps),
+    ...execRoutes(deps, execs),
     ...attachRoutes(deps),
     ...portRoutes(deps),
     ...buildRoutes(deps),

@@ -1,4 +1,3 @@
-import { int32, struct } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { frame } from '../../../shared/stream-frames.ts';
 import { containerEvent, doneBy } from '../../events/container-events.ts';
@@ -16,6 +15,7 @@ import {
   type Reply,
 } from '../http.ts';
 import type { Route } from '../router.ts';
+import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 import { containerChunks } from './logs.ts';
 
@@ -124,16 +124,11 @@ async function type(
   else leaving.abort();
 }
 
-const size = struct<{ height: number; width: number }>({
-  height: ['h', int32],
-  width: ['w', int32],
-});
-
-/** Docker refuses it before the start. The size is kept for it instead: the terminal then begins with it. */
+/** Docker also refuses a resize before the first start. Shoal keeps that size, so that the terminal begins with it. */
 async function resize(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { config } = await findContainer(deps.runtime, call.params.id ?? '');
-  const query = { h: Number(call.query.get('h')), w: Number(call.query.get('w')) };
-  const { width, height } = size.decode(query, 'query');
+  const { config, state } = await findContainer(deps.runtime, call.params.id ?? '');
+  if (state.status === 'exited') throw new HttpError(409, `container ${config.id} is not running`);
+  const { width, height } = terminalSize(call.query);
   if (width > 0 && height > 0) {
     await deps.runtime.resize(config.id, width, height);
     const size = { height: String(height), width: String(width) };

@@ -40,3 +40,12 @@ export async function withDeadline<T>(
     controller.abort();
   }
 }
+
+/** Returns the parameters `h` and `w` of a resize. Throws HttpError 400. */
+export function terminalSize(query: URLSearchParams): { width: number; height: number } {
+  const read = (name: string, raw: string | null) => {
+    if (/^\d{0,9}$/.test(raw ?? '')) return Number(raw);
+    throw new HttpError(400, `invalid resize ${name} "${raw}": invalid syntax`);
+  };
+  return { height: read('height', query.get('h')), width: read('width', query.get('w')) };
+}

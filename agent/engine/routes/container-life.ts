@@ -2,6 +2,7 @@ import { SIGKILL, signalNumber } from '../../../shared/model/signal.ts';
 import { refuseTask } from '../../standalone/containers.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
+import { orNull } from '../json/meta.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
@@ -63,7 +64,8 @@ export function containerLifeRoutes(deps: EngineDeps): Route[] {
       'POST /containers/{id}/update',
       async (call) => {
         const { config } = await find(call);
-        return json({ Warnings: await deps.standalone.update(config.id, await call.json()) });
+        const warnings = await deps.standalone.update(config.id, await call.json());
+        return json({ Warnings: orNull(warnings) });
       },
     ],
     [
@@ -99,7 +101,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function kill(deps: EngineDeps, call: Call): Promise<Reply> {
-  const signal = signalAsked(call) ?? SIGKILL;
+  const signal = signalAsked(call, `cannot kill container: ${call.params.id}: `) ?? SIGKILL;
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
   if (await deps.lifecycle.kill(config.id, signal)) return empty(204);
   throw new HttpError(
@@ -116,9 +118,10 @@ function stopOptions(call: Call) {
   return { signal, ...(graceMs !== undefined && { graceMs }) };
 }
 
-function signalAsked(call: Call): number | undefined {
+function signalAsked(call: Call, errorPrefix = ''): number | undefined {
   const word = call.query.get('signal') ?? '';
   const signal = word === '' ? undefined : signalNumber(word);
-  if (word !== '' && signal === undefined) throw new HttpError(400, `invalid signal: ${word}`);
+  if (word !== '' && signal === undefined)
+    throw new HttpError(400, `${errorPrefix}invalid signal: ${word}`);
   return signal;
 }

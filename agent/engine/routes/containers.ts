@@ -4,16 +4,17 @@ import { isUp } from '../../standalone/lifecycle.ts';
 import { containerSizes } from '../container-sizes.ts';
 import { checkCondition, untilCondition } from '../container-wait.ts';
 import type { EngineDeps } from '../deps.ts';
+import type { ExecTable } from '../exec-table.ts';
 import { anyOf, booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';
 import {
   containerJson,
   containerSummaryJson,
-  endpointsOf,
-  networkMode,
+  openPortsJson,
   type ShownContainer,
 } from '../json/container.ts';
-import { portMatcher, portsJson } from '../json/ports.ts';
+import { endpointsOf, networkMode } from '../json/container-networks.ts';
+import { portMatcher } from '../json/ports.ts';
 import { checkPsArgs, hasOwnColumns, psJson, topJson } from '../json/top.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
@@ -39,10 +40,10 @@ const CONTAINER_FILTERS = [
 const STATES = ['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead'];
 const HEALTH_STATES = ['none', 'starting', 'healthy', 'unhealthy'];
 
-export function containerRoutes(deps: EngineDeps): Route[] {
+export function containerRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
   return [
     ['GET /containers/json', (call) => list(deps, call)],
-    ['GET /containers/{id}/json', (call) => inspect(deps, call)],
+    ['GET /containers/{id}/json', (call) => inspect(deps, execs, call)],
     ['GET /containers/{id}/top', (call) => top(deps, call)],
     ['POST /containers/{id}/wait', (call) => wait(deps, call)],
   ];
@@ -57,6 +58,8 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
     .filter(({ config }) => !deps.standalone.isHalfMade(config.id))
     .map((one) => shown(deps, one));
   const limit = Number(call.query.get('limit') ?? '0');
+  if (!Number.isInteger(limit))
+    throw new HttpError(400, 'invalid value for "limit": use a whole number');
   // Asking for the last ones or for a status shows containers that have ended, too.
   const all =
     isTrue(call.query.get('all')) || limit > 0 || filters.has('status') || filters.has('exited');
@@ -74,13 +77,12 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const since = bound('since');
   const portsMatch = portMatcher(filters);
   const images = new Map((await deps.images.list()).map((image) => [image.id, image]));
-  const exposedBy = (imageId: string) => images.get(imageId)?.config.exposedPorts ?? [];
   const wanted = everything
     .filter(
       (one) =>
         (all || UP.includes(one.state.status)) &&
         matches(filters, one, images, deps.health.of(one.config.id)?.status) &&
-        portsMatch(portsJson(one.config, exposedBy(one.config.imageId))) &&
+        portsMatch(openPortsJson(one, images.get(one.config.imageId)?.config)) &&
         (before === undefined || one.config.createdAtMs < before) &&
         (since === undefined || one.config.createdAtMs > since),
     )
@@ -166,7 +168,7 @@ function nameMatches(pattern: string, name: string): boolean {
   }
 }
 
-async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   // The image may have been removed by force: its part is left out then.
   const image = await deps.images.get(container.config.imageId).catch(() => undefined);
@@ -174,7 +176,10 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
     ...containerJson(shown(deps, container), image?.config, {
       health: deps.health.of(container.config.id),
       folder: deps.runtime.folderOf(container.config.id),
+      execIds: container.state.pid > 0 ? execs.unfinished(container.config.id) : [],
       ociRuntime: deps.host.ociRuntime.name,
+      cgroupVersion: deps.host.cgroupVersion,
+      version: call,
     }),
     ...(isTrue(call.query.get('size')) &&
       (await containerSizes(deps.runtime, container, image?.sizeBytes))),

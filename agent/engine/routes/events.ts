@@ -10,7 +10,7 @@ import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../fil
 import { type Call, HttpError, type Reply } from '../http.ts';
 import { usesHosts } from '../rights.ts';
 import type { Route } from '../router.ts';
-import { parseTime } from '../times.ts';
+import { isInRange, type TimeRange, timeRange } from '../times.ts';
 import type { WatchedKind, WatchStart } from '../types.ts';
 
 const EVENT_FILTERS = [
@@ -56,19 +56,23 @@ function events(deps: EngineDeps, call: Call): Reply {
     // Docker would say nothing, for ever.
     if (bad !== undefined) throw new HttpError(400, `invalid filter '${name}=[${bad}]'`);
   }
-  const nowMs = deps.clock.now();
-  const sinceMs = parseTime('since', call.query.get('since'), nowMs);
-  const untilMs = parseTime('until', call.query.get('until'), nowMs);
+  const range = timeRange(call.query, deps.clock.now());
+  const [sinceMs, untilMs] = [range.sinceNs, range.untilNs].map((ns) =>
+    ns === undefined ? undefined : Number(ns / 1000n) / 1000,
+  );
   if (sinceMs !== undefined && untilMs !== undefined && untilMs < sinceMs) {
     throw new HttpError(400, '"until" is earlier than "since"');
   }
-  const chunks = eventStream(deps, { caller: call.caller, filters, sinceMs, untilMs }, call.signal);
+  const query = { caller: call.caller, filters, range, sinceMs, untilMs };
+  const chunks = eventStream(deps, query, call.signal);
   return { kind: 'stream', status: 200, contentType: 'application/json', chunks };
 }
 
 type Query = Readonly<{
   caller: Caller;
   filters: Filters;
+  range: TimeRange;
+  /** The same bounds, for timers and for the manager. */
   sinceMs: number | undefined;
   untilMs: number | undefined;
 }>;
@@ -80,7 +84,6 @@ function eventStream(
   clientSignal: AbortSignal,
 ): AsyncIterable<string> {
   const { clock, events } = deps;
-  const { sinceMs = Number.POSITIVE_INFINITY, untilMs = Number.POSITIVE_INFINITY } = query;
   const stop = new AbortController();
   const signal = AbortSignal.any([clientSignal, stop.signal]);
   const channel = new Channel<EngineEvent>(QUEUED_EVENTS, signal);
@@ -90,7 +93,7 @@ function eventStream(
     try {
       const past = query.sinceMs === undefined ? [] : [...own, ...(await inTime(cluster))];
       for (const event of past.sort((a, b) => (a.atNs < b.atNs ? -1 : 1))) {
-        const isWanted = event.atMs >= sinceMs && event.atMs <= untilMs;
+        const isWanted = isInRange(event.atNs, query.range);
         if (isWanted && matches(event, query.filters)) yield eventLine(event);
       }
       for await (const event of channel) {

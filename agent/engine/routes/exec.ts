@@ -3,7 +3,6 @@ import { sleep } from '../../../shared/clock.ts';
 import {
   type Codec,
   flag,
-  int32,
   list,
   maybe,
   struct,
@@ -20,7 +19,7 @@ import { startFailureCode } from '../../runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../runtime/types.ts';
 import type { EngineDeps } from '../deps.ts';
 import { detachKeys as detachKeysOf, typeInto } from '../detach-keys.ts';
-import { type Exec, ExecTable } from '../exec-table.ts';
+import type { Exec, ExecTable } from '../exec-table.ts';
 import {
   type Call,
   type Duplex,
@@ -33,6 +32,7 @@ import {
   type Reply,
 } from '../http.ts';
 import type { Route } from '../router.ts';
+import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 
 /** Docker's for a process that could not be started, whatever else the reason. */
@@ -75,8 +75,7 @@ const execStart = struct<StartOptions>({
   hangsUp: ['HangUp', flag],
 });
 
-export function execRoutes(deps: EngineDeps): Route[] {
-  const execs = new ExecTable(deps.random);
+export function execRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
   return [
     ['POST /containers/{id}/exec', (call) => create(deps, execs, call)],
     ['POST /exec/{id}/start', async (call) => start(deps, execs, call, await startOptions(call))],
@@ -88,27 +87,35 @@ export function execRoutes(deps: EngineDeps): Route[] {
     ],
     ['POST /exec/{id}/resize', (call) => resize(execs, call)],
     ['POST /exec/{id}/kill', (call) => kill(execs, call)],
-    ['GET /exec/{id}/json', ({ params }) => json(execJson(execs.get(params.id ?? '')))],
+    ['GET /exec/{id}/json', (call) => inspect(deps, execs, call)],
   ];
 }
 
 async function create(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
   const { detachKeys, size, ...config } = execCreate.decode(await call.json(), '');
-  if (config.cmd.length === 0) throw new HttpError(400, 'no exec command specified');
+  if (config.cmd.length === 0) throw new HttpError(400, 'No exec command specified');
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   refuseUnlessRunning(container);
   detachKeysOf(detachKeys, config.tty);
   const exec = execs.add(container.config.id, config, detachKeys);
   exec.size = size;
-  const action = `exec_create: ${config.cmd.join(' ')}`;
+  const action = `exec_create: ${commandLine(config)}`;
   const facts = { execID: exec.id, ...doneBy(call.caller) };
   deps.events.publish(containerEvent(container.config, action, facts));
   return json({ Id: exec.id }, 201);
 }
 
+/** Returns the command as events show it. Docker puts a space after the program even if it has no arguments. */
+function commandLine({ cmd: [program, ...args] }: ExecConfig): string {
+  return `${program} ${args.join(' ')}`;
+}
+
 function refuseUnlessRunning({ config, state }: Awaited<ReturnType<typeof findContainer>>): void {
   if (state.status === 'paused') {
-    throw new HttpError(409, `container ${config.id} is paused, unpause the container before exec`);
+    throw new HttpError(
+      409,
+      `Container ${config.name} is paused, unpause the container before exec`,
+    );
   }
   if (state.status !== 'running') {
     throw new HttpError(409, `container ${config.id} is not running`);
@@ -138,14 +145,25 @@ async function start(
   options: StartOptions,
 ): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
-  if (exec.state !== 'created') {
-    throw new HttpError(409, `exec instance ${exec.id} has been started already`);
-  }
   const container = await findContainer(deps.runtime, exec.containerId);
   refuseUnlessRunning(container);
+  // The start's Tty decides, even if the process has a terminal. dockerd does the same, and docker-py relies on it.
+  const isFramed = !options.tty;
+  const contentType = isFramed && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM;
+  if (exec.state !== 'created') {
+    const reason = `exec command ${exec.id} ${exec.state === 'ended' ? 'has already run' : 'is already running'}`;
+    if (options.detach) throw new HttpError(409, reason);
+    // `compose watch` starts its execs twice, and fails on an error status. Docker reports the error in the stream.
+    const line = new TextEncoder().encode(`${reason}\r\n`);
+    return {
+      kind: 'hijack',
+      contentType,
+      run: (duplex) => duplex.write(isFramed ? frame(1, line) : line),
+    };
+  }
   exec.state = 'starting';
   exec.size = options.size ?? exec.size;
-  const action = `exec_start: ${exec.config.cmd.join(' ')}`;
+  const action = `exec_start: ${commandLine(exec.config)}`;
   deps.events.publish(containerEvent(container.config, action, { execID: exec.id }));
   const ended = () =>
     deps.events.publish(
@@ -164,11 +182,9 @@ async function start(
       .finally(ended);
     return empty(200);
   }
-  // As the start says it, also where the process has a terminal: so dockerd does, and docker-py reads frames.
-  const isFramed = !options.tty;
   return {
     kind: 'hijack',
-    contentType: isFramed && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM,
+    contentType,
     run: (duplex) => {
       const gone = options.hangsUp && exec.config.tty ? call.signal : undefined;
       return converse(deps, exec, duplex, { isFramed, gone }, ended);
@@ -305,28 +321,27 @@ async function kill(execs: ExecTable, call: Call): Promise<Reply> {
   return empty(204);
 }
 
-const size = struct<{ height: number; width: number }>({
-  height: ['h', int32],
-  width: ['w', int32],
-});
-
 async function resize(execs: ExecTable, call: Call): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
-  const wanted = size.decode(
-    { h: Number(call.query.get('h')), w: Number(call.query.get('w')) },
-    'query',
-  );
+  const wanted = terminalSize(call.query);
   exec.size = wanted;
   // The CLI sends the size beside the start: what comes too early is kept for it.
   if (exec.state === 'running') await exec.process?.resize(wanted.width, wanted.height);
   return empty(200);
 }
 
+async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
+  const exec = execs.get(call.params.id ?? '');
+  if ((await deps.runtime.get(exec.containerId)) !== undefined) return json(execJson(exec));
+  throw new HttpError(404, `No such exec instance: ${exec.id}`);
+}
+
 function execJson(exec: Exec) {
   const [entrypoint = '', ...args] = exec.config.cmd;
   return {
     ID: exec.id,
-    Running: exec.state === 'running',
+    // Clients poll from the moment that the start is answered, and take false to mean that the process has exited.
+    Running: exec.state === 'starting' || exec.state === 'running',
     ExitCode: exec.exitCode ?? null,
     ProcessConfig: {
       tty: exec.config.tty,
@@ -338,9 +353,12 @@ function execJson(exec: Exec) {
     OpenStdin: exec.config.attachStdin,
     OpenStderr: exec.config.attachStderr,
     OpenStdout: exec.config.attachStdout,
-    CanRemove: exec.state === 'ended',
+    CanRemove: false,
     ContainerID: exec.containerId,
-    DetachKeys: exec.detachKeys,
+    DetachKeys:
+      exec.detachKeys === ''
+        ? ''
+        : Buffer.from(detachKeysOf(exec.detachKeys, true)).toString('base64'),
     Pid: exec.process?.pid ?? 0,
   };
 }

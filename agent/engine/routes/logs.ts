@@ -15,7 +15,7 @@ import {
 } from '../http.ts';
 import { LineJoiner } from '../log-lines.ts';
 import type { Route } from '../router.ts';
-import { parseTime } from '../times.ts';
+import { isInRange, nanoseconds, type TimeRange, timeRange } from '../times.ts';
 import { findContainer } from './find-container.ts';
 
 export function logRoutes(deps: EngineDeps): Route[] {
@@ -26,7 +26,7 @@ export function logRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-type LogOptions = LogQuery & Readonly<{ timestamps: boolean; details: boolean }>;
+type LogOptions = LogQuery & Readonly<{ timestamps: boolean; details: boolean; range: TimeRange }>;
 
 function optionsOf(call: Call, nowMs: number): LogOptions {
   const flag = (name: string) => isTrue(call.query.get(name));
@@ -36,16 +36,32 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
     throw new HttpError(400, 'Bad parameters: you must choose at least one stream');
   }
   const tail = call.query.get('tail') ?? 'all';
+  const range = timeRange(call.query, nowMs);
   return {
     stdout,
     stderr,
     follow: flag('follow'),
     tail: /^\d+$/.test(tail) ? Number(tail) : -1, // words that are no number mean all, as in Docker
-    sinceMs: parseTime('since', call.query.get('since'), nowMs) ?? 0,
-    untilMs: parseTime('until', call.query.get('until'), nowMs) ?? 0,
+    // Readers compare milliseconds, so their bounds are rounded outward. `within` applies the exact ones.
+    sinceMs: Number((range.sinceNs ?? 0n) / 1_000_000n),
+    untilMs: range.untilNs === undefined ? 0 : Number(range.untilNs / 1_000_000n) + 1,
+    range,
     timestamps: flag('timestamps'),
     details: flag('details'),
   };
+}
+
+/** Drops the lines outside the range. */
+function within<T extends Readonly<{ at: string }>>(
+  batches: AsyncIterable<readonly T[]>,
+  range: TimeRange,
+): AsyncIterable<readonly T[]> {
+  if (range.sinceNs === undefined && range.untilNs === undefined) return batches;
+  return (async function* () {
+    for await (const batch of batches) {
+      yield batch.filter(({ at }) => isInRange(nanoseconds(at), range));
+    }
+  })();
 }
 
 function answer(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Reply {
@@ -57,7 +73,7 @@ async function containerLogs(deps: EngineDeps, call: Call): Promise<Reply> {
   const options = optionsOf(call, deps.clock.now());
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
   const details = options.details ? `${detailsOf(config, deps.host.hostname)} ` : '';
-  const lines = deps.runtime.logs(config.id, options, call.signal);
+  const lines = within(deps.runtime.logs(config.id, options, call.signal), options.range);
   const chunks = containerChunks(lines, { ...options, details }, config.tty, call.signal);
   return answer(call, config.tty, chunks);
 }
@@ -120,7 +136,9 @@ async function clusterLogs(deps: EngineDeps, call: Call, kind: 'service' | 'task
     },
     call.signal,
   );
-  return answer(call, tty, clusterChunks(batches, options, tty, call.signal));
+  // As in Swarm, `until` does not apply to services.
+  const lines = within(batches, { ...options.range, untilNs: undefined });
+  return answer(call, tty, clusterChunks(lines, options, tty, call.signal));
 }
 
 async function* clusterChunks(

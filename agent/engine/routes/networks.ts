@@ -9,7 +9,7 @@ import type { Container } from '../../runtime/types.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
-import { endpointsOf } from '../json/container.ts';
+import { endpointsOf } from '../json/container-networks.ts';
 import {
   clusterNetworkSpec,
   configOnlySpec,
@@ -49,7 +49,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const overlays = await clusterNetworks(deps, call);
   const own = usesHosts(call.caller) ? deps.networks.list() : [];
   const all: NetworkView[] = [
-    ...own.map((network) => hostNetworkJson(network, [])),
+    ...own.map((network) => hostNetworkJson(network, [], call)),
     ...overlays.map((network) => networkJson(network, [])),
   ];
   const shown = all.filter((network) => matches(filters, network));
@@ -115,7 +115,7 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
   if (found.kind === 'host') {
     const members = isShown ? await membersOf(deps, found.network) : [];
     const shownScope = scope === 'swarm' ? 'swarm' : 'local';
-    return json(hostNetworkJson(found.network, members, shownScope));
+    return json(hostNetworkJson(found.network, members, call, shownScope));
   }
   const { network, control } = found;
   const members = isShown ? membersOn(await deps.runtime.list(), network.id) : [];

@@ -5,6 +5,7 @@ import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { imageUsers } from '../image-users.ts';
+import { orNull } from '../json/meta.ts';
 import type { Route } from '../router.ts';
 import { parseTime } from '../times.ts';
 import { publishRemoved, type Removed, removedJson } from './images.ts';
@@ -55,7 +56,7 @@ async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
       reclaimedBytes += bytes;
     });
   }
-  return answer(deps, 'container', 'ContainersDeleted', removed, reclaimedBytes);
+  return answer(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
 }
 
 /** Without a filter only images that have no name; `dangling=false`: all that no container uses. */
@@ -85,7 +86,7 @@ async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
 
 /** Volumes that no container has: since API 1.42 those without a name, unless all are asked for. */
 async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
-  const { runtime, volumes, events, clock } = deps;
+  const { runtime, volumes, clock } = deps;
   const filters = parseFilters(call.query, ['label', 'label!', 'all']);
   const isWanted = wantedBy(filters, clock.now());
   const all = call.api < 42 || booleanIn(filters, 'all') === true;
@@ -102,8 +103,6 @@ async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
       // Again: counting takes long in a large one, and a container may have been made with it.
       const users = volumeUsers(await runtime.list(), deps, name);
       await volumes.remove(name, { force: false, users });
-      const attributes = { driver: volume.driver };
-      events.publish({ type: 'volume', action: 'destroy', actorId: name, attributes });
       removed.push(name);
       reclaimedBytes += bytes;
     });
@@ -135,8 +134,13 @@ async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
       removed.push(spec.name);
     });
   }
-  deps.events.publish({ type: 'network', action: 'prune', actorId: '' });
-  return json({ NetworksDeleted: removed });
+  deps.events.publish({
+    type: 'network',
+    action: 'prune',
+    actorId: '',
+    attributes: { reclaimed: '0' },
+  });
+  return json({ NetworksDeleted: orNull(removed) });
 }
 
 /** What is used, or was removed by another meanwhile, is none of a prune's business. */
@@ -157,7 +161,7 @@ function answer(
   { events }: EngineDeps,
   type: string,
   field: string,
-  removed: readonly unknown[],
+  removed: readonly unknown[] | null,
   reclaimedBytes: number,
 ): Reply {
   const attributes = { reclaimed: String(reclaimedBytes) };

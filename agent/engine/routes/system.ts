@@ -10,7 +10,7 @@ import type { Container } from '../../runtime/types.ts';
 import type { Volume } from '../../volume/types.ts';
 import { containerSizes } from '../container-sizes.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, json, type Reply } from '../http.ts';
+import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { cacheJson } from '../json/build-cache.ts';
 import { clusterJson } from '../json/cluster.ts';
 import { containerSummaryJson } from '../json/container.ts';
@@ -19,7 +19,7 @@ import { genericResource } from '../json/task-spec.ts';
 import { volumeJson } from '../json/volume.ts';
 import type { Route } from '../router.ts';
 import type { HostFacts, NodeStanding } from '../types.ts';
-import { API_VERSION, ENGINE_VERSION, MIN_API_VERSION } from '../version.ts';
+import { API_VERSION, ENGINE_VERSION, MIN_API_VERSION, removedIn } from '../version.ts';
 import { authenticate } from './auth.ts';
 import { withDeadline } from './common.ts';
 import { volumeUsers } from './volumes.ts';
@@ -32,7 +32,7 @@ export function systemRoutes(deps: EngineDeps): Route[] {
     ['GET /_ping', () => ping(deps.membership.standing(), 'OK')],
     ['HEAD /_ping', () => ping(deps.membership.standing(), '')],
     ['GET /version', () => json(versionJson(deps))],
-    ['GET /info', async (call) => json(await infoJson(deps, call.signal))],
+    ['GET /info', async (call) => json(await infoJson(deps, call))],
     ['GET /system/df', async (call) => json(await diskUsageJson(deps, call))],
     ['POST /auth', (call) => authenticate(deps, call)],
   ];
@@ -94,7 +94,7 @@ function versionJson({ host }: EngineDeps) {
   };
 }
 
-async function infoJson(deps: EngineDeps, signal: AbortSignal) {
+async function infoJson(deps: EngineDeps, call: Call) {
   const { host, runtime, images, membership, clock, networks } = deps;
   const warnings = limitWarnings(host.cgroupVersion, host.limits);
   const tolerate = (error: unknown): readonly never[] => {
@@ -107,15 +107,17 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
   const [containers, allImages, swarm] = await Promise.all([
     runtime.list().catch(tolerate),
     images.list().catch(tolerate),
-    swarmInfoJson(deps, standing, signal),
+    swarmInfoJson(deps, standing, call.signal),
   ]);
   const count = (status: Container['state']['status']) =>
     containers.filter(({ state }) => state.status === status).length;
   const running = count('running');
   const paused = count('paused');
   const { proxies } = host.registries;
+  const commit = (id: string) => ({ ID: id, ...(call.api < 49 && id !== '' && { Expected: id }) });
+  const devices = call.api >= 50 ? deps.cdiDevices() : [];
   return {
-    ID: standing.nodeId,
+    ID: host.id,
     Containers: containers.length,
     ContainersRunning: running,
     ContainersPaused: paused,
@@ -127,13 +129,12 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
       Volume: await deps.volumes.drivers(),
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
-      Log: LOG_DRIVERS.filter((name) => name !== 'none'),
+      Log: LOG_DRIVERS.filter((name) => name !== 'none').sort(),
     },
     ...host.limits,
     IPv4Forwarding: true,
-    // The CLI warns where they are off, for bridges whose traffic then passes by iptables. Ours has rules of its own.
-    BridgeNfIptables: true,
-    BridgeNfIp6tables: true,
+    // Older CLIs warn if these are false. Shoal's bridges have their own rules and do not need the setting.
+    ...(!removedIn(call, 50) && { BridgeNfIptables: true, BridgeNfIp6tables: true }),
     Debug: false,
     NFd: 0,
     NGoroutines: 0,
@@ -148,7 +149,7 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
     OSType: 'linux',
     Architecture: host.machine,
     IndexServerAddress: 'https://index.docker.io/v1/',
-    RegistryConfig: registryConfigJson(host.registries),
+    RegistryConfig: registryConfigJson(host.registries, call),
     NCPU: host.cpus,
     MemTotal: host.memoryBytes,
     GenericResources:
@@ -169,10 +170,10 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
     LiveRestoreEnabled: true,
     Isolation: '',
     InitBinary: 'tini',
-    ContainerdCommit: { ID: host.containerdVersion },
+    ContainerdCommit: commit(host.containerdVersion),
     // As in Docker: of the default one, whatever its name.
-    RuncCommit: { ID: host.ociRuntime.version },
-    InitCommit: { ID: '' },
+    RuncCommit: commit(host.ociRuntime.version),
+    InitCommit: commit(''),
     SecurityOptions: [
       ...(host.confinement?.apparmor ? ['name=apparmor'] : []),
       'name=seccomp,profile=builtin',
@@ -180,17 +181,27 @@ async function infoJson(deps: EngineDeps, signal: AbortSignal) {
       ...(host.confinement?.noNewPrivileges ? ['name=no-new-privileges'] : []),
     ],
     CDISpecDirs: CDI_FOLDERS,
+    ...(devices.length > 0 && { DiscoveredDevices: devices.map((ID) => ({ Source: 'cdi', ID })) }),
+    ...(call.api >= 49 && { FirewallBackend: { Driver: 'nftables' } }),
+    ...(call.api >= 46 && {
+      Containerd: {
+        Address: host.containerd.address,
+        Namespaces: { Containers: host.containerd.namespace, Plugins: '' },
+      },
+    }),
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }
 
-function registryConfigJson({ insecure, mirrors }: HostFacts['registries']) {
+function registryConfigJson({ insecure, mirrors }: HostFacts['registries'], call: Call) {
   const isSubnet = (entry: string) => parseCidr(entry) !== undefined;
   const index = (name: string, options: object) => ({ Name: name, Mirrors: [], ...options });
   const hosts = insecure.filter((entry) => !isSubnet(entry));
   return {
-    AllowNondistributableArtifactsCIDRs: null,
-    AllowNondistributableArtifactsHostnames: null,
+    ...(!removedIn(call, 47) && {
+      AllowNondistributableArtifactsCIDRs: null,
+      AllowNondistributableArtifactsHostnames: null,
+    }),
     InsecureRegistryCIDRs: ['::1/128', '127.0.0.0/8', ...insecure.filter(isSubnet)],
     IndexConfigs: {
       'docker.io': index('docker.io', { Mirrors: mirrors, Secure: true, Official: true }),
@@ -236,8 +247,12 @@ async function swarmInfoJson(deps: EngineDeps, standing: NodeStanding, signal: A
 const isHere = ({ driver, options }: Volume) =>
   driver === 'local' && Object.keys(options).length === 0;
 
+const USAGE_TYPES = ['container', 'image', 'volume', 'build-cache'];
+
 async function diskUsageJson(deps: EngineDeps, call: Call) {
   const types = call.query.getAll('type');
+  const unknown = types.find((type) => !USAGE_TYPES.includes(type));
+  if (unknown !== undefined) throw new HttpError(400, `unknown object type: ${unknown}`);
   const wanted = (type: string) => types.length === 0 || types.includes(type);
   const [containers, images, volumes] = await Promise.all([
     deps.runtime.list(),
@@ -254,16 +269,16 @@ async function diskUsageJson(deps: EngineDeps, call: Call) {
     return { ...containerSummaryJson(one, now, undefined), ...sizes };
   };
   return {
-    LayersSize: sizes.totalBytes,
+    LayersSize: wanted('image') ? sizes.totalBytes : 0,
     Images: wanted('image')
       ? images.map((image) => ({
           ...imageSummaryJson(image, users(image.id)),
           SharedSize: sizes.sharedBytes.get(image.id) ?? 0,
         }))
-      : [],
+      : null,
     Containers: wanted('container')
       ? await Promise.all(containers.map((one) => containerUsage(one)))
-      : [],
+      : null,
     Volumes: wanted('volume')
       ? await Promise.all(
           volumes.filter(isHere).map(async (volume) => ({
@@ -274,9 +289,9 @@ async function diskUsageJson(deps: EngineDeps, call: Call) {
             },
           })),
         )
-      : [],
+      : null,
     BuildCache: wanted('build-cache')
       ? ((await deps.builder?.usage()) ?? []).map((record) => cacheJson(record, call.api))
-      : [],
+      : null,
   };
 }

@@ -5,7 +5,7 @@ import type { Container } from '../../runtime/types.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, booleanIn, labelsMatch, parseFilters } from '../filters.ts';
 import { type Call, empty, isTrue, json, type Reply } from '../http.ts';
-import { volumeJson } from '../json/volume.ts';
+import { volumeJson, volumeLabels } from '../json/volume.ts';
 import type { Route } from '../router.ts';
 
 const volumeCreate = struct<{
@@ -164,7 +164,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
     (volume) =>
       anyOf(filters, 'name', (part) => volume.name.includes(part)) &&
       anyOf(filters, 'driver', (driver) => volume.driver === driver) &&
-      labelsMatch(filters, volume.labels) &&
+      labelsMatch(filters, volumeLabels(volume)) &&
       (dangling === undefined ||
         dangling === (volumeUsers(containers, deps, volume.name).length === 0)),
   );
@@ -178,12 +178,6 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
 async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   const wanted = volumeCreate.decode(await call.json(), '');
   const volume = await deps.volumes.ensure(wanted.name, wanted);
-  deps.events.publish({
-    type: 'volume',
-    action: 'create',
-    actorId: volume.name,
-    attributes: { driver: volume.driver },
-  });
   return json(volumeJson(volume), 201);
 }
 
@@ -193,11 +187,5 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   const usersOf = isTrue(call.query.get('moved')) ? futureUsers : volumeUsers;
   const users = usersOf(await deps.runtime.list(), deps, name);
   await deps.volumes.remove(name, { force: isTrue(call.query.get('force')), users });
-  deps.events.publish({
-    type: 'volume',
-    action: 'destroy',
-    actorId: name,
-    attributes: { driver: 'local' },
-  });
   return empty(204);
 }

@@ -18,6 +18,8 @@ import type { AddressPool, HostNetwork, HostNetworkSpec } from './types.ts';
 export const BRIDGE_ID = 'b1'.repeat(32);
 const HOST_ID = 'b2'.repeat(32);
 const NONE_ID = 'b3'.repeat(32);
+/** The ids of the networks that stand for the network modes `host` and `none`. */
+export const MODE_NETWORK_IDS = { host: HOST_ID, none: NONE_ID } as const;
 
 /** What a host's administrator says of its networks: daemon.json. */
 export type NetworkSettings = Readonly<{
@@ -195,7 +197,8 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
   if (same !== undefined && isPredefined(same)) {
     throw new ShoalError(
       'permission-denied',
-      `operation is not permitted on predefined ${spec.name} network`,
+      // Docker's message ends with a space.
+      `operation is not permitted on predefined ${spec.name} network `,
     );
   }
   if (same !== undefined) throw nameTaken(spec.name);
@@ -240,7 +243,7 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
         'invalid pool request: Pool overlaps with other one on this address space',
       );
     }
-    chosen.push({ ...pool, gateway: pool.gateway || firstOf(pool) });
+    chosen.push(pool.gateway ? pool : { ...pool, gateway: firstOf(pool), isGatewayChosen: true });
   }
   for (const family of spec.ipv6 ? ([4, 6] as const) : ([4] as const)) {
     if (chosen.some(({ subnet }) => parseCidr(subnet)?.family === family)) continue;

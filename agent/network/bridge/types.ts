@@ -18,6 +18,10 @@ export type HostNetworkSpec = Readonly<{
   ipv6: boolean;
   /** Those that are missing are chosen; `host` and `none` have none. */
   pools: readonly AddressPool[];
+  /** Only shown: every container can attach to a network of its host. */
+  attachable?: boolean;
+  /** Only shown: the request had an empty `IPAM.Options`, as the CLI sends it. */
+  hasIpamOptions?: boolean;
   /** It only holds addresses and options for other networks; its driver is `null`. */
   configOnly?: boolean;
   /** Name of the config-only network that gives it addresses and options. */
@@ -30,6 +34,8 @@ export type AddressPool = Readonly<{
   subnet: string;
   /** The host's address on the bridge, without a prefix length. Empty in a request: the first of the subnet. */
   gateway: string;
+  /** The request named the subnet but no gateway. */
+  isGatewayChosen?: boolean;
   /** Containers get addresses of this part only; empty: of the whole subnet. */
   range: string;
   /** Name -> address that no container gets. */

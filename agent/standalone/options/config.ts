@@ -26,6 +26,8 @@ export type ConfigRequest = {
   /** Old clients; now each network has its own. */
   macAddress: string;
   labels: { [key: string]: string };
+  onBuild: string[];
+  shell: string[];
   stopSignal: string;
   /** Seconds. */
   stopTimeout: number | undefined;
@@ -51,6 +53,8 @@ export const config = struct<ConfigRequest>({
   entrypoint: ['Entrypoint', command],
   networkDisabled: ['NetworkDisabled', sparse(flag)],
   macAddress: ['MacAddress', sparse(text)],
+  onBuild: ['OnBuild', texts],
+  shell: ['Shell', sparse(command)],
   labels: ['Labels', textMap],
   stopSignal: ['StopSignal', sparse(text)],
   stopTimeout: ['StopTimeout', maybe(int64)],

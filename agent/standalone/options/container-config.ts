@@ -105,11 +105,13 @@ function containerConfigOf(
       ...merged,
       entrypoint: [...merged.entrypoint],
       cmd: [...merged.cmd],
-      // A name alone takes a variable away, and stays to be seen.
-      env: [...merged.env, ...config.env.filter((entry) => !entry.includes('='))],
+      env: shownEnv(config.env, image.config.env),
+      workingDir: config.workingDir || image.config.workingDir,
+      stopSignal: config.stopSignal || image.config.stopSignal,
       hostname,
       healthcheck,
       exposedPorts: [...new Set(exposed)],
+      volumes: [...new Set([...config.volumes, ...image.config.volumes])],
     },
     hostConfig: withDefaults(hostConfig, host, find),
   };
@@ -167,6 +169,13 @@ function containerConfigOf(
       },
     },
   };
+}
+
+/** Returns `Config.Env` as Docker stores it: the request's entries, then those of the image that the request does not name. */
+function shownEnv(own: readonly string[], ofImage: readonly string[]): string[] {
+  const nameOf = (entry: string) => entry.split('=', 1)[0];
+  const named = new Set(own.map(nameOf));
+  return [...own, ...ofImage.filter((entry) => !named.has(nameOf(entry)))];
 }
 
 /** Limits and log options count each by its name. */

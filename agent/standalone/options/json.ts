@@ -2,6 +2,7 @@ import {
   type Codec,
   flag,
   int64,
+  isObject,
   list,
   mapOf,
   maybe,
@@ -14,16 +15,18 @@ import {
 } from '../../../shared/codec.ts';
 import type { LogDriver } from '../../../shared/gen/shoal/v1/objects.ts';
 import { driverConfig } from '../../container/docker-json.ts';
+import type { DockerJson } from '../../runtime/standalone-record.ts';
 
 // Forms of Docker's JSON that requests for containers have.
 
 /** Go's sets: names with empty objects. */
 export const nameSet: Codec<string[]> = {
   decode: (json, path) => Object.keys(mapOf(anything).decode(json, path)),
-  encode: (names) => Object.fromEntries(names.map((name) => [name, {}])),
+  encode: (names) =>
+    names.length > 0 ? Object.fromEntries(names.map((name) => [name, {}])) : null,
 };
 
-const anything: Codec<unknown> = { decode: (json) => json, encode: (value) => value };
+export const anything: Codec<unknown> = { decode: (json) => json, encode: (value) => value };
 
 /** A command: clients may send a text where Docker has a list of one. */
 export const command: Codec<string[]> = {
@@ -38,6 +41,23 @@ export function nullable<T>(item: Codec<T>): Codec<T[]> {
     decode: inner.decode,
     encode: (values) => (values.length === 0 ? null : inner.encode(values)),
   };
+}
+
+/** Returns `encoded` with each of the named collections that is empty replaced by the empty one in `sent`, or else by null. */
+export function withEmptiesOf(
+  sent: unknown,
+  encoded: unknown,
+  names: readonly string[],
+): DockerJson {
+  const isEmpty = (value: unknown) => Object.keys(value ?? {}).length === 0;
+  const fields = Object.entries(isObject(sent) ? sent : {});
+  const given = new Map(fields.map(([name, value]) => [name.toLowerCase(), value]));
+  const result = { ...(encoded as DockerJson) };
+  for (const name of names.filter((each) => isEmpty(result[each]))) {
+    const value = given.get(name.toLowerCase());
+    result[name] = typeof value === 'object' && isEmpty(value) ? value : null;
+  }
+  return result;
 }
 
 export type MountRequest = {

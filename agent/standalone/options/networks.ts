@@ -178,7 +178,8 @@ export function withEndpoint<T extends Asked>(
 /** `CONTAINER[:NAME]`: by that name it is found. */
 export function linkOf(link: string): [name: string, container: string] {
   const [container = '', name = container] = link.split(':');
-  return [name, container];
+  // Inspect returns the form `/db:/web/alias`, and clients that copy a container send it back.
+  return [name.slice(name.lastIndexOf('/') + 1), container.replace(/^\//, '')];
 }
 
 function publishRequests(config: ConfigRequest, hostConfig: HostConfigRequest): PublishRequest[] {

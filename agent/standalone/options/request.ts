@@ -1,9 +1,11 @@
-import { isObject } from '../../../shared/codec.ts';
+import { isObject, struct } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import { checkConfig, checkHostConfig } from './check.ts';
 import { type ConfigRequest, config } from './config.ts';
 import { type HostConfigRequest, hostConfig } from './host-config.ts';
+import { anything, withEmptiesOf } from './json.ts';
 import { checkNetworking, type NetworkingRequest, networkingConfig } from './networks.ts';
 
 /** The body of `POST /containers/create`. */
@@ -11,7 +13,18 @@ export type CreateRequest = Readonly<{
   config: ConfigRequest;
   hostConfig: HostConfigRequest;
   networking: NetworkingRequest;
+  /** What inspect needs to return the request as the client sent it. Absent once the request has been stored. */
+  sent?: Readonly<{
+    config: unknown;
+    hostConfig: unknown;
+    largeIntegers: StandaloneRecord['largeIntegers'];
+  }>;
 }>;
+
+const parts = struct<{ hostConfig: unknown; networking: unknown }>({
+  hostConfig: ['HostConfig', anything],
+  networking: ['NetworkingConfig', anything],
+});
 
 /** Reads the body of `POST /containers/create`. Throws ShoalError `invalid-argument` in Docker's words. */
 export function checkRequest(body: unknown): CreateRequest {
@@ -21,10 +34,16 @@ export function checkRequest(body: unknown): CreateRequest {
       'config cannot be empty in order to create a container',
     );
   }
+  const sent = parts.decode(body, '');
+  const { largeIntegers, ...host } = withLargeIntegers(hostConfig).decode(
+    sent.hostConfig,
+    'HostConfig',
+  );
   const request = {
     config: config.decode(body, ''),
-    hostConfig: hostConfig.decode(body.HostConfig, 'HostConfig'),
-    networking: networkingConfig.decode(body.NetworkingConfig, 'NetworkingConfig'),
+    hostConfig: host,
+    networking: networkingConfig.decode(sent.networking, 'NetworkingConfig'),
+    sent: { config: body, hostConfig: sent.hostConfig, largeIntegers },
   };
   checkConfig(request.config);
   checkHostConfig(request.config, request.hostConfig);
@@ -34,11 +53,49 @@ export function checkRequest(body: unknown): CreateRequest {
 
 /** The request as inspect shows it. */
 export function requestJson(request: CreateRequest) {
+  const { sent } = request;
   return {
-    config: config.encode(request.config) as DockerJson,
-    hostConfig: hostConfig.encode(request.hostConfig) as DockerJson,
+    config: withEmptiesOf(sent?.config, config.encode(request.config), CONFIG_COLLECTIONS),
+    hostConfig: hostConfigJson(request.hostConfig, sent?.hostConfig),
+    ...(sent?.largeIntegers && { largeIntegers: sent.largeIntegers }),
     networkingConfig: networkingConfig.encode(request.networking) as DockerJson,
   };
+}
+
+/** Lists and maps that Docker returns as null if the client left them out, and as empty if it sent them empty. */
+const CONFIG_COLLECTIONS = ['Env', 'Cmd', 'Entrypoint', 'OnBuild'];
+const HOST_COLLECTIONS = [
+  ...[
+    'Binds',
+    'PortBindings',
+    'VolumesFrom',
+    'CapAdd',
+    'CapDrop',
+    'Dns',
+    'DnsOptions',
+    'DnsSearch',
+  ],
+  ...[
+    'ExtraHosts',
+    'GroupAdd',
+    'SecurityOpt',
+    'Devices',
+    'DeviceCgroupRules',
+    'DeviceRequests',
+    'Ulimits',
+  ],
+  ...[
+    'BlkioWeightDevice',
+    'BlkioDeviceReadBps',
+    'BlkioDeviceWriteBps',
+    'BlkioDeviceReadIOps',
+    'BlkioDeviceWriteIOps',
+  ],
+];
+
+/** Encodes a `HostConfig`. Its empty collections take their form from `sent`, an earlier JSON form of it. */
+export function hostConfigJson(value: HostConfigRequest, sent: unknown): DockerJson {
+  return withEmptiesOf(sent, hostConfig.encode(value), HOST_COLLECTIONS);
 }
 
 /** The request that a container was made from, as `requestJson` keeps it. */

@@ -1,15 +1,13 @@
 import { type Codec, struct, text } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
-import type {
-  DockerJson,
-  RestartPolicy,
-  StandaloneRecord,
-} from '../../runtime/standalone-record.ts';
+import type { RestartPolicy, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import { checkRestartPolicy } from './check.ts';
 import { hostConfig, LIMIT_FIELDS, type LimitsRequest, restartPolicy } from './host-config.ts';
 import { limitsOf } from './limits.ts';
+import { hostConfigJson } from './request.ts';
 
 const policyName = struct<{ name: string }>({ name: ['Name', text] });
 
@@ -28,13 +26,17 @@ const updateRequest = struct<LimitsRequest & { restartPolicy: RestartPolicy | un
 
 export type Update = Readonly<{
   resources: ContainerResources;
-  record: Pick<StandaloneRecord, 'restartPolicy' | 'hostConfig'>;
+  record: Pick<StandaloneRecord, 'restartPolicy' | 'hostConfig' | 'largeIntegers'>;
   warnings: string[];
 }>;
 
 /** What `docker update` makes of a container: what the request leaves out, or is 0, stays. */
 export function updateOf(record: StandaloneRecord, host: LimitFacts, body: unknown): Update {
-  const { restartPolicy: asked, ...limits } = updateRequest.decode(body, '');
+  const {
+    restartPolicy: asked,
+    largeIntegers,
+    ...limits
+  } = withLargeIntegers(updateRequest).decode(body, '');
   const policy = asked ?? record.restartPolicy;
   checkRestartPolicy(policy);
   if (record.autoRemove && policy.name !== 'no') {
@@ -47,8 +49,10 @@ export function updateOf(record: StandaloneRecord, host: LimitFacts, body: unkno
   const changed = Object.entries(limits).filter(([, value]) => !isNothing(value));
   const after = { ...before, ...Object.fromEntries(changed), restartPolicy: policy };
   const { resources, warnings } = limitsOf(after, host, true);
-  const json = hostConfig.encode(after) as DockerJson;
-  return { resources, record: { restartPolicy: policy, hostConfig: json }, warnings };
+  const json = hostConfigJson(after, record.hostConfig);
+  const digits = { ...record.largeIntegers?.digits, ...largeIntegers?.digits };
+  const exact = largeIntegers && { largeIntegers: { digits } };
+  return { resources, record: { restartPolicy: policy, hostConfig: json, ...exact }, warnings };
 }
 
 function isNothing(value: unknown): boolean {

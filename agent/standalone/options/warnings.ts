@@ -6,6 +6,8 @@ import { securityOf } from './security.ts';
 /** What confines processes on this host beside namespaces. */
 export type Confinement = Readonly<{ apparmor: boolean; selinux: boolean }>;
 
+const IGNORED_VOLUME_DRIVER =
+  "WARNING: the container-wide volume-driver configuration is ignored for volumes specified via 'mount'. Use '--mount type=volume,volume-driver=...' instead";
 const CONSISTENCIES = ['cached', 'delegated', 'consistent'];
 
 /** What a request asks for that has no effect here: as in Docker, the container is made, but nobody is left to guess. */
@@ -19,7 +21,9 @@ export function uselessOptions(asked: HostConfigRequest, host: Confinement): str
   const isForwarded = isForwarding(logConfig.type);
   const logOptions = isForwarded ? Object.keys(logConfig.config).filter(isTuningOption) : [];
   const label = host.selinux ? undefined : labels.find((each) => each !== 'disable');
+  const hasVolumeMount = mounts.some(({ type }) => type === 'volume');
   return [
+    ...(asked.volumeDriver !== '' && hasVolumeMount ? [IGNORED_VOLUME_DRIVER] : []),
     ...(consistency === undefined
       ? []
       : [

@@ -9,7 +9,7 @@ import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import type { Random } from '../../../shared/random.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
-import type { MountedFolders, Volume, Volumes } from '../types.ts';
+import type { MountedFolders, Volume, VolumeChange, Volumes } from '../types.ts';
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
@@ -25,6 +25,8 @@ export type LocalVolumesDeps = Readonly<{
   random: Random;
   /** Volumes of other drivers are theirs. */
   plugins?: VolumePlugins | undefined;
+  /** Called after a volume has been created or removed. */
+  onChange?: (change: VolumeChange) => void;
 }>;
 
 /**
@@ -38,6 +40,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
   readonly #random: Random;
   readonly #mounter: Mounter;
   readonly #plugins: VolumePlugins | undefined;
+  readonly #onChange: LocalVolumesDeps['onChange'];
   #warnings: readonly string[] = [];
   /** Several tasks of one host may ask for a new volume at once: one makes it. */
   readonly #making = new Map<string, Promise<Volume>>();
@@ -45,7 +48,8 @@ export class LocalVolumes implements Volumes, MountedFolders {
   /** Volumes whose device is mounted; undefined until it was looked up. */
   #mounted: Promise<Set<string>> | undefined;
 
-  constructor(directory: string, { mounter, clock, random, plugins }: LocalVolumesDeps) {
+  constructor(directory: string, { mounter, clock, random, plugins, onChange }: LocalVolumesDeps) {
+    this.#onChange = onChange;
     this.#directory = directory;
     this.#mounter = mounter;
     this.#plugins = plugins;
@@ -93,10 +97,10 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async ensure(asked: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
     const { driver = '', labels = {}, options = {} } = wanted;
-    if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options);
     const anonymous = wanted.anonymous ?? asked === '';
     const name = asked === '' ? newHexId(this.#random) : asked;
     checkVolumeName(name);
+    if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
     let making = this.#making.get(name);
     if (making === undefined) {
       const createdAtMs = this.#clock.now();
@@ -150,6 +154,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     // The record first: half a removal leaves a directory that is no volume any more.
     await rm(join(this.#directory, name, 'volume.json'), { force: true });
     await rm(join(this.#directory, name), { recursive: true, force: true });
+    this.#onChange?.({ action: 'destroy', volume });
   }
 
   async mounted(): Promise<readonly string[]> {
@@ -253,7 +258,9 @@ export class LocalVolumes implements Volumes, MountedFolders {
       await file.close();
     }
     await rename(`${record}.new`, record);
-    return this.#volume(stored);
+    const volume = this.#volume(stored);
+    this.#onChange?.({ action: 'create', volume });
+    return volume;
   }
 
   async #read(name: string): Promise<Volume | undefined> {

@@ -1,0 +1,72 @@
+// Compares inspect and list for each row of the table of `docker run` flags, and for seeded combinations of the flags.
+import { IMAGE } from '../e2e/support/cluster.ts';
+import {
+  cleanUpFlagHost,
+  flagsOf,
+  GROUPS,
+  prepareFlagHost,
+  REFUSED,
+} from '../e2e/support/run-flag-table.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
+import { observeContainer, remove } from './support/containers.ts';
+import type { Engine } from './support/engine.ts';
+import { differentialSuite, IS_FULL_RUN, pick, SEED } from './support/suite.ts';
+
+const compare = differentialSuite({
+  name: 'df',
+  section: 'Flags of docker run',
+  prepare: ({ running }) => prepareFlagHost(running.cluster, running.host),
+  cleanUp: ({ running }) => cleanUpFlagHost(running.cluster, running.host),
+});
+
+/** Flags that only the CLI handles. The scenario sets --name itself, and dockerd needs NVIDIA's hook for --gpus. */
+const LEFT_OUT = [
+  ...['--cidfile', '--detach-keys', '--sig-proxy=false', '--use-api-socket'],
+  ...['--name', '--gpus'],
+];
+const isCompared = ([flag = '']: string[]) => !LEFT_OUT.includes(flag);
+const rows = Object.entries(GROUPS).map(
+  ([title, group]) => [title, flagsOf(group).filter(isCompared)] as const,
+);
+
+/** Records a container with `flags` before it starts, while it runs and after it has exited. Reports whether it was created. */
+async function lifeWith(engine: Engine, flags: readonly string[]): Promise<boolean> {
+  const args = ['create', '--name', 'subject', ...flags, IMAGE, 'sleep', '1000'];
+  const kind = flags.some((word) => word.startsWith('type=image'))
+    ? 'image-mount-create'
+    : 'create';
+  const { code } = await engine.observeCli(kind, args);
+  if (code !== 0) return false;
+  const label = flags.join(' ');
+  await observeContainer(engine, 'subject', `created: ${label}`);
+  const { status } = await engine.observe('start', 'POST /containers/subject/start', { label });
+  // The results of health checks depend on timing. container.test.ts compares them.
+  if (status === 204 && !flags.includes('--health-cmd')) {
+    await observeContainer(engine, 'subject', `running: ${label}`);
+    await engine.request('POST /containers/subject/stop?t=0');
+    await observeContainer(engine, 'subject', `exited: ${label}`);
+  }
+  await remove(engine, 'subject');
+  return true;
+}
+
+for (const [title, flags] of rows) {
+  compare(`docker run: ${title}`, async (engine) => {
+    if (!(await lifeWith(engine, flags.flat())))
+      throw new Error(`${engine.running.name} refused the row`);
+  });
+}
+
+compare('docker run: flags that are refused', async (engine) => {
+  for (const [flag, [value]] of Object.entries(REFUSED)) {
+    await lifeWith(engine, ['--network', 'none', `--${flag}`, value]);
+  }
+});
+
+const allFlags = rows.flatMap(([, flags]) => flags);
+for (let i = 0; i < (IS_FULL_RUN ? 60 : 6); i++) {
+  const flags = pick(allFlags, 5, new SeededRandom(SEED * 1000 + i)).flat();
+  compare(`docker run: combination ${i} of seed ${SEED}`, async (engine) => {
+    await lifeWith(engine, flags);
+  });
+}
