@@ -116,7 +116,10 @@ async function inspect(deps: EngineDeps, rendered: Rendered<Service>, call: Call
   const insertDefaults = isTrue(call.query.get('insertDefaults'));
   if (insertDefaults || shown !== service) {
     return json({
-      ...serviceJson(shown, insertDefaults),
+      ...serviceJson(
+        insertDefaults && !call.hasVersion ? withEndpointSpec(shown) : shown,
+        insertDefaults,
+      ),
       ...(status && { AutoscaleStatus: status }),
     });
   }
@@ -124,6 +127,15 @@ async function inspect(deps: EngineDeps, rendered: Rendered<Service>, call: Call
   return jsonText(
     status === undefined ? text : withField(text, `"AutoscaleStatus":${JSON.stringify(status)}`),
   );
+}
+
+/** Docker's defaults include no endpoint spec. Requests without a version keep it, as scripts may read it. */
+function withEndpointSpec(service: Service): Service {
+  const { spec } = service;
+  return {
+    ...service,
+    spec: spec && { ...spec, endpoint: spec.endpoint ?? { mode: '', ports: [] } },
+  };
 }
 
 /** Of a service that follows its load, asked of the leader; left out where that one does not answer soon. */

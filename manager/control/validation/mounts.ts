@@ -7,6 +7,7 @@ import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 
 const TYPES = ['bind', 'volume', 'tmpfs'];
+const DOCKER_ONLY_TYPES = ['cluster', 'image', 'npipe'];
 const CONSISTENCIES = ['', 'default', 'consistent', 'cached', 'delegated'];
 const MAX_FILE_MODE = 0o7777;
 
@@ -31,7 +32,7 @@ function checkMount(mount: Mount): void {
   const { type, source, target } = mount;
   if (!TYPES.includes(type)) {
     const message = `ContainerSpec: mount type ${JSON.stringify(type)} of ${target} is not supported: use bind, volume or tmpfs`;
-    throw type === '' ? invalid(message) : unimplemented(message);
+    throw DOCKER_ONLY_TYPES.includes(type) ? unimplemented(message) : invalid(message);
   }
   if (target === '') throw invalid(`ContainerSpec: a ${type} mount has no target`);
   if (!isTemplate(target)) {

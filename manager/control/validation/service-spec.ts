@@ -151,7 +151,7 @@ function checkCompletions(field: string, count: number): void {
 
 function checkTaskSpec(task: TaskSpec | undefined): void {
   if (task?.runtime !== undefined && !['', 'container'].includes(task.runtime)) {
-    throw unimplemented(
+    throw (task.runtime === 'plugin' ? unimplemented : invalid)(
       `TaskSpec: runtime ${JSON.stringify(task.runtime)} is not supported yet: use container`,
     );
   }

@@ -150,3 +150,11 @@ test('64-bit integers are shown exactly, and sending them back changes nothing',
     /"ForceUpdate":18446744073709551614\b.*UpdateStatus/,
   );
 });
+
+test('insertDefaults adds an endpoint spec only for a request without a version', async (t) => {
+  await api(t, 'POST', '/services/create', { Name: 'closed', ...IDLE });
+  const shown = async (prefix: string) =>
+    (await api(t, 'GET', `${prefix}/services/closed?insertDefaults=true`)).body;
+  t.regex(await shown(''), /"EndpointSpec":{"Mode":"vip"}/);
+  t.notRegex(await shown('/v1.51'), /EndpointSpec/);
+});
