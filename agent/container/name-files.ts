@@ -67,13 +67,13 @@ export function hostsFile(
   return lines([
     '127.0.0.1\tlocalhost',
     '::1\tlocalhost ip6-localhost ip6-loopback',
-    'fe00::0\tip6-localnet',
-    'ff00::0\tip6-mcastprefix',
+    'fe00::\tip6-localnet',
+    'ff00::\tip6-mcastprefix',
     'ff02::1\tip6-allnodes',
     'ff02::2\tip6-allrouters',
-    ...(reachable.length > 0 ? reachable : interfaces).map(
-      ({ address }) => `${withoutPrefix(address)}\t${hostname}`,
-    ),
+    ...(reachable.length > 0 ? reachable : interfaces)
+      .flatMap(({ address, address6 }) => (address6 ? [address, address6] : [address]))
+      .map((address) => `${withoutPrefix(address)}\t${hostname}`),
     ...extra,
   ]);
 }

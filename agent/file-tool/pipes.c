@@ -17,9 +17,10 @@ static bool relay(int from, int to) {
   return length > 0;
 }
 
-/* Returns in a child process whose stdout and stderr are pipes. The parent copies both streams and exits with the child's status. */
+/* Returns in a child process whose standard streams are pipes. Its stdin is empty, as in BuildKit. The parent copies stdout and
+ * stderr and exits with the child's status. */
 void continue_with_pipes(void) {
-  int pipes[2][2], status;
+  int pipes[2][2], input[2], status;
   struct pollfd streams[2];
   pid_t parent = getpid(), child;
   if (pipe2(pipes[0], O_CLOEXEC) != 0 || pipe2(pipes[1], O_CLOEXEC) != 0 || (child = fork()) < 0)
@@ -27,6 +28,7 @@ void continue_with_pipes(void) {
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent || dup2(pipes[0][1], 1) < 0 || dup2(pipes[1][1], 2) < 0) exit(FAILED);
+    if (pipe2(input, O_CLOEXEC) != 0 || dup2(input[0], 0) < 0) exit(FAILED);
     return;
   }
   for (int i = 0; i < 2; i++) {

@@ -3,7 +3,7 @@ import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../containerd/io/containerd.ts';
 import type { Entry } from './entry.ts';
 import type { ContainerStore } from './io/container-store.ts';
-import { setTerminalOwner } from './io/crun-fixes.ts';
+import { isRunByCrun, setTerminalOwner } from './io/crun-fixes.ts';
 import { startExec } from './io/exec.ts';
 import type { Fifos } from './io/fifos.ts';
 import { type FileLimits, fileLimits, restoreHardLimit, withSoftLimit } from './io/file-limits.ts';
@@ -45,7 +45,7 @@ export class Execs {
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
     // As the container sees them now: users may have been added since it was made.
-    const users = runningUserFiles(pid);
+    const users = runningUserFiles(`/proc/${pid}/root`);
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
       stdin: exec.attachStdin,
@@ -54,11 +54,12 @@ export class Execs {
       stderr: exec.attachStderr,
     };
     try {
-      const limits = fileLimits(pid);
+      const state = store.runtimeState(id);
+      const limits = isRunByCrun(state) ? undefined : fileLimits(pid);
       const spec = limits === undefined ? process : withSoftLimit(process, limits);
       const start = () => startExec(client, fifos, { id, shim }, spec, streams, signal);
       const startWithTerminal = () => {
-        setTerminalOwner(store.runtimeState(id), process.user.uid);
+        setTerminalOwner(state, process.user.uid);
         return start();
       };
       const started = await (exec.tty ? entry.terminalStarts.run(startWithTerminal) : start());

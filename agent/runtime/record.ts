@@ -77,7 +77,8 @@ export function restingState(life: LifeRecord): ContainerState {
 
 /** How a start that failed looks in Docker: the shell's codes for "not found" and "cannot run", or another. */
 export function startFailureCode(message: string, otherwise = 128): number {
-  if (/executable file not found|no such file or directory/i.test(message)) return 127;
   if (/permission denied|is a directory|exec format error/i.test(message)) return 126;
+  if (/executable file not found|no such file or directory|not a directory/i.test(message))
+    return 127;
   return otherwise;
 }

@@ -1,8 +1,21 @@
+const EXECVE_FAILED =
+  /^exec(?: container process [^`]*`(.*)`)?: (No such file or directory|Exec format error|Permission denied|Operation not permitted)(\r?\n)$/;
+const MOUNT_HINT =
+  'Are you trying to mount a directory onto a file (or vice-versa)? Check if the specified host path exists and is the expected type';
+
 /**
  * Returns the reason why a process cannot start, in runc's wording and with the suffix ": unknown". The docker CLI derives its exit
  * code from this text. `program` is the first word of the command.
  */
 export function refusalText(message: string, program: string): string {
+  const text = inRuncWording(message, program);
+  if (/permission denied/i.test(text)) return text;
+  // dockerd appends these texts. The first one makes the CLI exit with 126.
+  if (/is a directory/i.test(text)) return `${text}: permission denied`;
+  return /not a directory/i.test(text) ? `${text}: ${MOUNT_HINT}` : text;
+}
+
+function inRuncWording(message: string, program: string): string {
   const text = message.trim().replace(/: unknown$/, '');
   const [, before = '', action, reason = ''] =
     /^(.*OCI runtime (create|start|exec) failed: )(.*)$/s.exec(text) ?? [];
@@ -36,8 +49,11 @@ function crunReason(reason: string, program: string): string | undefined {
   return `${quoted}: stat ${program}: ${errno}`;
 }
 
-/** Replaces crun's message about a failed execve, in its text format, with runc's message. Returns undefined for any other output. */
-export function plainExecError(output: string): string | undefined {
-  const [, path, reason] = /^exec container process [^`]*`(.*)`: (.*)\n$/.exec(output) ?? [];
-  return reason === undefined ? undefined : `exec ${path}: ${reason.toLowerCase()}\n`;
+/**
+ * Replaces crun's message about a failed execve with runc's message. Returns undefined for any other output. crun does not name the
+ * program of an exec, so `program` is used there.
+ */
+export function plainExecError(output: string, program = ''): string | undefined {
+  const [, path = program, reason, end] = EXECVE_FAILED.exec(output) ?? [];
+  return reason === undefined ? undefined : `exec ${path}: ${reason.toLowerCase()}${end}`;
 }

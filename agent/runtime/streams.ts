@@ -55,7 +55,7 @@ export class ContainerStreams {
     if (!openStdin || !logHelper.servesClients) return create({ output, tty, stdin: '' });
     const pipe = await fifos.take();
     try {
-      logHelper.linkStdin(folder, pipe, ociRuntime);
+      logHelper.linkStdin(folder, pipe, ociRuntime, tty);
       return await create({ output, tty, stdin: tty ? pipe : '' });
     } finally {
       logHelper.unlinkStdin(folder);

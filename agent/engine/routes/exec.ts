@@ -14,6 +14,7 @@ import {
 import { messageOf } from '../../../shared/errors.ts';
 import { SIGKILL, signalNumber } from '../../../shared/model/signal.ts';
 import { frame } from '../../../shared/stream-frames.ts';
+import { checkExecUser } from '../../container/io/exec-user.ts';
 import { containerEvent, doneBy } from '../../events/container-events.ts';
 import { startFailureCode } from '../../runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../runtime/types.ts';
@@ -96,6 +97,7 @@ async function create(deps: EngineDeps, execs: ExecTable, call: Call): Promise<R
   if (config.cmd.length === 0) throw new HttpError(400, 'No exec command specified');
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   refuseUnlessRunning(container);
+  await checkExecUser(deps.runtime, container.config, config.user);
   detachKeysOf(detachKeys, config.tty);
   const exec = execs.add(container.config.id, config, detachKeys);
   exec.size = size;

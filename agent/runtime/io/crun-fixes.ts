@@ -1,4 +1,4 @@
-import { lchownSync, lstatSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, lchownSync, lstatSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type OciSpec, ociJson } from '../oci.ts';
 import { textOf } from './processes.ts';
@@ -6,6 +6,13 @@ import { textOf } from './processes.ts';
 // Workarounds for crun 1.8 (Debian 12) that cannot be done in its wrapper, `logger/with-crun.c`. They do not affect other runtimes.
 
 const NULL_DEVICE = 0x103;
+/** crun's copy of a container's specification. runc has no such file. */
+const SAVED_SPEC = 'config.json';
+
+/** Reports whether crun runs the container with this state directory. */
+export function isRunByCrun(directory: string): boolean {
+  return existsSync(join(directory, SAVED_SPEC));
+}
 
 /**
  * Corrects a container's first process after its creation and before its program runs. crun gives /dev/null to the container's user.
@@ -26,7 +33,7 @@ export function correctFirstProcess(pid: number, oomScoreAdj: number): void {
  * of the exec's user, and no longer reads that field for anything else. `directory` is the runtime's state of the container.
  */
 export function setTerminalOwner(directory: string, uid: number): void {
-  const path = join(directory, 'config.json');
+  const path = join(directory, SAVED_SPEC);
   const text = textOf(path);
   if (text === '') return;
   const spec = JSON.parse(text) as OciSpec;

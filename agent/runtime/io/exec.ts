@@ -5,6 +5,7 @@ import { SIGKILL } from '../../../shared/model/signal.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
 import { HeldOutput } from '../held-output.ts';
 import { type OciProcess, ociJson } from '../oci.ts';
+import { plainExecError } from '../refusal.ts';
 import type { ShimEndpoint } from '../shim-endpoint.ts';
 import type { ExecProcess } from '../types.ts';
 import { type ExecCalls, execCalls } from './exec-calls.ts';
@@ -19,6 +20,7 @@ const LOOK_MS = 50;
 const LINGER_MS = 1_000;
 /** After the process's end, how long its output waits for somebody to begin reading it. */
 const UNREAD_MS = 10_000;
+const MAX_ERROR_BYTES = 100;
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
 
 export type ExecStreams = Readonly<{ stdin: boolean; stdout: boolean; stderr: boolean }>;
@@ -78,6 +80,8 @@ class Exec implements ExecProcess {
   #exit: Promise<number> | undefined;
   #finished = false;
   #reading = false;
+  #hasOutput = false;
+  #program = '';
 
   constructor(calls: ExecCalls, fifos: Fifos, tty: boolean) {
     this.#calls = calls;
@@ -92,6 +96,7 @@ class Exec implements ExecProcess {
   }
 
   async start(process: OciProcess): Promise<void> {
+    this.#program = process.args[0] ?? '';
     const { stdin = '', stdout, stderr } = this.#paths;
     const attached = stdout !== undefined || stderr !== undefined || stdin !== '';
     // One stream empty and another not is refused; all empty means no streams at all.
@@ -182,12 +187,19 @@ class Exec implements ExecProcess {
     reader.socket
       .on('data', (data: Buffer) => {
         this.#lastDataAtMs = performance.now();
-        this.#held.push(stream, data);
+        this.#held.push(stream, this.#hasOutput ? data : this.#firstOutput(data));
       })
       .on('end', end)
       .on('error', end)
       .on('close', end);
     return path;
+  }
+
+  /** If the program cannot be executed, the first output is the runtime's error message. */
+  #firstOutput(data: Buffer): Buffer {
+    this.#hasOutput = true;
+    const plain = plainExecError(data.toString('utf8', 0, MAX_ERROR_BYTES), this.#program);
+    return plain === undefined || data.length > MAX_ERROR_BYTES ? data : Buffer.from(plain);
   }
 
   /** Until its exit code is known and its output was read. */

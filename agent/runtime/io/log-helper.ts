@@ -6,6 +6,7 @@ import { join } from 'node:path';
 const WITH_STDIN = 'with-stdin';
 const OCI_RUNTIME = 'oci-runtime';
 const STDIN = 'stdin';
+const ANONYMOUS = 'anonymous';
 
 export type KeptLog = Readonly<{
   /** Of a file; 0: it never rotates. */
@@ -27,10 +28,12 @@ export class LogHelper {
   readonly wrapsCrun: boolean;
   /** Likewise: compresses files, and has a buffer. */
   readonly #keepsFiles: boolean;
+  readonly #createsPipes: boolean;
 
   constructor(path: string) {
     this.path = path;
-    this.wrapsCrun = isCapable(path, 'crun');
+    this.#createsPipes = isCapable(path, 'pipes');
+    this.wrapsCrun = this.#createsPipes || isCapable(path, 'crun');
     this.#keepsFiles = this.wrapsCrun || isCapable(path, 'files');
     this.servesClients = this.#keepsFiles || isCapable(path, 'attach');
   }
@@ -48,11 +51,11 @@ export class LogHelper {
     return join(folder, WITH_STDIN);
   }
 
-  /** `pipe` becomes the stdin of what is started next. */
-  linkStdin(folder: string, pipe: string, ociRuntime: string): void {
+  /** Sets the stdin of the next start. A terminal reads the named pipe `pipe`. Otherwise the helper creates an anonymous pipe, if it can. */
+  linkStdin(folder: string, pipe: string, ociRuntime: string, tty: boolean): void {
     link(this.path, join(folder, WITH_STDIN));
     link(ociRuntime, join(folder, OCI_RUNTIME));
-    link(pipe, join(folder, STDIN));
+    link(tty || !this.#createsPipes ? pipe : ANONYMOUS, join(folder, STDIN));
   }
 
   unlinkStdin(folder: string): void {

@@ -74,8 +74,8 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
 }
 
 /** Those of a container that runs, and that may change them while they are looked up. */
-export function runningUserFiles(pid: number): UserFiles {
-  const read = (path: string) => readBelow(`/proc/${pid}/root`, path, MAX_FILE_BYTES);
+export function runningUserFiles(root: string): UserFiles {
+  const read = (path: string) => readBelow(root, path, MAX_FILE_BYTES);
   return { passwd: read('/etc/passwd'), group: read('/etc/group') };
 }
 

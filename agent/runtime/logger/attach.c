@@ -2,12 +2,13 @@
  * wants (the flags below), what follows is for the container's stdin. It gets frames: stream (1 stdout, 2 stderr), three
  * zeros, the length as four bytes, data. Frame 0 comes first and has the time: what is in the log from then on comes here too.
  * A client that is waited for loses nothing: the container stands still while it does not read. Any other one is cut off
- * when it is HELD bytes behind. The container's stdin is the named pipe `stdin`; without one it has none. */
+ * when it is HELD bytes behind. The container's stdin is the pipe behind the link `stdin`; without one it has none. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -27,6 +28,24 @@ static int count, listener = -1, input = -1, input_ends;
 static char typed[65536]; /* for the container, which has not taken it yet */
 static size_t typed_from, typed_to;
 
+/* If the link `stdin` reads "anonymous", creates a pipe and points the link at it. Opening /dev/stdin blocks after the end of the input
+ * if it is a named pipe, but not if it is an anonymous one. Otherwise opens the named pipe. The descriptor is also open for reading, so
+ * that writing never fails. */
+static int open_input(void) {
+  enum { FLAGS = O_RDWR | O_NONBLOCK | O_CLOEXEC };
+  char path[64] = "";
+  int ends[2], both;
+  if (readlink("stdin", path, sizeof path - 1) < 0 || strcmp(path, "anonymous") != 0) return open("stdin", FLAGS);
+  if (pipe(ends) != 0) return -1;
+  snprintf(path, sizeof path, "/proc/self/fd/%d", ends[0]);
+  both = open(path, FLAGS);
+  close(ends[0]);
+  close(ends[1]);
+  snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)getpid(), both);
+  if (both >= 0 && (unlink("stdin") != 0 || symlink(path, "stdin") != 0)) both = (close(both), -1);
+  return both;
+}
+
 void attach_open(void) {
   struct sockaddr_un name = {AF_UNIX, "attach"};
   mode_t before = umask(0177);
@@ -35,7 +54,7 @@ void attach_open(void) {
   if (bind(listener, (struct sockaddr *)&name, sizeof name) != 0 || listen(listener, CLIENTS) != 0)
     listener = (close(listener), -1);
   umask(before);
-  input = open("stdin", O_RDWR | O_NONBLOCK | O_CLOEXEC); /* also for reading: so writing never fails */
+  input = open_input();
 }
 
 /* Gives what was typed to the container; once all is there, its stdin ends if it shall. */

@@ -68,7 +68,8 @@ int main(int argc, char **argv) {
   if (strcmp(name, "crun") == 0) return run_crun(argv);
   if (strncmp(name, "containerd-shim-", 16) == 0) return run_shim(argv);
   /* "Can you?": earlier versions answer 2. */
-  if (argc == 2 && (strcmp(argv[1], "attach") == 0 || strcmp(argv[1], "files") == 0 || strcmp(argv[1], "crun") == 0)) return 0;
+  if (argc == 2 && (!strcmp(argv[1], "attach") || !strcmp(argv[1], "files") || !strcmp(argv[1], "crun") || !strcmp(argv[1], "pipes")))
+    return 0;
   if (argc < 3 || sscanf(argv[2], "%lld,%d,%n", &max_bytes, &max_files, &at) < 2 || at == 0) return 2;
   if (sscanf(argv[2] + at, "%d,%lld,%n", &compress, &buffer, &more) == 2) at += more;
   signal(SIGTERM, SIG_IGN);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -28,12 +29,15 @@ static int hide_unified(void) {
          (umount2("/sys/fs/cgroup/unified", MNT_DETACH) == 0 || errno == EINVAL);
 }
 
-/* crun 1.8 treats an OOM score of 0 as unset, so the process would inherit the protection of its shim. */
-static void reset_oom_score(void) {
+/* crun 1.8 treats an OOM score of 0 as unset and ignores the score of an exec, so the process would inherit the protection of its
+ * shim. `process` is the JSON of an exec, or empty. */
+static void set_oom_score(const char *process) {
+  static const char key[] = ",\"oomScoreAdj\":";
+  const char *found = strstr(process, key);
   int file = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
   if (file < 0) return;
   /* If the kernel refuses, the inherited score is the lowest one available. */
-  (void)!write(file, "0", 1);
+  dprintf(file, "%d", found == NULL ? 0 : atoi(found + sizeof key - 1));
   close(file);
 }
 
@@ -53,11 +57,9 @@ static int open_private_null(void) {
 }
 
 /* crun 1.8 gives the standard streams of an exec to its user. For an unattached stream, that would be the host's /dev/null. */
-static void protect_null(const char *process_path) {
-  char start[64];
+static void protect_null(const char *process) {
   int null = -1;
-  if (process_path != NULL && text_of(process_path, start, sizeof start) > 0 && strstr(start, "\"user\":{\"uid\":0,\"gid\":0") != NULL)
-    return;
+  if (strstr(process, "\"user\":{\"uid\":0,\"gid\":0") != NULL) return;
   for (int fd = 0; fd < 3; fd++) {
     struct stat stream;
     if (fstat(fd, &stream) != 0 || !S_ISCHR(stream.st_mode) || stream.st_rdev != makedev(1, 3)) continue;
@@ -67,10 +69,13 @@ static void protect_null(const char *process_path) {
 }
 
 int run_crun(char **argv) {
+  static char process[1 << 22];
+  const char *process_path = option(argv, "--process");
   int creates = has_word(argv, "create") || has_word(argv, "run"), execs = has_word(argv, "exec");
   if (creates && !hide_unified()) return perror("crun: cannot hide the cgroup v2 hierarchy"), 127;
-  if (creates || execs) reset_oom_score();
-  if (execs) protect_null(option(argv, "--process"));
+  if (execs && process_path != NULL) text_of(process_path, process, sizeof process);
+  if (creates || execs) set_oom_score(process);
+  if (execs) protect_null(process);
   argv[0] = "crun";
   execvp(argv[0], argv);
   return perror("crun"), 127;

@@ -1,5 +1,5 @@
 /* Stands in for the OCI runtime of a container that has a stdin but no terminal: containerd connects such a one to nothing
- * beside a log helper. Called by a link `with-stdin` in the container's folder, where `stdin` is a named pipe and the link
+ * beside a log helper. Called by a link `with-stdin` in the container's folder, where `stdin` links to a pipe and the link
  * `oci-runtime` has the runtime's name or path. */
 #define _GNU_SOURCE
 #include "parts.h"
@@ -21,6 +21,7 @@ int run_with_stdin(char **argv) {
   /* Missing once the container is made. Not waited for: the log helper has its end open already, or has died. */
   fd = open(path, O_RDONLY | O_NONBLOCK);
   if (fd >= 0) {
+    unlink(path); /* The link contains a pid, so it must not outlive this call. */
     fcntl(fd, F_SETFL, 0);
     dup2(fd, 0);
     if (fd > 0) close(fd);

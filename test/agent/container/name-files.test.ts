@@ -84,6 +84,8 @@ test('a host name stands for the addresses that peers can reach', (t) => {
   ]);
   const published = wiring(link('10.0.0.9/24', true));
   t.deepEqual(own(hostsFile(extra, 'me', '', published, undefined)), ['10.0.0.9\tme']);
+  const dual = wiring({ ...link('10.80.1.11/24'), address6: 'fd00::11/64' });
+  t.deepEqual(own(hostsFile([], 'me', '', dual, undefined)), ['10.80.1.11\tme', 'fd00::11\tme']);
   t.is(hostsFile(extra, 'me', '', undefined, HOST), `${HOST.hosts}192.0.2.1\tdb d\n`);
 });
 

@@ -155,3 +155,12 @@ test.serial('a start that fails, and a removal, end those who wait', async (t) =
   await runtime.remove(id, { force: false });
   t.is(await second, '');
 });
+
+test.serial('/dev/stdin can be opened after the input has ended', async (t) => {
+  const id = await host.create('cat; cat /dev/stdin; echo opened', { openStdin: true });
+  const client = await host.runtime.attach(id, ONCE, soon());
+  const text = textOf(client);
+  await host.runtime.start(id, soon());
+  await client.closeStdin();
+  t.is(await text, 'opened\n');
+});

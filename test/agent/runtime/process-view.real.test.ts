@@ -25,6 +25,8 @@ test.serial('a container and its execs do not inherit the OOM score of the daemo
   const id = await host.run('exec sleep 600');
   const { stdout } = await host.exec(id, 'cat /proc/1/oom_score_adj /proc/self/oom_score_adj');
   t.is(stdout, '0\n0\n');
+  const adjusted = await host.run('exec sleep 600', { oomScoreAdj: 300 });
+  t.is((await host.exec(adjusted, 'cat /proc/self/oom_score_adj')).stdout, '300\n');
 });
 
 test.serial('HOME and TERM follow the user and the terminal of each process', async (t) => {
@@ -60,6 +62,13 @@ test.serial('/dev/null stays with root, in the container and on the host', async
   const { stdout } = await host.exec(id, 'stat -c %u:%g /dev/null; stat -Lc %t:%T /dev/stdin; cat');
   t.is(stdout, '0:0\n1:3\n');
   t.is(statSync('/dev/null').uid, 0);
+});
+
+test.serial('an exec starts with both open file limits of its container', async (t) => {
+  const id = await host.run('exec sleep 600', {
+    ulimits: [{ name: 'nofile', soft: 100, hard: 200 }],
+  });
+  t.is((await host.exec(id, 'ulimit -Sn; ulimit -Hn')).stdout, '100\n200\n');
 });
 
 test.serial('/etc/mtab is a link to the mount table', async (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { refusalText } from '../../../agent/runtime/refusal.ts';
+import { plainExecError, refusalText } from '../../../agent/runtime/refusal.ts';
 
 const CREATE = 'failed to create shim task: OCI runtime create failed: ';
 const RUNC = `${CREATE}runc create failed: unable to start container process: `;
@@ -43,7 +43,6 @@ const cases: [reason: string, program: string, text: string][] = [
     '/etc',
     'exec: "/etc": permission denied',
   ],
-  ['open `/a/x`: Not a directory', '/a/x', 'exec: "/a/x": stat /a/x: not a directory'],
   [
     'cannot find `` in $PATH: No such file or directory',
     '',
@@ -55,9 +54,9 @@ const cases: [reason: string, program: string, text: string][] = [
     'chdir to cwd ("/a") set in config.json failed: no such file or directory',
   ],
   [
-    'chdir `/a`: Not a directory',
+    'chdir `/a`: Permission denied',
     '/x',
-    'chdir to cwd ("/a") set in config.json failed: not a directory',
+    'chdir to cwd ("/a") set in config.json failed: permission denied',
   ],
 ];
 for (const [reason, program, text] of cases) {
@@ -80,4 +79,21 @@ test('a further process is refused as such', (t) => {
     refusalText('OCI runtime exec failed: open executable: Permission denied: unknown', '/x'),
     'OCI runtime exec failed: exec failed: unable to start container process: exec: "/x": permission denied: unknown',
   );
+});
+
+test('errors about the type of a file get the suffixes that dockerd adds', (t) => {
+  t.regex(
+    refusalText(`${CREATE}open \`/a/x\`: Not a directory`, '/a/x'),
+    /exec: "\/a\/x": stat \/a\/x: not a directory: unknown: Are you trying to mount a directory/,
+  );
+  const directory = `${RUNC}exec: "/etc": is a directory: unknown`;
+  t.is(refusalText(directory, '/etc'), `${directory}: permission denied`);
+});
+
+test('a failed execve is reported in one plain line, and other output is unchanged', (t) => {
+  const missing =
+    'exec container process (missing dynamic library?) `/a`: No such file or directory\n';
+  t.is(plainExecError(missing), 'exec /a: no such file or directory\n');
+  t.is(plainExecError('exec: Exec format error\n', '/b'), 'exec /b: exec format error\n');
+  t.is(plainExecError('exec: Starting\n', '/b'), undefined);
 });

@@ -295,7 +295,7 @@ export class StepRuntime {
     const [line = ''] = text.trim().split('\n').slice(-1);
     const reason = line.replace(/^\S+: /, '').replace(/^\[.*?\] /, '');
     const message = refusalText(`OCI runtime create failed: ${reason}`, program);
-    throw new ShoalError('invalid-argument', message.replace(/: unknown$/, ''));
+    throw new ShoalError('invalid-argument', message.replace(/: unknown(?=$|: )/, ''));
   }
 
   async #removeCgroup(id: string): Promise<void> {
