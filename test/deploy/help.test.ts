@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { COMMANDS } from '../../cli/commands/all.ts';
+import { readCommandLine } from '../../cli/io/command-line.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
 const run = promisify(execFile);
@@ -27,4 +29,15 @@ test('shoal local prints help for --help in any position, and creates nothing', 
 test('shoal setup prints help for --help after other words', async (t) => {
   const { stdout } = await run(SHOAL, ['setup', 'now', '--help']);
   t.regex(stdout, /^Usage: shoal setup/);
+});
+
+test('--help of every other command prints its usage instead of running it', (t) => {
+  const paths = COMMANDS.flatMap((entry) =>
+    'commands' in entry ? entry.commands.map(({ name }) => [entry.name, name]) : [[entry.name]],
+  );
+  for (const path of paths) {
+    const request = readCommandLine([...path, '--help'], COMMANDS);
+    const usage = `Usage: shoal ${path.join(' ')}`;
+    t.true(request.kind === 'print' && request.text.startsWith(usage), usage);
+  }
 });

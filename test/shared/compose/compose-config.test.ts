@@ -8,9 +8,9 @@ import test from 'ava';
 import { readProject } from '../../../cli/io/compose-files.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
 import { stackOf } from '../../support/compose.ts';
+import { TEST_CACHE } from '../../support/docker-clients.ts';
 
-const CACHE = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
-const COMPOSE = `${CACHE}/docker-clients/current/plugins/docker-compose`;
+const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
 
 const FILES = {
   'compose.yaml': `
