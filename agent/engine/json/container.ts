@@ -91,10 +91,10 @@ function exposedBy({ standalone }: ContainerConfig, image: ImageConfig | undefin
   return own === undefined ? (image?.exposedPorts ?? []) : Object.keys(own ?? {});
 }
 
-/** Returns the exposed ports of a container that has a network of its own. */
+/** Returns the exposed ports, unless the container was run without a network of its own. */
 function reachablePorts(config: ContainerConfig, image: ImageConfig | undefined) {
-  const isOwn = config.network.mode === 'netns' && !networkMode(config).startsWith('container:');
-  return isOwn ? exposedBy(config, image) : [];
+  const isHidden = config.standalone && /^(host|none|container:.*)$/.test(networkMode(config));
+  return isHidden ? [] : exposedBy(config, image);
 }
 
 /** What inspect shows beside what a container is and does. */

@@ -493,8 +493,14 @@ test('an exec’s stdin ends with the client’s half of the connection, its out
   // Known at once when the stream has ended: the CLI asks right then.
   const { json } = await httpJson(host.socketPath, 'GET', `/exec/${Id}/json`);
   t.like(json as object, { Running: false, ExitCode: 5, ContainerID: container });
-  const again = await httpJson(host.socketPath, 'POST', `/exec/${Id}/start`, {});
+  const again = await httpJson(host.socketPath, 'POST', `/exec/${Id}/start`, { Detach: true });
   t.is(again.status, 409);
+  const attached = await http(host.socketPath, 'POST', `/exec/${Id}/start`, {
+    body: '{}',
+    headers: JSON_TYPE,
+  });
+  t.is(attached.status, 200);
+  t.regex(attached.body, /has already run/);
 });
 
 test('a client that does not upgrade gets an exec’s output until the connection closes', async (t) => {
@@ -878,4 +884,45 @@ test('a search answers with what its filters leave', async (t) => {
   for (const wrong of ['', 'term=web&limit=101', 'term=web&filters={"stars":["x"]}']) {
     t.is((await search(wrong)).status, 400, wrong);
   }
+});
+
+test('an exec is reported as running while its process is still being created', async (t) => {
+  const { host } = t.context;
+  await createService(host, 'slow-exec', ON_THIS_HOST);
+  const container = await containerOf(host, 'slow-exec');
+  const create = await httpJson(host.socketPath, 'POST', `/containers/${container}/exec`, {
+    Cmd: ['echo'],
+  });
+  const { Id } = create.json as { Id: string };
+  const [requested, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const exec = host.runtime.exec.bind(host.runtime);
+  host.runtime.exec = async (id, ...rest) => {
+    if (id === container) {
+      requested.resolve();
+      await released.promise;
+    }
+    return exec(id, ...rest);
+  };
+  const started = http(host.socketPath, 'POST', `/exec/${Id}/start`, {
+    body: '{}',
+    headers: JSON_TYPE,
+  });
+  await requested.promise;
+  const { json } = await httpJson(host.socketPath, 'GET', `/exec/${Id}/json`);
+  released.resolve();
+  await started;
+  t.like(json as object, { Running: true, ExitCode: null });
+});
+
+test('info leaves out removed fields for API 1.51, and keeps them without a version', async (t) => {
+  const info = async (prefix: string) =>
+    (await httpJson(t.context.host.socketPath, 'GET', `${prefix}/info`)).json as object;
+  const added = { DiscoveredDevices: [{ Source: 'cdi', ID: 'nvidia.com/gpu=0' }] };
+  t.like(await info('/v1.51'), { ...added, BridgeNfIptables: undefined });
+  t.like(await info('/v1.48'), { DiscoveredDevices: undefined, BridgeNfIptables: true });
+  t.like(await info(''), {
+    ...added,
+    BridgeNfIptables: true,
+    RegistryConfig: { AllowNondistributableArtifactsCIDRs: null },
+  });
 });

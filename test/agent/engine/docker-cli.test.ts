@@ -71,7 +71,7 @@ async function steadyContainer(t: ExecutionContext<Context>): Promise<string> {
 }
 
 test('version, info and node ls show the host and the cluster', async (t) => {
-  t.regex(await docker(t, 'version'), /API version:\s+1\.48 \(minimum version 1\.24\)/);
+  t.regex(await docker(t, 'version'), /API version:\s+1\.51 \(minimum version 1\.24\)/);
   const info = await docker(t, 'info');
   t.regex(info, /Swarm: active/);
   t.regex(info, /Default Runtime: crun/);
@@ -313,7 +313,7 @@ test('images are pulled, imported, loaded, saved, tagged and removed', async (t)
   t.regex(await dockerWith(t, 'tar', 'load'), /Loaded image: web:1/);
   t.is(await docker(t, 'save', 'web:1'), 'tar bytes');
   await docker(t, 'tag', 'imp:1', 'other:2');
-  t.regex(await docker(t, 'image', 'ls'), /other +2 /);
+  t.regex(await docker(t, 'image', 'ls'), /other(:| +)2 /);
   t.regex(await docker(t, 'image', 'inspect', 'imp:1'), /"Architecture": "amd64"/);
   t.regex(await docker(t, 'history', 'imp:1'), /COPY \. \//);
   t.regex(await docker(t, 'rmi', 'imp:1'), /Deleted: sha256/);
@@ -390,7 +390,7 @@ test('inspect finds objects of every kind, and says when there is none', async (
   t.regex(await docker(t, 'inspect', 'web'), /"TaskTemplate"/);
   t.regex(await docker(t, 'inspect', 'found'), /"Name": "found"/);
   t.regex(await docker(t, 'inspect', 'ingress'), /"Ingress": true/);
-  t.regex(await fails(t, 'inspect', 'nothing'), /No such object: nothing/);
+  t.regex(await fails(t, 'inspect', 'nothing'), /no such object: nothing/i);
 });
 
 const REFUSED: [args: string, words: RegExp][] = [

@@ -38,7 +38,7 @@ test('containers that have ended go; those that run or are about to, and refused
     SpaceReclaimed: 1_000,
   });
   const young = filtered('/containers/prune', { until: ['1h'] });
-  t.deepEqual((await ask(host, 'POST', young)).ContainersDeleted, []);
+  t.is((await ask(host, 'POST', young)).ContainersDeleted, null);
   t.deepEqual((await ask(host, 'POST', '/containers/prune')).ContainersDeleted, [kept]);
   t.is(host.runtime.containers.size, 2);
 });

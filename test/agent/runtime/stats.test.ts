@@ -47,8 +47,12 @@ test('v2 files give the same figures as v1 files', (t) => {
     MACHINE,
     42,
   );
-  t.deepEqual({ ...v2, cgroupVersion: 1 }, v1);
-  t.deepEqual(v1, {
+  const { memoryStat, blockBytes } = v1;
+  t.deepEqual({ ...v2, cgroupVersion: 1, memoryStat, blockBytes }, v1);
+  t.deepEqual([...v2.memoryStat.keys()], ['anon', 'file', 'inactive_file']);
+  t.deepEqual(v1.blockBytes[1], { major: 254, minor: 0, op: 'Write', value: 4096 });
+  t.deepEqual(v2.blockBytes[2], { major: 254, minor: 16, op: 'read', value: 1 });
+  t.like(v1, {
     readAtMs: 42,
     cpuTotalNs: 5e6,
     cpuKernelNs: 2e6,

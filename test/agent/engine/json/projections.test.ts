@@ -340,7 +340,7 @@ test('a container at rest shows the addresses and names that it asked for', (t) 
       stopped: false,
     },
   });
-  const state = { ...RUNNING, pid: 0, status: 'created' as const };
+  const state = { ...RUNNING, pid: 0, startedAtMs: 0, status: 'created' as const };
   const { NetworkSettings } = containerJson({ config, state }, imageFixture().config);
   t.like(NetworkSettings.Networks, {
     front: { ...networks.front, IPAMConfig: { IPv4Address: '10.0.1.5' } },

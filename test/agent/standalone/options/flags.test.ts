@@ -223,7 +223,7 @@ test('a variable without a value is taken away, and still shown', async (t) => {
   });
   const { env, standalone } = plan.configWith([]);
   t.deepEqual(env, ['KEPT=']);
-  t.deepEqual(standalone?.config.Env, ['KEPT=', 'GONE']);
+  t.deepEqual(standalone?.config.Env, ['GONE', 'KEPT=']);
 });
 
 test('limits are as asked for', async (t) => {
