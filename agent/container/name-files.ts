@@ -71,10 +71,10 @@ export function hostsFile(
     'ff00::\tip6-mcastprefix',
     'ff02::1\tip6-allnodes',
     'ff02::2\tip6-allrouters',
+    ...extra,
     ...(reachable.length > 0 ? reachable : interfaces)
       .flatMap(({ address, address6 }) => (address6 ? [address, address6] : [address]))
       .map((address) => `${withoutPrefix(address)}\t${hostname}`),
-    ...extra,
   ]);
 }
 

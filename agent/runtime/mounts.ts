@@ -71,7 +71,11 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
     }
     if (destination !== SHARED_MEMORY) return [mount];
     if (namespaces.ipc === 'none') return [];
-    if (sharedMemory !== undefined) return [bind(sharedMemory, SHARED_MEMORY, false)];
+    if (sharedMemory !== undefined) {
+      // crun clears the source's flags on a bind mount unless they are repeated.
+      const shared = bind(sharedMemory, SHARED_MEMORY, false);
+      return [{ ...shared, options: [...shared.options, 'nosuid', 'noexec', 'nodev'] }];
+    }
     const size = (option: string) => (option.startsWith('size=') ? `size=${shmBytes}` : option);
     return [shmBytes ? { ...mount, options: options.map(size) } : mount];
   });

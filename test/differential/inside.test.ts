@@ -72,8 +72,9 @@ async function probeContainer(engine: Engine, flags: readonly string[], mayFail:
     output = await engine.ok(`logs ${id}`);
     return output.includes('stdin opens');
   });
-  recordView(engine, 'run', label, output);
-  recordView(engine, 'run', `exec in ${label}`, await engine.ok(`exec ${id} /probe`));
+  const kind = flags.includes('--uts') ? 'host-uts' : 'run';
+  recordView(engine, kind, label, output);
+  recordView(engine, kind, `exec in ${label}`, await engine.ok(`exec ${id} /probe`));
   await engine.ok(`rm -fv ${id}`);
 }
 
@@ -178,8 +179,12 @@ compare('commands that cannot start', async (engine) => {
 /** These flags affect only the CLI, or need a daemon that is configured for them. */
 const SKIPPED =
   /^--(cidfile|disable-content-trust|gpus|cpu-rt-runtime|cpu-rt-period|use-api-socket)$/;
+/** conda-forge's crun fails on recursively read-only binds with ENOSYS from mount_setattr. */
+const READ_ONLY_BIND = /^\/.*:ro$|^type=bind,.*,ro$/;
 const tableFlags = (group: (typeof GROUPS)[string]) =>
-  flagsOf(group).filter(([name = '']) => !SKIPPED.test(name));
+  flagsOf(group).filter(
+    ([name = '', value = '']) => !SKIPPED.test(name) && !READ_ONLY_BIND.test(value),
+  );
 
 for (const [title, group] of sample(Object.entries(GROUPS), 2)) {
   compare(`flag table: ${title}`, (engine) =>

@@ -241,6 +241,7 @@ export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
     interfaces: shown.map(({ endpoint }) => ({
       networkId: endpoint.networkId,
       address: endpoint.address,
+      ...(endpoint.address6 === '' ? {} : { address6: endpoint.address6 }),
       gateway: endpoint.gateway,
       macAddress: endpoint.macAddress,
       name: endpoint.interfaceName,

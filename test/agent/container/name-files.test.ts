@@ -92,9 +92,10 @@ test('a host name stands for the addresses that peers can reach', (t) => {
 test('host-gateway stands for the address of the host', (t) => {
   const hosts = ['host-gateway host.docker.internal gateway', '192.0.2.1 db'];
   const text = hostsFile(hosts, 'me', '10.9.0.1', wiring(link('10.80.1.11/24')), undefined);
-  t.deepEqual(text.split('\n').slice(-3), [
+  t.deepEqual(text.split('\n').slice(-4), [
     '10.9.0.1\thost.docker.internal gateway',
     '192.0.2.1\tdb',
+    '10.80.1.11\tme',
     '',
   ]);
 });
