@@ -28,7 +28,7 @@ import { importRootfs } from './io/import.ts';
 import { loadArchive } from './io/load.ts';
 import { fetchLayer, sendLayers } from './io/loose-layers.ts';
 import { pullImage } from './io/pull.ts';
-import { pushImage } from './io/push.ts';
+import { completeImages, pushImage } from './io/push.ts';
 import { PushRepository } from './io/push-repository.ts';
 import { login, Repository } from './io/registry.ts';
 import type { RegistryOptions } from './io/registry-host.ts';
@@ -36,6 +36,7 @@ import { saveArchive } from './io/save.ts';
 import { searchRegistry } from './io/search.ts';
 import {
   type Descriptor,
+  isIndex,
   isIndexDocument,
   type Platform,
   parseConfig,
@@ -71,6 +72,7 @@ import type {
   RemovedImage,
   UrlVersion,
 } from './types.ts';
+import { type ImageIndex, matchesPlatform, noSuchPlatform, platformText } from './variants.ts';
 
 export type ImagesOptions = Readonly<{
   client: ContainerdClient;
@@ -198,6 +200,40 @@ export class ContainerdImages implements Images {
     return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
   }
 
+  async index(nameOrId: string): Promise<ImageIndex | undefined> {
+    const { target } = await this.content(nameOrId);
+    if (!isIndex(target.mediaType)) return undefined;
+    const { content } = this.#store;
+    const index = parseManifest(await content.document(target.digest));
+    if (!isIndexDocument(index)) return undefined;
+    const { named } = await this.#names.read();
+    const complete = await completeImages(content, index);
+    const variants = index.manifests.map(async (descriptor) => {
+      const manifest = complete.find((each) => each.descriptor === descriptor)?.manifest;
+      const blobs = manifest && [descriptor, manifest.config, ...manifest.layers];
+      const isImage = manifest !== undefined && descriptor.platform?.os !== 'unknown';
+      const own = isImage ? await this.#store.describe(descriptor) : undefined;
+      const contentBytes = blobs?.reduce((sum, { size }) => sum + size, 0);
+      return { descriptor, contentBytes, image: own && imageOf(own, named) };
+    });
+    const { mediaType, digest, size } = target;
+    return { descriptor: { mediaType, digest, size }, variants: await Promise.all(variants) };
+  }
+
+  /** Returns the single manifest that `target` has for a platform, or undefined if it has none. */
+  async #only(target: Descriptor, platform: Platform): Promise<ImageContent | undefined> {
+    const { content } = this.#store;
+    const document = parseManifest(await content.document(target.digest));
+    const manifests = isIndexDocument(document)
+      ? (await completeImages(content, document)).map(({ descriptor }) => descriptor)
+      : [target];
+    for (const manifest of manifests) {
+      const own = await this.#store.describe(manifest);
+      if (own !== undefined && matchesPlatform(own.document.image, platform)) return own;
+    }
+    return undefined;
+  }
+
   /** For other nodes. */
   get shared(): SharedImages {
     return this.#shared;
@@ -305,10 +341,26 @@ export class ContainerdImages implements Images {
     return searchRegistry(term, limit, auth, this.#registries, signal);
   }
 
-  load(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<readonly string[]> {
+  load(
+    tar: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    only?: Platform,
+  ): Promise<readonly string[]> {
     return this.#store.content.withLease('load', async (lease) => {
-      const platform = this.#platform;
-      const loaded = await loadArchive(tar, this.#store, { lease, platform, signal });
+      const options = {
+        lease,
+        platform: only ?? this.#platform,
+        prefersLayout: Boolean(only),
+        signal,
+      };
+      const loaded = [];
+      for (const image of await loadArchive(tar, this.#store, options)) {
+        const own = only ? await this.#only(image.target, only) : image;
+        if (own !== undefined) loaded.push({ ...image, target: own.target, id: own.id });
+      }
+      if (only !== undefined && loaded.length === 0) {
+        throw new ShoalError('not-found', `the archive has no image for ${platformText(only)}`);
+      }
       // All names first: an archive with a wrong one leaves no other behind.
       const named = loaded.map((image) => ({ ...image, names: image.names.map(parseReference) }));
       const told: string[] = [];
@@ -456,12 +508,16 @@ export class ContainerdImages implements Images {
     names: readonly string[],
     signal: AbortSignal,
     tags?: readonly string[],
+    platform?: Platform,
   ): AsyncGenerator<Uint8Array, void, void> {
     const catalog = await this.#names.read();
     const chosen = new Map<string, { image: ImageContent; names: Set<string> }>();
     for (const { found, tag } of names.flatMap((name) => savedNames(name, catalog.named))) {
-      const image = catalog.contents.get(found.targetDigest);
-      if (image === undefined) throw noSuchImage(found.name);
+      const whole = catalog.contents.get(found.targetDigest);
+      if (whole === undefined) throw noSuchImage(found.name);
+      const own = platform && (await this.#only(whole.target, platform));
+      if (platform && own === undefined) throw noSuchPlatform(tag ?? whole.id, platform);
+      const image = own ?? whole;
       const item = chosen.get(image.id) ?? { image, names: new Set<string>() };
       chosen.set(image.id, item);
       if (tag !== undefined) item.names.add(tag);

@@ -165,6 +165,9 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
         ),
         stopSignal: text(config.StopSignal),
         healthcheck: parseHealthcheck(record(config.Healthcheck)),
+        ...(texts(config.Shell).length > 0 && { shell: texts(config.Shell) }),
+        ...(texts(config.OnBuild).length > 0 && { onBuild: texts(config.OnBuild) }),
+        ...(config.ArgsEscaped === true && { argsEscaped: true }),
       },
     },
   };

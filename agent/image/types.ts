@@ -1,7 +1,9 @@
 import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
 import type { FoundImage } from './found-image.ts';
+import type { Platform } from './manifest.ts';
 import type { ImageNeighbours } from './peers/types.ts';
 import type { RawImageConfig } from './raw-config.ts';
+import type { ImageIndex } from './variants.ts';
 
 /** The parts of an OCI image configuration that a container needs. */
 export type ImageConfig = Readonly<{
@@ -15,6 +17,9 @@ export type ImageConfig = Readonly<{
   labels: Readonly<Record<string, string>>;
   stopSignal: string;
   healthcheck: Healthcheck | undefined;
+  shell?: readonly string[];
+  onBuild?: readonly string[];
+  argsEscaped?: boolean;
 }>;
 
 /** An image that is unpacked on this host. */
@@ -134,6 +139,8 @@ export interface Images {
     signal: AbortSignal,
     neighbours?: ImageNeighbours,
   ): Promise<Image>;
+  /** Returns the index behind a name or id, or undefined if the image has a single manifest. */
+  index(nameOrId: string): Promise<ImageIndex | undefined>;
   /** What a name, and no id, stands for on this host. */
   named(name: string): Promise<FoundImage | undefined>;
   pull(
@@ -167,7 +174,11 @@ export interface Images {
     signal: AbortSignal,
   ): Promise<readonly FoundRepository[]>;
   /** `docker load`: docker-archive or OCI layout tar, plain or compressed. Returns the names (or ids) loaded. */
-  load(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<readonly string[]>;
+  load(
+    tar: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    platform?: Platform,
+  ): Promise<readonly string[]>;
   /** `docker import`: a root file system tar becomes a one-layer image. */
   import(
     tar: AsyncIterable<Uint8Array>,
@@ -189,6 +200,7 @@ export interface Images {
     names: readonly string[],
     signal: AbortSignal,
     tags?: readonly string[],
+    platform?: Platform,
   ): AsyncIterable<Uint8Array>;
   tag(source: string, reference: string): Promise<void>;
   /** `inUse` tells by which container an image is used, a running one first. */

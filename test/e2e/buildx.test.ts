@@ -118,6 +118,12 @@ test.serial('docker build has secrets, caches, named contexts, and files as its 
     package
     runs
     token
+    $ docker build -q -t two --load -o type=local,dest=two once && ls two/id && docker image inspect -f '{{.RepoTags}}' two
+    sha256:<id>
+    two/id
+    [two:latest]
+    $ echo "FROM $(docker image inspect -f '{{.Id}}' base | cut -c8-11)" | docker build -q - >/dev/null 2>&1 || echo not an id
+    not an id
     $ docker build -q -o type=docker,dest=web.tar -t web:tar web && docker load -i web.tar
     sha256:<id>
     Loaded image: web:tar
@@ -168,7 +174,7 @@ test.serial('a build that fails shows the lines to blame', (t) =>
     3 | >>> RUN exit 3
     4 |
     --------------------
-    ERROR: failed to solve: process "/bin/sh -c exit 3" did not complete successfully: exit code: 3
+    ERROR: ...failed to solve: process "/bin/sh -c exit 3" did not complete successfully: exit code: 3
     => 1
     `,
   ),
@@ -222,6 +228,18 @@ http: {addr: "127.0.0.1:5000"}
     sha256:<id>
     anew
     $ kill $(cat agent.pid)
+    $ docker build -q --push --load --metadata-file meta --platform linux/arm64,linux/amd64 --annotation index,manifest:team=shop -t 127.0.0.1:5000/both:1 -t 127.0.0.1:5000/both:2 both > digest; grep -c "containerimage.digest.*$(cat digest)" meta; docker image inspect -f '{{.Os}}' $(cat digest)
+    1
+    linux
+    $ for tag in 1 2; do docker pull 127.0.0.1:5000/both:$tag | grep -c "Digest: $(cat digest)"; done; grep -rl '"team":"shop"' registry | wc -l
+    1
+    1
+    3
+    $ docker build -q --push -t 127.0.0.1:9/down both 2>&1 | grep -o 'failed to push [^ ]*'
+    failed to push 127.0.0.1:9/down:
+    $ docker buildx prune -af --max-used-space 1000GB; docker buildx prune -af --min-free-space 1B --filter until=87600h
+    Total:...0B
+    Total:...0B
     $ docker build -q -t once --cache-to type=local,dest=cache,mode=max --cache-to type=registry,ref=127.0.0.1:5000/cache,mode=max once; docker run --rm once cat /id > id
     sha256:<id>
     $ docker rmi -f once >/dev/null; docker buildx prune -af >/dev/null; docker build -q -t once --cache-from type=local,src=cache once; docker run --rm once cat /id | cmp - id

@@ -351,6 +351,10 @@ export class FakeImages implements Images {
     return found;
   }
 
+  async index(nameOrId: string): Promise<undefined> {
+    await this.get(nameOrId);
+  }
+
   async named(name: string) {
     const image = await this.get(name).catch(() => undefined);
     if (image === undefined) return undefined;

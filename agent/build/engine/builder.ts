@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { Platform } from '../../image/manifest.ts';
+import { platformText } from '../../image/variants.ts';
 import type { ImageName } from '../language/base-images.ts';
 import type { Plan } from '../plan-types.ts';
 import type {
@@ -232,10 +232,6 @@ export class EngineBuilder implements Builder {
       }
     })();
   }
-}
-
-function platformText({ os, architecture, variant }: Platform): string {
-  return [os, architecture, variant].filter(Boolean).join('/');
 }
 
 /** Of a named context that is a finished build of ours. */

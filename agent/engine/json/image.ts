@@ -1,5 +1,6 @@
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Image, ImageConfig } from '../../image/types.ts';
+import type { ImageIndex } from '../../image/variants.ts';
 
 /** One row of `GET /images/json`. */
 export function imageSummaryJson(image: Image, containers: number) {
@@ -16,8 +17,8 @@ export function imageSummaryJson(image: Image, containers: number) {
   };
 }
 
-/** `GET /images/{name}/json`. `api`: the minor number of the version that the client speaks. */
-export function imageJson(image: Image, api: number) {
+/** `GET /images/{name}/json`. `api` is the minor API version. A request without a version also receives the removed fields. */
+export function imageJson(image: Image, api: number, hasVersion = false) {
   const config = imageConfigJson(image.config);
   return {
     Id: image.id,
@@ -30,7 +31,7 @@ export function imageJson(image: Image, api: number) {
     ContainerConfig: config,
     DockerVersion: '',
     Author: image.author,
-    Config: config,
+    Config: hasVersion && api >= 50 ? withoutContainerFields(config) : config,
     Architecture: image.architecture,
     ...(image.variant !== undefined && { Variant: image.variant }),
     Os: image.os,
@@ -61,10 +62,47 @@ function imageConfigJson(config: ImageConfig) {
     Volumes: config.volumes.length > 0 ? keys(config.volumes) : null,
     WorkingDir: config.workingDir,
     Entrypoint: config.entrypoint.length > 0 ? config.entrypoint : null,
-    OnBuild: null,
+    OnBuild: config.onBuild ?? null,
+    ...(config.shell && { Shell: config.shell }),
+    ...(config.argsEscaped && { ArgsEscaped: true }),
     Labels: Object.keys(config.labels).length > 0 ? config.labels : null,
     ...(config.stopSignal !== '' && { StopSignal: config.stopSignal }),
   };
+}
+
+/** Removes the fields that API 1.50 omits because only containers have them. */
+function withoutContainerFields(config: ReturnType<typeof imageConfigJson>) {
+  const { Hostname, Domainname, AttachStdin, AttachStdout, AttachStderr, ...rest } = config;
+  const { Tty, OpenStdin, StdinOnce, Image, ...own } = rest;
+  return own;
+}
+
+/** Returns the `Manifests` field of an index. `users` lists the containers of an image id. */
+export function manifestsJson(
+  { variants }: ImageIndex,
+  users: (imageId: string) => readonly string[],
+) {
+  return variants.map(({ descriptor, contentBytes = 0, image }) => {
+    const { digest, platform, annotations = {} } = descriptor;
+    const unpackedBytes = image?.sizeBytes ?? 0;
+    const attested = annotations['vnd.docker.reference.digest'];
+    return {
+      ID: digest,
+      Descriptor: descriptor,
+      Available: contentBytes > 0,
+      Size: { Content: contentBytes, Total: contentBytes + unpackedBytes },
+      ...(attested === undefined
+        ? {
+            Kind: 'image',
+            ImageData: {
+              Platform: platform,
+              Size: { Unpacked: unpackedBytes },
+              Containers: image === undefined ? [] : users(image.id),
+            },
+          }
+        : { Kind: 'attestation', AttestationData: { For: attested } }),
+    };
+  });
 }
 
 /** `GET /images/{name}/history`, newest first; only the top has an id, as with pulled images. */

@@ -1,17 +1,20 @@
 import { Channel } from '../../../shared/channel.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { applyChanges } from '../../build/language/changes.ts';
+import type { Platform } from '../../image/manifest.ts';
 import { parseReference } from '../../image/reference.ts';
 import { imageSizes } from '../../image/sizes.ts';
 import type { ImageProgress, RegistryAuth } from '../../image/types.ts';
+import { matchesPlatform } from '../../image/variants.ts';
 import { resolveImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
 import { parseFilters } from '../filters.ts';
-import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
+import { type Call, empty, HttpError, isTrue, json, notSupported, type Reply } from '../http.ts';
 import { filterImages, IMAGE_FILTERS } from '../image-filters.ts';
+import { availableImages, imageFor, parsePlatformQuery } from '../image-platforms.ts';
 import { filterFound, SEARCH_FILTERS, searchLimit } from '../image-search.ts';
 import { imageUsers } from '../image-users.ts';
-import { historyJson, imageJson, imageSummaryJson } from '../json/image.ts';
+import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
 import { primed } from '../primed.ts';
 import { registryAuth } from '../registry-auth.ts';
 import type { Route } from '../router.ts';
@@ -29,13 +32,13 @@ export function imageRoutes(deps: EngineDeps): Route[] {
     ['GET /images/get', (call) => save(deps, call, call.query.getAll('names'))],
     ['GET /images/search', (call) => search(deps, call)],
     ['GET /images/{name*}/get', (call) => save(deps, call, [call.params.name ?? ''])],
-    [
-      'GET /images/{name*}/json',
-      async ({ params, api }) => json(imageJson(await deps.images.get(params.name ?? ''), api)),
-    ],
+    ['GET /images/{name*}/json', (call) => inspect(deps, call)],
     [
       'GET /images/{name*}/history',
-      async ({ params }) => json(historyJson(await deps.images.get(params.name ?? ''))),
+      async (call) =>
+        json(
+          historyJson(await imageFor(deps.images, call.params.name ?? '', platformOf(call, 48))),
+        ),
     ],
     ['GET /images/{name*}/sbom', (call) => sbom(deps, call)],
     ['POST /images/{name*}/tag', (call) => tag(deps, call)],
@@ -45,18 +48,61 @@ export function imageRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
+/** Returns the `platform` parameter, which older API versions than `since` ignore. */
+function platformOf({ api, query }: Call, since: number): Platform | undefined {
+  return api >= since ? parsePlatformQuery(query.get('platform')) : undefined;
+}
+
+/** Returns a function that lists the ids of the containers that use an image. */
+async function containersByImage(deps: EngineDeps): Promise<(imageId: string) => string[]> {
+  const groups = Map.groupBy(await deps.runtime.list(), ({ config }) => config.imageId);
+  return (imageId) => (groups.get(imageId) ?? []).map(({ config }) => config.id);
+}
+
+/** Returns `Descriptor` and `Manifests` if the request asks for manifests and the image is an index. */
+async function indexFields(deps: EngineDeps, call: Call, name: string): Promise<object> {
+  if (call.api < 47 || !isTrue(call.query.get('manifests'))) return {};
+  const index = await deps.images.index(name).catch((error: unknown) => {
+    // The image was removed after it was listed.
+    if (isShoalError(error, 'not-found')) return undefined;
+    throw error;
+  });
+  if (index === undefined) return {};
+  return {
+    ...(call.api >= 48 && { Descriptor: index.descriptor }),
+    Manifests: manifestsJson(index, await containersByImage(deps)),
+  };
+}
+
+async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+  const name = call.params.name ?? '';
+  const platform = platformOf(call, 49);
+  if (platform !== undefined && isTrue(call.query.get('manifests'))) {
+    throw new HttpError(
+      400,
+      'conflicting options: manifests and platform options cannot both be set',
+    );
+  }
+  const image = await imageFor(deps.images, name, platform);
+  return json({
+    ...imageJson(image, call.api, call.hasVersion),
+    ...(await indexFields(deps, call, name)),
+  });
+}
+
 async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, IMAGE_FILTERS);
   const images = await deps.images.list();
   const find = (name: string) => deps.images.get(name);
   const wanted = await filterImages(images, filters, deps.clock.now(), find);
   const sizes = isTrue(call.query.get('shared-size')) ? imageSizes(images) : undefined;
-  const shown = wanted
-    .map((image) => ({
-      ...imageSummaryJson(image, -1),
-      ...(sizes && { SharedSize: sizes.sharedBytes.get(image.id) ?? 0 }),
-    }))
-    .sort((a, b) => b.Created - a.Created);
+  const users = call.api >= 51 ? await containersByImage(deps) : undefined;
+  const rows = wanted.map(async (image) => ({
+    ...imageSummaryJson(image, users?.(image.id).length ?? -1),
+    ...(sizes && { SharedSize: sizes.sharedBytes.get(image.id) ?? 0 }),
+    ...(await indexFields(deps, call, image.targetDigest)),
+  }));
+  const shown = (await Promise.all(rows)).sort((a, b) => b.Created - a.Created);
   return json(call.api >= 43 ? shown : shown.map(withNoneNames));
 }
 
@@ -166,7 +212,7 @@ async function importImage(deps: EngineDeps, call: Call, source: string): Promis
 }
 
 async function load(deps: EngineDeps, call: Call): Promise<Reply> {
-  const loaded = await deps.images.load(call.body(), call.signal);
+  const loaded = await deps.images.load(call.body(), call.signal, platformOf(call, 48));
   for (const name of loaded) {
     deps.events.publish({ type: 'image', action: 'load', actorId: name, attributes: { name } });
   }
@@ -183,7 +229,9 @@ async function* one(text: string): AsyncGenerator<string> {
 async function save(deps: EngineDeps, call: Call, names: readonly string[]): Promise<Reply> {
   const wanted = names.flatMap((name) => name.split(',')).filter((name) => name !== '');
   if (wanted.length === 0) throw new HttpError(400, 'no image names given');
-  const chunks = await primed(deps.images.save(wanted, call.signal));
+  const chunks = await primed(
+    deps.images.save(wanted, call.signal, undefined, platformOf(call, 48)),
+  );
   return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks };
 }
 
@@ -210,12 +258,24 @@ async function tag(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+  if (call.api >= 50) await checkRemovedPlatforms(deps, call);
   const removed = await deps.images.remove(call.params.name ?? '', {
     force: isTrue(call.query.get('force')),
     inUse: await imageUsers(deps.runtime),
   });
   publishRemoved(deps, removed);
   return json(removedJson(removed));
+}
+
+/** An image is removed as a whole, so `platforms` must name every platform that this host has of it. */
+async function checkRemovedPlatforms(deps: EngineDeps, { params, query }: Call): Promise<void> {
+  const name = params.name ?? '';
+  const platforms = query.getAll('platforms').flatMap((raw) => parsePlatformQuery(raw) ?? []);
+  if (platforms.length === 0) return;
+  for (const platform of platforms) await imageFor(deps.images, name, platform);
+  const images = await availableImages(deps.images, name);
+  if (images.every((image) => platforms.some((each) => matchesPlatform(image, each)))) return;
+  throw notSupported('removing only some platforms of an image');
 }
 
 export type Removed = Awaited<ReturnType<EngineDeps['images']['remove']>>;

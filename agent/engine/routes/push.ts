@@ -2,8 +2,10 @@ import { Channel } from '../../../shared/channel.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { familiarRepository, parseReference } from '../../image/reference.ts';
 import type { PushedImage, RegistryAuth } from '../../image/types.ts';
+import { platformText } from '../../image/variants.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, HttpError, type Reply } from '../http.ts';
+import { parsePlatformQuery } from '../image-platforms.ts';
 import { registryAuth } from '../registry-auth.ts';
 import {
   type ProgressLine,
@@ -29,12 +31,13 @@ export async function push(deps: EngineDeps, call: Call): Promise<Reply> {
   const repository = familiarRepository(reference);
   const tag = call.query.get('tag') || reference.tag;
   if (tag !== undefined) parseReference(`${repository}:${tag}`);
+  const platform = parsePlatformQuery(call.query.get('platform'));
   const wanted: Push = {
     fullName: `${reference.domain}/${reference.path}`,
     repository,
     tag,
     auth: registryAuth(call.headers['x-registry-auth']),
-    platform: platformOf(call.query.get('platform')),
+    platform: platform && platformText(platform),
   };
   // As in Docker the answer begins at once, so that all errors are lines of it.
   const lines: ProgressLines = new Channel<ProgressLine>(QUEUED_LINES, call.signal);
@@ -90,20 +93,4 @@ async function pushTags(
 
 function descriptorJson({ mediaType, digest, sizeBytes }: PushedImage) {
   return { mediaType, digest, size: sizeBytes };
-}
-
-/** `{"os":"linux","architecture":"arm64"}` as `linux/arm64`. */
-function platformOf(raw: string | null): string | undefined {
-  if (raw === null || raw === '') return undefined;
-  try {
-    const { os, architecture, variant }: Record<string, unknown> = JSON.parse(raw);
-    if (typeof os === 'string' && typeof architecture === 'string') {
-      return [os, architecture, ...(typeof variant === 'string' && variant ? [variant] : [])].join(
-        '/',
-      );
-    }
-  } catch {
-    // Said below.
-  }
-  throw new HttpError(400, `invalid platform: use {"os": "linux", "architecture": "arm64"}`);
 }

@@ -40,12 +40,14 @@ export type ArchiveStore = Pick<ImageStore, 'snapshotter' | 'unpack'> &
 export async function loadArchive(
   tar: AsyncIterable<Uint8Array>,
   store: ArchiveStore,
-  options: Readonly<{ lease: string; platform: Platform; signal: AbortSignal }>,
+  options: Options & Readonly<{ prefersLayout?: boolean }>,
 ): Promise<readonly Loaded[]> {
   const files = await storeArchive(tar, store.content, options.lease, options.signal);
   const docker = files.get('manifest.json');
-  if (docker !== undefined) return loadDocker(docker, files, store, options);
   const layout = files.get('index.json');
+  // manifest.json lists only one platform of each image.
+  const usesLayout = layout !== undefined && options.prefersLayout === true;
+  if (docker !== undefined && !usesLayout) return loadDocker(docker, files, store, options);
   if (layout !== undefined) return loadLayout(layout, files, store, options);
   const repositories = files.get('repositories');
   if (repositories !== undefined) return loadLegacy(repositories, files, store, options);

@@ -122,7 +122,11 @@ export async function storedParts(
   return { images: here.filter(({ manifest }) => manifest.config.digest === image.id).slice(0, 1) };
 }
 
-async function completeImages(content: ContentStore, index: Index): Promise<ImageDocument[]> {
+/** Returns the manifests of an index whose configuration and layers are all in the store. */
+export async function completeImages(
+  content: ContentStore,
+  index: Index,
+): Promise<ImageDocument[]> {
   const complete: ImageDocument[] = [];
   for (const descriptor of index.manifests) {
     if ((await content.sizeOf(descriptor.digest)) === undefined) continue;

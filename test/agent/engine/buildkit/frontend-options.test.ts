@@ -101,3 +101,16 @@ test('attestations are made where they are asked for, and not by default', (t) =
   });
   t.like(attest({ 'attest:sbom': '' }), { provenance: undefined, sbom: true });
 });
+
+test('labels have the same order however the client sends them', (t) => {
+  const { labels } = parseFrontendOptions({ 'label:b': '2', 'label:a': '1' });
+  t.deepEqual(Object.keys(labels), ['a', 'b']);
+});
+
+test('options without an effect are listed for a warning', (t) => {
+  const options = { future: '1', 'vcs:source': 'x', 'build-arg:BUILDKIT_CACHE_MOUNT_NS': 'a' };
+  t.deepEqual(parseFrontendOptions(options).ignored, [
+    'future',
+    'build-arg:BUILDKIT_CACHE_MOUNT_NS',
+  ]);
+});

@@ -388,7 +388,10 @@ test('health is shown as docker ps and inspect do', (t) => {
 
 test('an image shows Go’s nulls for what it does not have', (t) => {
   const shown = imageJson(imageFixture(), 48);
-  t.deepEqual(shown.ContainerConfig, shown.Config);
+  t.deepEqual<object, object>(shown.ContainerConfig, shown.Config);
+  t.true('Hostname' in imageJson(imageFixture(), 49, true).Config);
+  t.false('Hostname' in imageJson(imageFixture(), 50, true).Config);
+  t.true('Hostname' in imageJson(imageFixture(), 51, false).Config, 'without a version');
   t.false('VirtualSize' in shown, 'newer clients do not get it');
   t.is(imageJson(imageFixture(), 43).VirtualSize, shown.Size);
   t.is(shown.Config.Entrypoint, null);
