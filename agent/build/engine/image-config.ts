@@ -28,7 +28,8 @@ export function imageConfig(
   const oldDiffIds = record(old.rootfs).diff_ids;
   const created = new Map(layers.map(({ step, createdMs }) => [step, createdMs]));
   const begun = Date.parse(typeof old.created === 'string' ? old.created : '') || 0;
-  let lastMs = begun;
+  // Instructions before the first new layer get the time of that layer, as in BuildKit.
+  let lastMs = Math.max(begun, layers[0]?.createdMs ?? 0);
   const fixed = result.createdMs;
   const history = result.history.map(({ createdBy, step, comment }) => {
     const ownMs = step === undefined ? undefined : created.get(step);

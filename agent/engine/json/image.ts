@@ -1,6 +1,8 @@
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Image, ImageConfig } from '../../image/types.ts';
 import type { ImageIndex } from '../../image/variants.ts';
+import type { Call } from '../http.ts';
+import { removedIn } from '../version.ts';
 
 /** One row of `GET /images/json`. */
 export function imageSummaryJson(image: Image, containers: number) {
@@ -17,8 +19,8 @@ export function imageSummaryJson(image: Image, containers: number) {
   };
 }
 
-/** `GET /images/{name}/json`. `api` is the minor API version. A request without a version also receives the removed fields. */
-export function imageJson(image: Image, api: number, hasVersion = false) {
+/** `GET /images/{name}/json`. */
+export function imageJson(image: Image, call: Pick<Call, 'api' | 'hasVersion'>) {
   const config = imageConfigJson(image.config);
   return {
     Id: image.id,
@@ -31,12 +33,12 @@ export function imageJson(image: Image, api: number, hasVersion = false) {
     ContainerConfig: config,
     DockerVersion: '',
     Author: image.author,
-    Config: hasVersion && api >= 50 ? withoutContainerFields(config) : config,
+    Config: removedIn(call, 50) ? withoutContainerFields(config) : config,
     Architecture: image.architecture,
     ...(image.variant !== undefined && { Variant: image.variant }),
     Os: image.os,
     Size: image.sizeBytes,
-    ...(api < 44 && { VirtualSize: image.sizeBytes }),
+    ...(call.api < 44 && { VirtualSize: image.sizeBytes }),
     GraphDriver: { Name: 'overlayfs', Data: null },
     RootFS: { Type: 'layers', Layers: image.diffIds },
     Metadata: { LastTagTime: '0001-01-01T00:00:00Z' },
@@ -57,7 +59,11 @@ function imageConfigJson(config: ImageConfig) {
     StdinOnce: false,
     Env: config.env.length > 0 ? config.env : null,
     Cmd: config.cmd.length > 0 ? config.cmd : null,
-    ...(config.healthcheck && { Healthcheck: healthcheckJson(config.healthcheck) }),
+    ...(config.healthcheck && {
+      Healthcheck: Object.fromEntries(
+        Object.entries(healthcheckJson(config.healthcheck)).filter(([, value]) => value !== 0),
+      ),
+    }),
     Image: '',
     Volumes: config.volumes.length > 0 ? keys(config.volumes) : null,
     WorkingDir: config.workingDir,

@@ -2,9 +2,9 @@ import { Channel } from '../../../shared/channel.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { applyChanges } from '../../build/language/changes.ts';
 import type { Platform } from '../../image/manifest.ts';
-import { parseReference } from '../../image/reference.ts';
+import { familiarName, parseReference } from '../../image/reference.ts';
 import { imageSizes } from '../../image/sizes.ts';
-import type { ImageProgress, RegistryAuth } from '../../image/types.ts';
+import type { Image, ImageProgress, RegistryAuth } from '../../image/types.ts';
 import { matchesPlatform } from '../../image/variants.ts';
 import { resolveImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -85,7 +85,7 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
   }
   const image = await imageFor(deps.images, name, platform);
   return json({
-    ...imageJson(image, call.api, call.hasVersion),
+    ...imageJson(image, call),
     ...(await indexFields(deps, call, name)),
   });
 }
@@ -207,14 +207,15 @@ async function importImage(deps: EngineDeps, call: Call, source: string): Promis
     .catch((error: unknown) => {
       throw pullError(error);
     });
-  deps.events.publish({ type: 'image', action: 'import', actorId: image.id });
+  if (repository !== '') publishImageEvent(deps, 'tag', image, familiarName(parseReference(named)));
+  publishImageEvent(deps, 'import', image, image.id);
   return progress(one(line({ status: image.id })));
 }
 
 async function load(deps: EngineDeps, call: Call): Promise<Reply> {
   const loaded = await deps.images.load(call.body(), call.signal, platformOf(call, 48));
   for (const name of loaded) {
-    deps.events.publish({ type: 'image', action: 'load', actorId: name, attributes: { name } });
+    publishImageEvent(deps, 'load', await deps.images.get(name), name);
   }
   const text = loaded.map((name) =>
     line({ stream: `Loaded image${name.startsWith('sha256:') ? ' ID' : ''}: ${name}\n` }),
@@ -252,18 +253,18 @@ async function tag(deps: EngineDeps, call: Call): Promise<Reply> {
   if (repository === '') throw new HttpError(400, 'repo is required');
   const target = `${repository}:${call.query.get('tag') || 'latest'}`;
   await deps.images.tag(name, target);
-  const { id } = await deps.images.get(target);
-  deps.events.publish({ type: 'image', action: 'tag', actorId: id, attributes: { name: target } });
+  publishImageEvent(deps, 'tag', await deps.images.get(target), target);
   return empty(201);
 }
 
 async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   if (call.api >= 50) await checkRemovedPlatforms(deps, call);
+  const image = await deps.images.get(call.params.name ?? '');
   const removed = await deps.images.remove(call.params.name ?? '', {
     force: isTrue(call.query.get('force')),
     inUse: await imageUsers(deps.runtime),
   });
-  publishRemoved(deps, removed);
+  publishRemoved(deps, image, removed);
   return json(removedJson(removed));
 }
 
@@ -287,12 +288,19 @@ export function removedJson(removed: Removed) {
   }));
 }
 
-export function publishRemoved(deps: EngineDeps, removed: Removed): void {
+/** Publishes `untag` for each removed name, and `delete` if the image itself was removed. */
+export function publishRemoved(deps: EngineDeps, image: Image, removed: Removed): void {
   for (const { untagged, deleted } of removed) {
-    const action = untagged === undefined ? 'delete' : 'untag';
-    const name = untagged ?? deleted ?? '';
-    deps.events.publish({ type: 'image', action, actorId: name, attributes: { name } });
+    if (untagged !== undefined) publishImageEvent(deps, 'untag', image, untagged);
+    if (deleted !== image.id) continue;
+    const attributes = { name: deleted };
+    deps.events.publish({ type: 'image', action: 'delete', actorId: deleted, attributes });
   }
+}
+
+function publishImageEvent(deps: EngineDeps, action: string, image: Image, name: string): void {
+  const attributes = { ...image.config.labels, name };
+  deps.events.publish({ type: 'image', action, actorId: image.id, attributes });
 }
 
 async function distribution(deps: EngineDeps, call: Call): Promise<Reply> {

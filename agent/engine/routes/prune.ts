@@ -74,10 +74,11 @@ async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
     const inUse = await imageUsers(deps.runtime);
     if (inUse(image.id) !== undefined) continue;
     await unlessUsed(deps, image.id, async () => {
-      removed.push(...(await images.remove(image.id, { force: true, inUse })));
+      const own = await images.remove(image.id, { force: true, inUse });
+      publishRemoved(deps, image, own);
+      removed.push(...own);
     });
   }
-  publishRemoved(deps, removed);
   const left = new Set((await images.list()).map(({ id }) => id));
   const kept = before.filter(({ id }) => left.has(id));
   const bytes = imageSizes(before).totalBytes - imageSizes(kept).totalBytes;

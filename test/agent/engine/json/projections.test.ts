@@ -387,13 +387,16 @@ test('health is shown as docker ps and inspect do', (t) => {
 });
 
 test('an image shows Go’s nulls for what it does not have', (t) => {
-  const shown = imageJson(imageFixture(), 48);
+  const shown = imageJson(imageFixture(), { api: 48, hasVersion: true });
   t.deepEqual<object, object>(shown.ContainerConfig, shown.Config);
-  t.true('Hostname' in imageJson(imageFixture(), 49, true).Config);
-  t.false('Hostname' in imageJson(imageFixture(), 50, true).Config);
-  t.true('Hostname' in imageJson(imageFixture(), 51, false).Config, 'without a version');
+  t.true('Hostname' in imageJson(imageFixture(), { api: 49, hasVersion: true }).Config);
+  t.false('Hostname' in imageJson(imageFixture(), { api: 50, hasVersion: true }).Config);
+  t.true(
+    'Hostname' in imageJson(imageFixture(), { api: 51, hasVersion: false }).Config,
+    'without a version',
+  );
   t.false('VirtualSize' in shown, 'newer clients do not get it');
-  t.is(imageJson(imageFixture(), 43).VirtualSize, shown.Size);
+  t.is(imageJson(imageFixture(), { api: 43, hasVersion: true }).VirtualSize, shown.Size);
   t.is(shown.Config.Entrypoint, null);
   t.deepEqual(shown.Config.ExposedPorts, { '80/tcp': {} });
   t.is(historyJson(imageFixture())[0]?.Id, imageFixture().id);
