@@ -619,11 +619,26 @@ export class ContainerdImages implements Images {
     const { digest } = reference;
     const platform = parsePlatform(options.platform, this.#platform);
     const tag = reference.digest ?? reference.tag ?? 'latest';
-    const onFound = () => onProgress({ id: tag, status: `Pulling from ${reference.path}` });
     const before = (await this.#names.read()).named.find((each) => each.name === name);
+    let isUnchanged = false;
+    const onFound = (found: string) => {
+      isUnchanged = found === before?.targetDigest;
+      onProgress({ id: tag, status: `Pulling from ${reference.path}` });
+    };
+    // Docker lists no layers for an image that is up to date.
+    const onLayer = (line: ImageProgress) => {
+      if (!isUnchanged || line.status !== 'Already exists') onProgress(line);
+    };
     const target = await this.#store.content.withLease('pull', async (lease) => {
       const registry = await this.#repository(reference, auth, this.#reportingTo(onProgress));
-      const work = { lease, platform, downloads: this.#downloads, onFound, onProgress, signal };
+      const work = {
+        lease,
+        platform,
+        downloads: this.#downloads,
+        onFound,
+        onProgress: onLayer,
+        signal,
+      };
       const clock = this.#clock;
       const pulled =
         digest === undefined

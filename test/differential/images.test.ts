@@ -57,7 +57,7 @@ compare('import, inspect, list and history', async (engine) => {
   await engine.observe('image-error', 'GET /images/none/json');
   await engine.observe('image-error', 'GET /images/none/history');
   await engine.observe('image-platform', `GET /images/one/history?platform=${platform('s390x')}`);
-  await engine.observe('image-error', 'GET /images/one/history?platform=linux');
+  await engine.observe('image-platform', 'GET /images/one/history?platform=linux');
 });
 
 compare('tag, save, delete, load and prune, with their events', async (engine) => {
@@ -87,17 +87,18 @@ compare('the configuration and history of a build with buildx', async (engine) =
   engine.record('build-config', image.Config);
   const { body: history } = await engine.request('GET /images/built/history');
   engine.record('build-history', history.slice(0, 15), { measured });
+  await engine.ok('rmi built');
 });
 
 compare('the configuration of a classic build and of a commit', async (engine) => {
   await engine.ok('build -q -t classic -', { input: DOCKERFILE, env: { DOCKER_BUILDKIT: '0' } });
   engine.record('build-config', (await engine.request('GET /images/classic/json')).body.Config);
-  await engine.ok(`create --name source -e B=2 ${IMAGE} true`);
+  await engine.ok('create --name source -e B=2 classic');
   const query = 'container=source&repo=committed&author=me&comment=note&changes=EXPOSE%2081';
   await engine.observe('commit', `POST /commit?${query}`);
   const { Config, Author, Comment } = (await engine.request('GET /images/committed/json')).body;
-  engine.record('commit-image', { Config, Author, Comment });
-  await engine.observe('image-error', `DELETE /images/${IMAGE}`);
+  engine.record('commit-image', { Config, Author, Comment }, { unordered: { '.Config.Env': '' } });
+  await engine.observe('image-error', 'DELETE /images/classic');
 });
 
 compare('push, pull and distribution inspect', async (engine) => {

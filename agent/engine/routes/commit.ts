@@ -1,6 +1,7 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { containerEvent } from '../../events/container-events.ts';
 import { committedConfig } from '../../files/committed-config.ts';
+import { record } from '../../image/manifest.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';
@@ -24,7 +25,9 @@ async function commit(deps: CommitDeps, call: Call): Promise<Reply> {
   const container = await findContainer(deps.runtime, query.get('container') ?? '');
   const { config } = container;
   const image = await deps.images.get(config.imageId);
-  const own: DockerJson = containerJson(container, image.config).Config;
+  const shown: DockerJson = containerJson(container, image.config).Config;
+  const volumes = Object.fromEntries(image.config.volumes.map((path) => [path, {}]));
+  const own = { ...shown, Volumes: { ...volumes, ...record(shown.Volumes) } };
   const changes = query.getAll('changes');
   const repository = query.get('repo') ?? '';
   const tag = query.get('tag') ?? '';

@@ -43,7 +43,7 @@ export async function pullImage(
     /** Where others wait for the image; left out: nobody does. */
     transit?: Transit | undefined;
     /** Called before all progress, once the registry has the image. */
-    onFound: () => void;
+    onFound: (digest: string) => void;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
   }>,
@@ -52,7 +52,7 @@ export async function pullImage(
   const { content } = store;
   const top = await retrying(() => source.top(signal), signal);
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
-  options.onFound();
+  options.onFound(top.descriptor.digest);
   const { descriptor, bytes } = fetched;
   // Whoever waits for the image here begins with them.
   for (const each of new Set([fetched, top])) {
