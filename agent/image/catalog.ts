@@ -61,7 +61,7 @@ export function findImage(nameOrId: string, all: readonly NamedImage[]): NamedIm
   const id = nameOrId.startsWith('sha256:') ? nameOrId.slice('sha256:'.length) : nameOrId;
   const byId = (prefix: string) => all.filter(({ imageId }) => imageId.startsWith(prefix));
   if (/^[0-9a-f]{64}$/.test(id)) {
-    // After a push, buildx prints the manifest digest as the image id.
+    // After a push, build clients can use the manifest digest as the image id.
     return (
       byId(`sha256:${id}`)[0] ?? all.find(({ targetDigest }) => targetDigest === `sha256:${id}`)
     );

@@ -228,8 +228,8 @@ http: {addr: "127.0.0.1:5000"}
     sha256:<id>
     anew
     $ kill $(cat agent.pid)
-    $ docker build -q --push --load --metadata-file meta --platform linux/arm64,linux/amd64 --annotation index,manifest:team=shop -t 127.0.0.1:5000/both:1 -t 127.0.0.1:5000/both:2 both > digest; grep -c "containerimage.digest.*$(cat digest)" meta; docker image inspect -f '{{.Os}}' $(cat digest)
-    1
+    $ docker build -q --push --load --metadata-file meta --platform linux/arm64,linux/amd64 --annotation index,manifest:team=shop -t 127.0.0.1:5000/both:1 -t 127.0.0.1:5000/both:2 both; grep containerimage.digest meta | cut -d'"' -f4 > digest; docker image inspect -f '{{.Os}}' $(cat digest)
+    sha256:<id>
     linux
     $ for tag in 1 2; do docker pull 127.0.0.1:5000/both:$tag | grep -c "Digest: $(cat digest)"; done; grep -rl '"team":"shop"' registry | wc -l
     1

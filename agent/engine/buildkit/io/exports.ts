@@ -84,7 +84,7 @@ export async function exportResult(
   }
 }
 
-/** Current buildx prints `digest` as the image id of a stored image, so an image that is not pushed reports its id there. */
+/** Clients can use `digest` as the image id, so a stored image that is not pushed reports its id there. */
 function imageResponse(imageId: string, digest: string, names: readonly string[]): Response {
   return {
     'containerimage.digest': digest,
