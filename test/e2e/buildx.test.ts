@@ -1,14 +1,12 @@
 // Builds as people have them today: by the docker CLI with buildx, by compose and by bake.
 import { spawn } from 'node:child_process';
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { clientEnvironment } from '../support/docker-clients.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 import { transcript } from './support/transcript.ts';
-
-/** Of a later Debian release: `test/support/docker-plugins.sh` fetches them. */
-const PLUGINS = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'docker-plugins');
 
 const FILES: Readonly<Record<string, string>> = {
   'app/.dockerignore': 'private',
@@ -74,6 +72,7 @@ target "parent" { dockerfile-inline = "FROM base\\nRUN echo linked > /p\\n" }
 const cluster = new TestCluster('e2e-bx');
 let host: Host;
 let folder: string;
+let client: ReturnType<typeof clientEnvironment>;
 
 test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal-buildx-'));
@@ -81,8 +80,7 @@ test.before(async () => {
     await mkdir(dirname(join(folder, name)), { recursive: true });
     await writeFile(join(folder, name), text);
   }
-  await mkdir(join(folder, 'docker'));
-  await symlink(PLUGINS, join(folder, 'docker/cli-plugins'));
+  client = clientEnvironment('current', join(folder, 'docker'));
   host = await cluster.alone('h1');
   await cluster.ok(host, 'tag', IMAGE, 'base');
 });
@@ -93,7 +91,7 @@ test.after.always(async () => {
 
 /** Typed in the folder with these files. */
 function session(t: ExecutionContext, text: string): Promise<void> {
-  const env = { DOCKER_CONFIG: join(folder, 'docker'), BUILDKIT_PROGRESS: 'plain', HOME: folder };
+  const env = { ...client, BUILDKIT_PROGRESS: 'plain', HOME: folder };
   return transcript(t, host, text.replaceAll('$ ', `$ cd ${folder}; `), env);
 }
 
@@ -155,7 +153,7 @@ test.serial('buildx lists the arguments of a Dockerfile without a build', (t) =>
   session(
     t,
     `
-    $ BUILDX_EXPERIMENTAL=1 docker build -q --print outline --build-arg WHO=me web | grep WHO | xargs
+    $ docker build -q --call=outline --build-arg WHO=me web | grep WHO | xargs
     WHO me
     `,
   ),
@@ -285,7 +283,7 @@ test.serial(
       const agent = (await cluster.local('pids', '--host', 'h1')).match(/^shoald (\d+)$/m)?.[1];
       const env = {
         ...process.env,
-        DOCKER_CONFIG: join(folder, 'docker'),
+        ...client,
         BUILDKIT_PROGRESS: 'plain',
         // A moment is over soon: it is told within these milliseconds, and not 150.
         TTY_DISPLAY_RATE: '5',
@@ -301,14 +299,14 @@ test.serial(
         ...dated,
         'slow',
       ];
-      const client = spawn('docker', args, { cwd: folder, env });
+      const child = spawn('docker', args, { cwd: folder, env });
       let said = '';
-      client.stderr.on('data', (data) => {
+      child.stderr.on('data', (data) => {
         const isEarly = !moment.test(said);
         said += data;
         if (isEarly && moment.test(said)) process.kill(Number(agent), 'SIGKILL');
       });
-      const code = await new Promise((resolve) => client.once('close', resolve));
+      const code = await new Promise((resolve) => child.once('close', resolve));
       t.is(code, 1, said);
       t.regex(said, moment);
       // The next build needs the new daemon: what the old one left may be gone before it answers.
