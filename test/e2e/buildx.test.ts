@@ -236,8 +236,8 @@ http: {addr: "127.0.0.1:5000"}
     $ docker build -q --push -t 127.0.0.1:9/down both 2>&1 | grep -o 'failed to push [^ ]*'
     failed to push 127.0.0.1:9/down:
     $ docker buildx prune -af --max-used-space 1000GB; docker buildx prune -af --min-free-space 1B --filter until=87600h
-    Total:...0B
-    Total:...0B
+    Total:\t0B
+    Total:\t0B
     $ docker build -q -t once --cache-to type=local,dest=cache,mode=max --cache-to type=registry,ref=127.0.0.1:5000/cache,mode=max once; docker run --rm once cat /id > id
     sha256:<id>
     $ docker rmi -f once >/dev/null; docker buildx prune -af >/dev/null; docker build -q -t once --cache-from type=local,src=cache once; docker run --rm once cat /id | cmp - id

@@ -1,10 +1,12 @@
-import { isPrunable } from '../../build/engine/cache-table.ts';
+import { isPrunable, pruneTargetBytes } from '../../build/engine/cache-table.ts';
 import type { Builder, CacheRecord } from '../../build/types.ts';
 
 /** Contexts of clients that wait for their next build. */
 export interface KeptContexts {
   usage(): Promise<readonly CacheRecord[]>;
   remove(ids: readonly string[]): Promise<void>;
+  /** Returns the free space of the disk that holds the contexts. */
+  diskFreeBytes(): Promise<number>;
 }
 
 /** The same builder, whose cache has these contexts, too: they are shown and pruned with all else. */
@@ -15,11 +17,20 @@ export function withKeptContexts(builder: Builder, contexts: KeptContexts): Buil
     join: (parts) => builder.join(parts),
     usage: async () => [...(await builder.usage()), ...(await contexts.usage())],
     prune: async (request) => {
-      const removed = await builder.prune(request);
-      // What is to be kept is better kept of steps: a context is only sent again.
-      const gone = (await contexts.usage()).filter((record) => isPrunable(record, request));
+      const kept = await contexts.usage();
+      const all = [...kept, ...(await builder.usage())];
+      const cacheBytes = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      const diskFreeBytes = await contexts.diskFreeBytes();
+      let excessBytes = cacheBytes - pruneTargetBytes(request, { cacheBytes, diskFreeBytes });
+      // Contexts are removed before steps, because sending a context again is cheaper than running a step.
+      const gone: CacheRecord[] = [];
+      for (const record of kept.toSorted((a, b) => (a.lastUsedMs ?? 0) - (b.lastUsedMs ?? 0))) {
+        if (excessBytes <= 0 || !isPrunable(record, request)) continue;
+        gone.push(record);
+        excessBytes -= record.sizeBytes;
+      }
       await contexts.remove(gone.map(({ id }) => id));
-      return [...removed, ...gone];
+      return [...(await builder.prune(request)), ...gone];
     },
   };
 }

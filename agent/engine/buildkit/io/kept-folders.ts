@@ -81,6 +81,12 @@ export class KeptFolders {
     }
   }
 
+  async diskFreeBytes(): Promise<number> {
+    await this.#open();
+    const { bavail, bsize } = await statfs(this.#root);
+    return bavail * bsize;
+  }
+
   async #remove(kept: Kept): Promise<void> {
     (await this.#open()).delete(kept.name);
     await removeTree(join(this.#root, kept.name));

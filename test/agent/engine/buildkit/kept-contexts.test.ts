@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { CacheRecord } from '../../../../agent/build/types.ts';
+import type { CacheRecord, PruneRequest } from '../../../../agent/build/types.ts';
 import { withKeptContexts } from '../../../../agent/engine/buildkit/kept-contexts.ts';
 import { FakeBuilder } from '../../../support/fake-builder.ts';
 
@@ -23,6 +23,7 @@ test('contexts of clients are shown and pruned with the cache', async (t) => {
   const builder = withKeptContexts(cache, {
     usage: async () => [record('old', 1), record('new', 9)],
     remove: async (ids) => void removed.push(...ids),
+    diskFreeBytes: async () => 0,
   });
   const ids = (records: readonly CacheRecord[]) => records.map(({ id }) => id);
   t.deepEqual(ids(await builder.usage()), ['step', 'old', 'new']);
@@ -31,4 +32,18 @@ test('contexts of clients are shown and pruned with the cache', async (t) => {
     'old',
   ]);
   t.deepEqual(removed, ['old']);
+});
+
+test('a space limit removes only the oldest contexts that exceed it', async (t) => {
+  const builder = withKeptContexts(new FakeBuilder(), {
+    usage: async () => [record('new', 9), record('old', 1)],
+    remove: async () => undefined,
+    diskFreeBytes: async () => 10,
+  });
+  const pruned = async (limits: Partial<PruneRequest>) =>
+    (await builder.prune({ all: true, filters: {}, ...limits })).map(({ id }) => id);
+  t.deepEqual(await pruned({ mostBytes: 2 }), []);
+  t.deepEqual(await pruned({ mostBytes: 1 }), ['old']);
+  t.deepEqual(await pruned({ freeBytes: 11 }), ['old']);
+  t.deepEqual(await pruned({}), ['old', 'new']);
 });
