@@ -87,6 +87,13 @@ compare('the configuration and history of a build with buildx', async (engine) =
   engine.record('build-config', image.Config);
   const { body: history } = await engine.request('GET /images/built/history');
   engine.record('build-history', history.slice(0, 15), { measured });
+  const { Images, BuildCache } = (await engine.request('GET /system/df')).body;
+  const row = Images.find(({ Id }: { Id: string }) => Id === image.Id);
+  engine.record('image-usage', row, { measured: ['.Size', '.SharedSize'] });
+  const step = BuildCache.find(({ Description }: { Description: string }) =>
+    /> who/.test(Description),
+  );
+  engine.record('build-cache', step, { measured: ['.Size', '.ID', '.Parents[]', '.UsageCount'] });
   await engine.ok('rmi built');
 });
 

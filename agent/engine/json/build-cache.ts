@@ -12,7 +12,7 @@ export function cacheJson(record: CacheRecord, api: number) {
     Shared: isShared,
     Size: sizeBytes,
     CreatedAt: new Date(createdMs).toISOString(),
-    LastUsedAt: lastUsedMs === undefined ? null : new Date(lastUsedMs).toISOString(),
+    LastUsedAt: new Date(lastUsedMs ?? createdMs).toISOString(),
     UsageCount: useCount,
   };
 }
