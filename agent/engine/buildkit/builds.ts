@@ -382,7 +382,7 @@ function optionWarnings(options: FrontendOptions, outputs: readonly Output[]): r
   if (options.attest !== undefined && outputs.some(isFileOutput)) {
     warnings.push('outputs of type local and tar do not include attestations: use type=oci');
   }
-  const isDated = ({ epoch = options.args.SOURCE_DATE_EPOCH }: Output) => Boolean(epoch);
+  const isDated = ({ epoch }: Output) => Boolean(epoch ?? options.args.SOURCE_DATE_EPOCH);
   if (outputs.filter(isFileOutput).some(isDated)) {
     warnings.push('SOURCE_DATE_EPOCH does not change the files in outputs of type local and tar');
   }
