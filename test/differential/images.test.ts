@@ -104,7 +104,7 @@ compare('the configuration of a classic build and of a commit', async (engine) =
   const query = 'container=source&repo=committed&author=me&comment=note&changes=EXPOSE%2081';
   await engine.observe('commit', `POST /commit?${query}`);
   const { Config, Author, Comment } = (await engine.request('GET /images/committed/json')).body;
-  engine.record('commit-image', { Config, Author, Comment }, { unordered: { '.Config.Env': '' } });
+  engine.record('commit-image', { Config, Author, Comment });
   await engine.observe('image-error', 'DELETE /images/classic');
 });
 

@@ -29,6 +29,13 @@ const rows = Object.entries(GROUPS).map(
   ([title, group]) => [title, flagsOf(group).filter(isCompared)] as const,
 );
 
+/** Flags with a listed difference get a kind of their own, so that the same fields are still compared for all others. */
+function containerKind(flags: readonly string[]): string {
+  const isPublished =
+    flags.some((flag) => flag.startsWith('--publish')) && !flags.includes('--ip6');
+  return `${flags.includes('--uts') ? 'host-uts-' : ''}${isPublished ? 'ipv4-ports-' : ''}container`;
+}
+
 /** Records a container with `flags` before it starts, while it runs and after it has exited. Reports whether it was created. */
 async function lifeWith(engine: Engine, flags: readonly string[]): Promise<boolean> {
   const args = ['create', '--name', 'subject', ...flags, IMAGE, 'sleep', '1000'];
@@ -38,13 +45,15 @@ async function lifeWith(engine: Engine, flags: readonly string[]): Promise<boole
   const { code } = await engine.observeCli(kind, args);
   if (code !== 0) return false;
   const label = flags.join(' ');
-  await observeContainer(engine, 'subject', `created: ${label}`);
+  const observe = (when: string) =>
+    observeContainer(engine, 'subject', `${when}: ${label}`, {}, containerKind(flags));
+  await observe('created');
   const { status } = await engine.observe('start', 'POST /containers/subject/start', { label });
   // The results of health checks depend on timing. container.test.ts compares them.
   if (status === 204 && !flags.includes('--health-cmd')) {
-    await observeContainer(engine, 'subject', `running: ${label}`);
+    await observe('running');
     await engine.request('POST /containers/subject/stop?t=0');
-    await observeContainer(engine, 'subject', `exited: ${label}`);
+    await observe('exited');
   }
   await remove(engine, 'subject');
   return true;

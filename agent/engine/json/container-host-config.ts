@@ -29,11 +29,11 @@ export function shownHostConfig(
   const isUnlabelled =
     (privileged || stored.ipcMode === 'host' || stored.pidMode === 'host') &&
     !securityOpt.some((option) => option.startsWith('label'));
-  const hasLinks = links.length > 0 && networkMode(config) === DEFAULT_NETWORK;
+  const hasLinks = links.length > 0 && [DEFAULT_NETWORK, 'none'].includes(networkMode(config));
   return {
     ...(exactHostConfig.encode({ json, largeIntegers: standalone?.largeIntegers }) as DockerJson),
     ConsoleSize: stored.consoleSize.length > 0 ? stored.consoleSize : [0, 0],
-    // On other networks, links are listed with the endpoint.
+    // On user-defined networks, links are listed with the endpoint.
     Links: hasLinks
       ? links.map(linkOf).map(([alias, target]) => `/${target}:/${config.name}/${alias}`)
       : null,

@@ -63,7 +63,9 @@ export function networksJson({ config, state }: Subject, api: number) {
       NetworkID,
       EndpointID: isUp ? config.id : '',
     };
-    return { [network.mode]: shown };
+    return {
+      [network.mode]: { ...shown, ...requestedJson(standalone, network.mode, '', !hasRun) },
+    };
   }
   const known = (name: string) => network.endpoints.find(({ networkName }) => networkName === name);
   const names =

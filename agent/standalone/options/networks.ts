@@ -79,7 +79,11 @@ export function checkNetworking({ hostConfig, networking }: Asked): void {
     }
     const isUsual = USUAL_NAMES.includes(name) || ['host', 'none'].includes(name);
     if (isUsual && (ipv4 !== '' || ipv6 !== '')) {
-      throw refused('user specified IP address is supported on user defined networks only');
+      throw refused(
+        `invalid config for network ${usualName(name)}: invalid endpoint settings:\n` +
+          '* user specified IP address is supported on user defined networks only\n' +
+          '* user specified IP address is supported only when connecting to networks with user configured subnets',
+      );
     }
     checkEndpointOptions(driverOptions);
   }

@@ -33,7 +33,8 @@ export async function observeService(
       !/^(updating|rollback_started)$/.test(UpdateStatus?.State ?? '')
     );
   });
-  const options = { label, unordered: UNORDERED };
+  // The CLI sends the ports of a range in random order.
+  const options = { label, unordered: { '*.Ports': 'TargetPort', ...UNORDERED } };
   await engine.observe(kind, `GET /services/${name}`, options);
   await engine.observe(kind, `GET /services/${name}?insertDefaults=true`, options);
 }

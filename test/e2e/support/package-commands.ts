@@ -100,6 +100,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['user role ann admin', /ann/],
     ['user password ann --password-file passphrase', /ann/],
     ['user link ann', /shoal-link-/],
+    ['user unbind ann', /ann/],
     ['user ls', /ann +admin/],
     ['token create deploy --user ann', /\w/],
     ['token ls', /deploy/],
