@@ -65,6 +65,7 @@ import type {
   DownloadedUrl,
   FoundRepository,
   Image,
+  ImageIndex,
   ImageProgress,
   Images,
   PushedImage,
@@ -72,7 +73,7 @@ import type {
   RemovedImage,
   UrlVersion,
 } from './types.ts';
-import { type ImageIndex, matchesPlatform, noSuchPlatform, platformText } from './variants.ts';
+import { matchesPlatform, noSuchPlatform, platformText } from './variants.ts';
 
 export type ImagesOptions = Readonly<{
   client: ContainerdClient;

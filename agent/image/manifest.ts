@@ -1,4 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
+import type { Descriptor, Platform } from './descriptor.ts';
 import type { Image, ImageConfig } from './types.ts';
 
 export const OCI_INDEX = 'application/vnd.oci.image.index.v1+json';
@@ -12,14 +13,7 @@ export const DOCKER_MANIFEST = 'application/vnd.docker.distribution.manifest.v2+
 export const MAX_DOCUMENT_BYTES = 8 << 20;
 export const MAX_LAYERS = 512;
 
-export type Descriptor = Readonly<{
-  mediaType: string;
-  digest: string;
-  size: number;
-  platform?: Readonly<{ os: string; architecture: string; variant?: string }>;
-  annotations?: Readonly<Record<string, string>>;
-}>;
-export type Platform = Readonly<{ os: string; architecture: string; variant?: string }>;
+export type { Descriptor, Platform };
 
 type Annotated = Pick<Descriptor, 'annotations'>;
 export type Manifest = Readonly<{ config: Descriptor; layers: readonly Descriptor[] }> & Annotated;

@@ -1,9 +1,8 @@
 import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Descriptor, Platform } from './descriptor.ts';
 import type { FoundImage } from './found-image.ts';
-import type { Platform } from './manifest.ts';
 import type { ImageNeighbours } from './peers/types.ts';
 import type { RawImageConfig } from './raw-config.ts';
-import type { ImageIndex } from './variants.ts';
 
 /** The parts of an OCI image configuration that a container needs. */
 export type ImageConfig = Readonly<{
@@ -230,3 +229,14 @@ export interface Images {
     }>
   >;
 }
+
+/** One manifest of an index: the image for a platform, or an attestation. */
+export type ImageVariant = Readonly<{
+  descriptor: Descriptor;
+  /** Size of the manifest, configuration and layers. Undefined if this host lacks any of them. */
+  contentBytes: number | undefined;
+  /** Undefined for an attestation, and if the content is missing. */
+  image: Image | undefined;
+}>;
+
+export type ImageIndex = Readonly<{ descriptor: Descriptor; variants: readonly ImageVariant[] }>;

@@ -1,17 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { type Descriptor, type Platform, toOci } from './manifest.ts';
-import type { Image } from './types.ts';
-
-/** One manifest of an index: the image for a platform, or an attestation. */
-export type ImageVariant = Readonly<{
-  descriptor: Descriptor;
-  /** Size of the manifest, configuration and layers. Undefined if this host lacks any of them. */
-  contentBytes: number | undefined;
-  /** Undefined for an attestation, and if the content is missing. */
-  image: Image | undefined;
-}>;
-
-export type ImageIndex = Readonly<{ descriptor: Descriptor; variants: readonly ImageVariant[] }>;
+import { type Platform, toOci } from './manifest.ts';
 
 /** Reports whether an image is for the wanted platform. A platform without a variant matches every variant. */
 export function matchesPlatform(own: Platform, wanted: Platform): boolean {

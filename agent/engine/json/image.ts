@@ -1,6 +1,5 @@
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Image, ImageConfig } from '../../image/types.ts';
-import type { ImageIndex } from '../../image/variants.ts';
+import type { Image, ImageConfig, ImageIndex } from '../../image/types.ts';
 import type { Call } from '../http.ts';
 import { removedIn } from '../version.ts';
 
