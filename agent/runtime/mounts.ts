@@ -71,6 +71,8 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
     }
     if (destination !== SHARED_MEMORY) return [mount];
     if (namespaces.ipc === 'none') return [];
+    // The host's own directory, for `--ipc host`, may allow execution.
+    if (sharedMemory === SHARED_MEMORY) return [bind(sharedMemory, SHARED_MEMORY, false)];
     if (sharedMemory !== undefined) {
       // crun clears the source's flags on a bind mount unless they are repeated.
       const shared = bind(sharedMemory, SHARED_MEMORY, false);
