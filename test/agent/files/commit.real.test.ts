@@ -20,7 +20,8 @@ test.serial('a container becomes an image that runs at once, and stays', async (
   const commit = async (...args: string[]) => {
     const { code, stdout, stderr } = await api.docker(['commit', ...args]);
     t.is(code, 0, stderr);
-    return String(stdout).trim();
+    // CLI 29 prints a deprecation notice for --pause before the id.
+    return String(stdout).trim().split('\n').at(-1) ?? '';
   };
   const paused: string[] = [];
   const pause = host.runtime.pause.bind(host.runtime);

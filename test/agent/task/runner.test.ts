@@ -491,7 +491,7 @@ test('what a health check found is kept with its container, the last five times'
   t.like(health.of(id), { status: 'healthy', failingStreak: 1 });
   t.deepEqual(
     health.of(id)?.log.map(({ exitCode, output }) => [exitCode, output]),
-    [1, 0, 0, 0, 1].map((code) => [code, `exit\n  ${code}`]),
+    [1, 0, 0, 0, 1].map((code) => [code, `exit\n  ${code}\n`]),
   );
   runner.remove();
   await runner.done;

@@ -6,7 +6,9 @@ import { isOnNodeLocalAlone, nodeLocalAttachment, wiredTask } from '../../../age
 
 const OVERLAY = { networkId: 'app', address: '10.0.1.5/24', address6: 'fd00::5/64' };
 const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };
-const LAN = { networkId: 'lan', address: '10.8.0.16/24', endpointId: 'e1', aliases: ['www'] };
+/** A node-local network of the cluster, which has the cluster's form of id. */
+const LAN_ID = 'lan'.padEnd(25, '0');
+const LAN = { networkId: LAN_ID, address: '10.8.0.16/24', endpointId: 'e1', aliases: ['www'] };
 
 const containerOn = (...endpoints: object[]) =>
   ({
@@ -22,7 +24,7 @@ test('the data plane and the host each adopt their part of a container', (t) => 
   t.like(nodeLocalAttachment(config), {
     sharedNamespace: taskNamespace('task'),
     endpoints: [
-      { network: 'lan', address: '10.8.0.16', aliases: ['web', 'www'], interfaceName: 'eth2' },
+      { network: LAN_ID, address: '10.8.0.16', aliases: ['web', 'www'], interfaceName: 'eth2' },
     ],
   });
   t.deepEqual(nodeLocalAttachment(config)?.ports, []);

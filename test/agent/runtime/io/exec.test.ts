@@ -20,7 +20,8 @@ async function begin(t: ExecutionContext, stdout: boolean) {
   const container = { id: 'a', shim: { kind: 'socket', path: shim.path, version: 2 } } as const;
   const streams = { stdin: false, stdout, stderr: false };
   const leaving = new AbortController();
-  const started = startExec(client, fifos, container, {} as OciProcess, streams, leaving.signal);
+  const process = { args: ['sh'] } as unknown as OciProcess;
+  const started = startExec(client, fifos, container, process, streams, leaving.signal);
   started.catch(() => undefined);
   const answer = async (index: number, refusal = '') => {
     await shim.called(index + 1);
