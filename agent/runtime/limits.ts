@@ -35,7 +35,7 @@ function memoryLimits(
   swapLimit: boolean,
 ): NonNullable<OciResources['memory']> {
   // Docker's rule: as much swap again as memory.
-  const swap = memorySwapBytes ?? memoryBytes * 2;
+  const swap = memorySwapBytes ?? defaultSwapBytes(memoryBytes);
   return {
     ...(memoryBytes > 0 ? { limit: memoryBytes } : {}),
     ...(swap > 0 && swapLimit ? { swap } : {}),
@@ -91,4 +91,9 @@ function blockLimits(limits: BlockLimits, devices: HostDevices): OciBlockIo {
 
 function isEmpty(part: object): boolean {
   return Object.keys(part).length === 0;
+}
+
+/** Returns Docker's default limit for memory plus swap: twice the memory limit, capped so that it can be stored. */
+export function defaultSwapBytes(memoryBytes: number): number {
+  return Math.min(memoryBytes * 2, Number.MAX_SAFE_INTEGER);
 }

@@ -1,6 +1,7 @@
 // The `HostConfig` and `Mounts` of a container.
 import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import { MASKED_PATHS, READONLY_PATHS } from '../../runtime/defaults.ts';
+import { defaultSwapBytes } from '../../runtime/limits.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
 import type { ContainerConfig, ContainerMount } from '../../runtime/types.ts';
 import { hostConfig } from '../../standalone/options/host-config.ts';
@@ -139,7 +140,7 @@ function taskHostConfig(config: ContainerConfig, ociRuntime: string) {
     Memory: resources.memoryBytes,
     NanoCpus: resources.nanoCpus,
     MemoryReservation: resources.memoryReservationBytes,
-    MemorySwap: resources.memorySwapBytes ?? resources.memoryBytes * 2,
+    MemorySwap: resources.memorySwapBytes ?? defaultSwapBytes(resources.memoryBytes),
     MemorySwappiness: resources.memorySwappiness ?? null,
     PidsLimit: resources.pids > 0 ? resources.pids : null,
     Ulimits: config.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),

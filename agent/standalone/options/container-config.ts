@@ -13,6 +13,7 @@ import type { Image } from '../../image/types.ts';
 import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
 import { isSlice } from '../../runtime/cgroup-place.ts';
 import { withImageDefaults, withImageHealthcheck } from '../../runtime/image-defaults.ts';
+import { defaultSwapBytes } from '../../runtime/limits.ts';
 import type { ContainerDevices, ContainerNamespaces } from '../../runtime/options.ts';
 import type { ContainerConfig, ContainerNetwork } from '../../runtime/types.ts';
 import type { TaskDefaults } from '../../task/task-defaults.ts';
@@ -259,7 +260,7 @@ function withDefaults(
     cgroupnsMode: asked.cgroupnsMode || (host.limits.cgroupVersion === 2 ? 'private' : 'host'),
     shmSize: asked.shmSize || (host.defaults.shmBytes ?? SHM_BYTES),
     runtime: asked.runtime || host.ociRuntime,
-    memorySwap: asked.memorySwap || asked.memory * 2,
+    memorySwap: asked.memorySwap || defaultSwapBytes(asked.memory),
     memorySwappiness: asked.memorySwappiness === -1 ? undefined : asked.memorySwappiness,
     pidsLimit: (asked.pidsLimit ?? 0) > 0 ? asked.pidsLimit : undefined,
   };

@@ -226,6 +226,23 @@ test('a variable without a value is taken away, and still shown', async (t) => {
   t.deepEqual(standalone?.config.Env, ['GONE', 'KEPT=']);
 });
 
+test('a request with keys in any case and 64-bit integers can be stored and read again', (t) => {
+  const most = 2n ** 63n - 1n;
+  const hostConfig = { memory: most, ulimits: [{ name: 'memlock', soft: most, hard: most }] };
+  const plan = planContainer(checkRequest({ image: 'web:1', hostConfig }), {
+    containerId: 'a'.repeat(64),
+    name: 'web',
+    nowMs: 0,
+    image: imageFixture(),
+    host: OPTIONS_HOST,
+    find: () => undefined,
+    mountedImages: new Map(),
+  });
+  const record = JSON.parse(JSON.stringify(plan.configWith([]).standalone));
+  t.is(requestOf(record).hostConfig.memorySwap, Number.MAX_SAFE_INTEGER);
+  t.is(record.largeIntegers.digits['.ulimits.0.hard'], String(most));
+});
+
 test('limits are as asked for', async (t) => {
   const { config, warnings } = await planned(
     `-m 64m --memory-swap -1 --memory-reservation 32m --memory-swappiness 10 --oom-kill-disable --pids-limit 9
