@@ -7,10 +7,4 @@ out=${4:-$(dirname "$0")/../node_modules/.cache/shoal}
 mkdir -p "$out"
 target=$out/$name
 if [ -x "$target" ] && [ -z "$(find "$sources" -newer "$target" -name '*.[ch]')" ]; then exit 0; fi
-new=$target.$$
-trap 'rm -f "$new"' EXIT
-if cc -O2 -static -s -Wall -o "$new" "$sources"/*.c 2>/dev/null; then
-  mv -f "$new" "$target"
-else
-  echo "build.sh: no working C compiler: $loss" >&2
-fi
+exec sh "$(dirname "$0")/compile.sh" "$target" "$loss" -static "$sources"/*.c

@@ -7,11 +7,10 @@ out=${1:-$here/../../../node_modules/.cache/shoal}
 mkdir -p "$out"
 target=$out/shoal-logger
 if [ -x "$target" ] && [ -z "$(find "$here" -newer "$target" \( -name '*.[ch]' -o -name '*.sh' \))" ]; then exit 0; fi
-new=$target.$$
-trap 'rm -f "$new"' EXIT
-if ! cc -O2 -static -s -Wall -o "$new" "$here"/*.c 2>/dev/null; then
-  echo "build.sh: no working C compiler: containers' output goes through a slower shell script" >&2
-  cp "$here/logger.sh" "$new"
-fi
+work=$(mktemp -d "$out/.build.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+new=$work/shoal-logger
+sh "$here/../../../deploy/compile.sh" "$new" "containers' output goes through a slower shell script" -static "$here"/*.c
+[ -e "$new" ] || cp "$here/logger.sh" "$new"
 chmod 755 "$new"
 mv -f "$new" "$target"

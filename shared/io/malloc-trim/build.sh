@@ -7,10 +7,4 @@ out=${1:-$here/../../../node_modules/.cache/shoal}
 mkdir -p "$out"
 target=$out/malloc-trim.node
 if [ "$target" -nt "$here/malloc-trim.c" ]; then exit 0; fi
-new=$target.$$
-trap 'rm -f "$new"' EXIT
-if cc -O2 -fPIC -shared -s -Wall -fvisibility=hidden -o "$new" "$here/malloc-trim.c" 2>/dev/null; then
-  mv -f "$new" "$target"
-else
-  echo "build.sh: no working C compiler: idle daemons keep more memory" >&2
-fi
+exec sh "$here/../../../deploy/compile.sh" "$target" 'idle daemons keep more memory' -fPIC -shared -fvisibility=hidden "$here/malloc-trim.c"
