@@ -8,6 +8,12 @@ hostname "$name"
 awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | while read -r m; do umount -l "$m" 2>/dev/null; done
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
+if [ -f "$dir/../site/resolv.conf" ]; then
+  # With systemd-resolved, /etc/resolv.conf is a link into /run, which is empty here.
+  target=$(readlink -m /etc/resolv.conf)
+  [[ $target != /run/* ]] || install -D /dev/null "$target"
+  mount --bind "$dir/../site/resolv.conf" "$target"
+fi
 extra=()
 [ -f "$dir/shoald.args" ] && mapfile -t extra <"$dir/shoald.args"
 [ -f "$dir/../shoald.args" ] && mapfile -t -O "${#extra[@]}" extra <"$dir/../shoald.args"

@@ -51,6 +51,7 @@ if [ "${1:-}" = --test ]; then
   need redis-server redis-server
   need nats-server nats-server
   need iptables iptables
+  need dnsmasq dnsmasq-base
   need wg wireguard-tools
   need wireguard-go wireguard-go
   need protoc protobuf-compiler
