@@ -1,6 +1,5 @@
-import { rmSync } from 'node:fs';
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { type FileHandle, open } from 'node:fs/promises';
+import { abandonWrites, replaceFile } from '../../shared/io/replace-file.ts';
 
 const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
@@ -13,25 +12,13 @@ export async function writeWhole<T>(
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
   await refuseExisting(path);
-  const partial = `${path}.partial`;
-  await rm(partial, { force: true });
-  const file = await open(partial, 'wx', 0o600);
   const end = () => {
-    rmSync(partial, { force: true });
+    abandonWrites();
     process.exit(130);
   };
   for (const signal of ENDS) process.once(signal, end);
   try {
-    const result = await write(file);
-    await file.sync();
-    await file.close();
-    await rename(partial, path);
-    await syncFolder(dirname(path));
-    return result;
-  } catch (error) {
-    await file.close();
-    await rm(partial, { force: true });
-    throw error;
+    return await replaceFile(path, write);
   } finally {
     for (const signal of ENDS) process.off(signal, end);
   }
@@ -44,9 +31,4 @@ async function refuseExisting(path: string): Promise<void> {
   });
   await there?.close();
   if (there !== undefined) throw new Error(`${path} exists: name another file`);
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r');
-  await folder.sync().finally(() => folder.close());
 }

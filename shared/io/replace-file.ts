@@ -1,14 +1,89 @@
-import { renameSync, writeFileSync } from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { Limiter } from '../limiter.ts';
+import { syncDirectory } from './disk-sync.ts';
 
-/** Writes a file for root alone; whoever reads it, also after a crash, finds the old text or the new one. */
-export async function replaceFile(path: string, text: string): Promise<void> {
-  await writeFile(`${path}.tmp`, text, { mode: 0o600, flush: true });
-  await rename(`${path}.tmp`, path);
+type Writer<T> = (file: FileHandle) => Promise<T>;
+
+/** Also matches the names that earlier versions used. */
+const TEMPORARY = /\.(tmp|new)$/;
+
+/** Queues of the paths that are being written. */
+const queues = new Map<string, Limiter>();
+/** Temporary files that this process is writing. */
+const unfinished = new Set<string>();
+let count = 0;
+
+/**
+ * Creates or replaces a file of mode 0600, atomically and durably. After a crash or a power loss the file has its old or its new
+ * content, and once the promise resolves it has the new content. Calls for one path take effect in the order in which they were
+ * made. A failed call leaves no temporary file. `content` can be a function that writes the file; its result is returned.
+ */
+export async function replaceFile<T = void>(
+  path: string,
+  content: string | Uint8Array | Writer<T>,
+): Promise<T> {
+  const write =
+    typeof content === 'function'
+      ? content
+      : (file: FileHandle) => file.writeFile(content) as Promise<T>;
+  const queue = queues.get(path) ?? new Limiter(1);
+  queues.set(path, queue);
+  try {
+    const result = await queue.run(() => writeAndRename(path, write));
+    await syncDirectory(dirname(path));
+    return result;
+  } finally {
+    if (!queue.busy && queues.get(path) === queue) queues.delete(path);
+  }
 }
 
-/** The same at once, without waiting for the disk: it holds for a crash of this process, not for a power loss. */
-export function replaceFileSync(path: string, text: string): void {
-  writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
-  renameSync(`${path}.tmp`, path);
+/**
+ * Replaces a file atomically, but does not wait for the disk. The file survives a crash of this process. After a power loss it can
+ * be old, empty or missing, so use this function only for files that Shoal can do without or writes again.
+ */
+export function replaceFileSync(path: string, content: string | Uint8Array): void {
+  const temporary = temporaryPath(path);
+  try {
+    writeFileSync(temporary, content, { mode: 0o600 });
+    renameSync(temporary, path);
+  } catch (error) {
+    rmSync(temporary, { force: true });
+    throw error;
+  }
+}
+
+/** Reports whether a file name is that of an unfinished write. */
+export function isTemporaryFile(name: string): boolean {
+  return TEMPORARY.test(name);
+}
+
+/** Removes the temporary files of the writes in progress. Call it just before the process exits. */
+export function abandonWrites(): void {
+  for (const path of unfinished) rmSync(path, { force: true });
+}
+
+async function writeAndRename<T>(path: string, write: Writer<T>): Promise<T> {
+  const temporary = temporaryPath(path);
+  unfinished.add(temporary);
+  try {
+    await using file = await open(temporary, 'wx', 0o600);
+    const result = await write(file);
+    await file.sync();
+    await rename(temporary, path);
+    return result;
+  } catch (error) {
+    // The first error is the one to report. On a read-only disk the removal fails too.
+    await Promise.allSettled([rm(temporary, { force: true })]);
+    throw error;
+  } finally {
+    unfinished.delete(temporary);
+  }
+}
+
+/** Process IDs repeat after a reboot, so the name also contains the start time of the process. */
+function temporaryPath(path: string): string {
+  count += 1;
+  return `${path}.${process.pid}-${Math.trunc(performance.timeOrigin).toString(36)}-${count}.tmp`;
 }

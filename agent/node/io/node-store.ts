@@ -1,7 +1,8 @@
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
+import { createDirectory, removeDurably } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import {
@@ -68,7 +69,7 @@ export class NodeStore {
   async saveRecord(record: NodeRecord): Promise<void> {
     this.#imagePolicy = record.imagePolicy;
     this.#hostUsers = record.hostUsers;
-    await mkdir(this.#dir, { recursive: true });
+    await createDirectory(this.#dir);
     await replaceFile(join(this.#dir, 'node.json'), `${JSON.stringify(record, undefined, 2)}\n`);
   }
 
@@ -91,7 +92,7 @@ export class NodeStore {
 
   async saveIdentity(identity: TlsIdentity): Promise<void> {
     await this.#alone(async () => {
-      await mkdir(this.certificateDir, { recursive: true, mode: 0o700 });
+      await createDirectory(this.certificateDir, 0o700);
       // The certificate last: a reader that sees the new one finds its key.
       await replaceFile(join(this.certificateDir, ROOTS_FILE), identity.rootsPem);
       await this.#writeIdentity(identity, this.#unlockKey);
@@ -100,7 +101,7 @@ export class NodeStore {
 
   /** Forgets what the manager process keeps: its log and snapshots. */
   async clearManager(): Promise<void> {
-    await rm(this.managerDir, { recursive: true, force: true });
+    await removeDurably(this.managerDir);
   }
 
   /** Forgets the cluster: record, certificates, the manager's log, the saved assignments. */
@@ -109,7 +110,7 @@ export class NodeStore {
     this.#imagePolicy = undefined;
     this.#hostUsers = undefined;
     for (const name of ['node.json', 'certificates', 'manager', 'tasks']) {
-      await rm(join(this.#dir, name), { recursive: true, force: true });
+      await removeDurably(join(this.#dir, name));
     }
   }
 

@@ -9,9 +9,10 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
+import { replaceFile } from '../../../shared/io/replace-file.ts';
 import { decodeLife, type LifeRecord } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';
 import type { ContainerConfig } from '../types.ts';
@@ -121,22 +122,14 @@ export class ContainerFolders {
     }
   }
 
-  /** Survives a crash of this process: the page cache does. */
+  /** Saves the record without waiting for the disk. It survives a crash of this process, but not a power loss. */
   noteLife(id: string, life: LifeRecord): void {
     writeFileSync(join(this.#stateDir, id, 'life.json'), JSON.stringify(life), { mode: 0o600 });
   }
 
-  /** On the disk when it resolves: what comes next makes containerd forget the exit. */
-  async storeLife(id: string, life: LifeRecord): Promise<void> {
-    const path = join(this.#stateDir, id, 'life.json');
-    const file = await open(`${path}.new`, 'w', 0o600);
-    try {
-      await file.writeFile(JSON.stringify(life));
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-    await rename(`${path}.new`, path);
+  /** Saves the record durably. */
+  storeLife(id: string, life: LifeRecord): Promise<void> {
+    return replaceFile(join(this.#stateDir, id, 'life.json'), JSON.stringify(life));
   }
 
   #makeSecretFolder(id: string): void {

@@ -1,5 +1,6 @@
-import { existsSync, lchownSync, lstatSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, lchownSync, lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { replaceFileSync } from '../../../shared/io/replace-file.ts';
 import { type OciSpec, ociJson } from '../oci.ts';
 import { textOf } from './processes.ts';
 
@@ -39,6 +40,5 @@ export function setTerminalOwner(directory: string, uid: number): void {
   const spec = JSON.parse(text) as OciSpec;
   if (spec.process.user.uid === uid) return;
   const process = { ...spec.process, user: { ...spec.process.user, uid } };
-  writeFileSync(`${path}.new`, ociJson({ ...spec, process }), { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  replaceFileSync(path, ociJson({ ...spec, process }));
 }

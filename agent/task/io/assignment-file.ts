@@ -1,10 +1,15 @@
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { createDirectory } from '../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { Limiter } from '../../../shared/limiter.ts';
 import type { AssignmentFile } from '../manager.ts';
 
 /** The assignments as one file, replaced whole. One that cannot be read counts as none: the managers send all again. */
 export function assignmentFile(path: string): AssignmentFile {
+  // A save waits for the earlier ones, so the file always ends up with the latest assignments.
+  const saves = new Limiter(1);
   return {
     async load() {
       try {
@@ -13,10 +18,10 @@ export function assignmentFile(path: string): AssignmentFile {
         return undefined;
       }
     },
-    async save(assignments) {
-      await mkdir(dirname(path), { recursive: true });
-      await writeFile(`${path}.tmp`, Assignments.encode(assignments).finish(), { mode: 0o600 });
-      await rename(`${path}.tmp`, path);
-    },
+    save: (assignments) =>
+      saves.run(async () => {
+        await createDirectory(dirname(path));
+        await replaceFile(path, Assignments.encode(assignments).finish());
+      }),
   };
 }

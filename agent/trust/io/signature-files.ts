@@ -1,5 +1,6 @@
-import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createDirectory } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { Signature } from '../signature.ts';
 import type { LocalSignatures } from '../types.ts';
@@ -30,7 +31,7 @@ export class SignatureFiles implements LocalSignatures {
   }
 
   async save(digest: string, signatures: readonly Signature[]): Promise<void> {
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    await createDirectory(this.#folder, 0o700);
     const saved = signatures.map(({ payload, signature }) => ({
       payload: Buffer.from(payload).toString('base64'),
       signature,

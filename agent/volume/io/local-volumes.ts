@@ -1,9 +1,11 @@
 import type { Stats } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { readdir, readFile, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
+import { createDirectory, removeDurably } from '../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../shared/io/replace-file.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import type { Random } from '../../../shared/random.ts';
@@ -152,8 +154,8 @@ export class LocalVolumes implements Volumes, MountedFolders {
       await rmdir(volume.mountpoint).catch(nothingThere(undefined));
     }
     // The record first: half a removal leaves a directory that is no volume any more.
-    await rm(join(this.#directory, name, 'volume.json'), { force: true });
-    await rm(join(this.#directory, name), { recursive: true, force: true });
+    await removeDurably(join(this.#directory, name, 'volume.json'));
+    await removeDurably(join(this.#directory, name));
     this.#onChange?.({ action: 'destroy', volume });
   }
 
@@ -248,16 +250,8 @@ export class LocalVolumes implements Volumes, MountedFolders {
       await this.#plugins.create(driver, name, options);
     }
     const home = join(this.#directory, stored.name);
-    await mkdir(join(home, '_data'), { recursive: true, mode: 0o755 });
-    const record = join(home, 'volume.json');
-    const file = await open(`${record}.new`, 'w', 0o600);
-    try {
-      await file.writeFile(JSON.stringify(stored));
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(`${record}.new`, record);
+    await createDirectory(join(home, '_data'), 0o755);
+    await replaceFile(join(home, 'volume.json'), JSON.stringify(stored));
     const volume = this.#volume(stored);
     this.#onChange?.({ action: 'create', volume });
     return volume;

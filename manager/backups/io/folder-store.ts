@@ -1,6 +1,8 @@
-import { open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { removeDurably } from '../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { BackupStore } from '../backup-store.ts';
 
 /**
@@ -17,27 +19,16 @@ export class FolderStore implements BackupStore {
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
     return await this.#told(async () => {
       if (!(await stat(this.#path)).isDirectory()) throw new Error('it is not a folder');
-      const path = join(this.#path, name);
-      const partial = `${path}.partial`;
-      await rm(partial, { force: true });
-      const file = await open(partial, 'wx', 0o600);
+      // An earlier attempt at this backup may have crashed.
+      for (const left of await this.list(`${name}.`)) await this.remove(left);
       let length = 0;
-      try {
+      await replaceFile(join(this.#path, name), async (file) => {
         for await (const part of parts) {
           signal.throwIfAborted();
           await file.writeFile(part);
           length += part.length;
         }
-        await file.sync();
-        await file.close();
-        await rename(partial, path);
-      } catch (error) {
-        await file.close();
-        await rm(partial, { force: true });
-        throw error;
-      }
-      const folder = await open(this.#path, 'r');
-      await folder.sync().finally(() => folder.close());
+      });
       return length;
     });
   }
@@ -49,7 +40,7 @@ export class FolderStore implements BackupStore {
   }
 
   async remove(name: string): Promise<'removed'> {
-    await this.#told(() => rm(join(this.#path, name), { force: true }));
+    await this.#told(() => removeDurably(join(this.#path, name)));
     return 'removed';
   }
 

@@ -1,8 +1,7 @@
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { isTemporaryFile, replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import type { KeptResult } from '../cache-table.ts';
-
-const NEW = '.new';
 
 /** Records of the cache, one small file each: a crash loses none but the one that is being written. */
 export class CacheFiles {
@@ -17,7 +16,7 @@ export class CacheFiles {
     return readdirSync(this.#folder).flatMap((name) => {
       const path = join(this.#folder, name);
       try {
-        if (!name.endsWith(NEW)) return [JSON.parse(readFileSync(path, 'utf8')) as KeptResult];
+        if (!isTemporaryFile(name)) return [JSON.parse(readFileSync(path, 'utf8')) as KeptResult];
       } catch {
         // Cut off with the machine's power: its step is done anew.
       }
@@ -27,9 +26,7 @@ export class CacheFiles {
   }
 
   write(result: KeptResult): void {
-    const path = this.#path(result.key);
-    writeFileSync(`${path}${NEW}`, JSON.stringify(result), { mode: 0o600 });
-    renameSync(`${path}${NEW}`, path);
+    replaceFileSync(this.#path(result.key), JSON.stringify(result));
   }
 
   remove(key: string): void {

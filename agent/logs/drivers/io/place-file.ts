@@ -1,18 +1,21 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { isNumber, isString, objectWith } from '../../../../shared/json-shape.ts';
 import type { LogPlace } from './log-tail.ts';
 
 /** Beside a container's log: how far it was sent. */
 const NAME = 'log-sent.json';
 
-/** Undefined when nothing was sent yet. */
+const PLACE = objectWith({ inode: isNumber, offset: isNumber, at: isString });
+
+/** Returns undefined if nothing was sent yet or the file is damaged. The log is then sent from its beginning. */
 export function readPlace(folder: string): LogPlace | undefined {
   try {
-    return JSON.parse(readFileSync(join(folder, NAME), 'utf8')) as LogPlace;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
+    const place: unknown = JSON.parse(readFileSync(join(folder, NAME), 'utf8'));
+    return PLACE(place) ? (place as LogPlace) : undefined;
+  } catch {
+    return undefined;
   }
 }
 

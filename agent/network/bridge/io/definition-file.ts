@@ -1,6 +1,7 @@
-import { mkdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { createDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import type { DefinitionStore } from '../network-table.ts';
 import type { HostNetwork } from '../types.ts';
@@ -26,7 +27,7 @@ export function definitionFile(path: string): DefinitionStore {
       }
     },
     async save(networks) {
-      await mkdir(dirname(path), { recursive: true });
+      await createDirectory(dirname(path));
       await replaceFile(path, JSON.stringify({ networks }, undefined, 2));
     },
   };

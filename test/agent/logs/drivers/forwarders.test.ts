@@ -275,8 +275,8 @@ test('a log is sent on when its place cannot be written down', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
-  // As on a full disk, of the place alone.
-  mkdirSync(join(log.folder, 'log-sent.json.tmp'));
+  // A directory cannot be replaced by a file, so every write of the place fails.
+  mkdirSync(join(log.folder, 'log-sent.json'));
   const all = forwarders();
   log.lines(2);
   all.follow(sentBy(`tcp://127.0.0.1:${receiver.port}`), log.folder);

@@ -1,13 +1,13 @@
 import { hash } from 'node:crypto';
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import { BuildHistoryRecord } from '../../../../../shared/gen/buildkit/control.ts';
+import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sync.ts';
+import { isTemporaryFile, replaceFile } from '../../../../../shared/io/replace-file.ts';
 import type { Blob, HistoryFiles } from '../build-history.ts';
 import { joinParts, splitParts } from '../parts.ts';
 import { blobsOf } from '../surplus.ts';
-
-const HALF_DONE = '.new';
 
 /** One file for each build: its record, then the blobs in the order in which the record names them. For root alone. */
 export class HistoryFolder implements HistoryFiles {
@@ -18,11 +18,11 @@ export class HistoryFolder implements HistoryFiles {
   }
 
   async load(): Promise<readonly BuildHistoryRecord[]> {
-    await mkdir(this.#path, { recursive: true, mode: 0o700 });
+    await createDirectory(this.#path, 0o700);
     const records: BuildHistoryRecord[] = [];
     for (const entry of await readdir(this.#path, { withFileTypes: true })) {
       const file = join(this.#path, entry.name);
-      const isRecord = entry.isFile() && !entry.name.endsWith(HALF_DONE);
+      const isRecord = entry.isFile() && !isTemporaryFile(entry.name);
       const record = isRecord ? wholeRecord(await readFile(file)) : undefined;
       if (record === undefined) await rm(file, { recursive: true });
       else records.push(record);
@@ -30,7 +30,6 @@ export class HistoryFolder implements HistoryFiles {
     return records;
   }
 
-  /** In place: `load` removes a file that a crash has cut off. */
   add(record: BuildHistoryRecord, blobs: readonly Blob[]): Promise<void> {
     const byDigest = new Map(blobs.map(({ descriptor, bytes }) => [descriptor.digest, bytes]));
     const ordered = blobsOf(record).flatMap(({ digest }) => byDigest.get(digest) ?? []);
@@ -40,12 +39,11 @@ export class HistoryFolder implements HistoryFiles {
   async replace(record: BuildHistoryRecord): Promise<void> {
     const file = this.#file(record.ref);
     const [, ...blobs] = splitParts(await readFile(file));
-    await write(`${file}${HALF_DONE}`, record, blobs);
-    await rename(`${file}${HALF_DONE}`, file);
+    await write(file, record, blobs);
   }
 
   remove(ref: string): Promise<void> {
-    return rm(this.#file(ref), { force: true });
+    return removeDurably(this.#file(ref));
   }
 
   async read(record: BuildHistoryRecord, digest: string): Promise<Buffer> {
@@ -67,7 +65,7 @@ function write(
   blobs: readonly Uint8Array[],
 ): Promise<void> {
   const bytes = joinParts([BuildHistoryRecord.encode(record).finish(), ...blobs]);
-  return writeFile(file, bytes, { mode: 0o600 });
+  return replaceFile(file, bytes);
 }
 
 /** Undefined for a file that a loss of power has damaged. */
