@@ -155,7 +155,8 @@ export function containerCommands(
     lines.push(
       `link add ${name} address ${mac} mtu ${mtu} type veth peer name ${peer} address ${CONTAINER_GATEWAY_MAC} mtu ${mtu} netns ${place}`,
       `link set ${name} addrgenmode none`,
-      `addr replace ${address}/32 dev ${name}`,
+      // Programs read the prefix to find their subnet, but all packets are routed by the gateway.
+      `addr replace ${link.cidr} dev ${name} noprefixroute`,
       `link set ${name} up`,
       `neigh replace ${CONTAINER_GATEWAY} lladdr ${CONTAINER_GATEWAY_MAC} dev ${name} nud permanent`,
     );
@@ -187,10 +188,13 @@ export function containerCommands(
 }
 
 /** IPv6 asks for no address of its own, and looks for no neighbour: all are known. */
-function commands6({ name, address6, subnets6 = [] }: Interface, isGateway: boolean): string[] {
+function commands6(
+  { name, address6, cidr6, subnets6 = [] }: Interface,
+  isGateway: boolean,
+): string[] {
   const onward = `via ${CONTAINER_GATEWAY6} dev ${name} onlink src ${address6}`;
   return [
-    `addr replace ${address6}/128 dev ${name} nodad`,
+    `addr replace ${cidr6} dev ${name} nodad noprefixroute`,
     `neigh replace ${CONTAINER_GATEWAY6} lladdr ${CONTAINER_GATEWAY_MAC} dev ${name} nud permanent`,
     ...(isGateway ? ['::/0'] : subnets6).map((to) => `route replace ${to} ${onward}`),
   ];

@@ -129,7 +129,7 @@ test('the commands of a container on one network are these', (t) => {
     'link set lo up',
     `link add eth0 address ${mac} mtu 1450 type veth peer name ctask00000000 address ee:ee:ee:ee:ee:ee mtu 1450 netns sw-n-front`,
     'link set eth0 addrgenmode none',
-    'addr replace 10.0.1.5/32 dev eth0',
+    'addr replace 10.0.1.5/24 dev eth0 noprefixroute',
     'link set eth0 up',
     'neigh replace 169.254.1.1 lladdr ee:ee:ee:ee:ee:ee dev eth0 nud permanent',
     'route replace default via 169.254.1.1 dev eth0 onlink src 10.0.1.5',
