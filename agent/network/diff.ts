@@ -237,7 +237,16 @@ function cutFlows(actual: TableState, desired: TableState): CutFlow[] {
       cut.push({ key, backend: '' });
     }
   }
-  return cut;
+  return [...cut, ...cutPortFlows(actual, desired)];
+}
+
+/** Returns the UDP flows of entries in the map `ports` that were added, changed or removed. */
+function cutPortFlows(actual: TableState, desired: TableState): CutFlow[] {
+  const before = actual.sets.get('ports') ?? new Map<string, string>();
+  const now = desired.sets.get('ports') ?? new Map<string, string>();
+  return [...new Set([...before.keys(), ...now.keys()])]
+    .filter((key) => key.startsWith('udp . ') && before.get(key) !== now.get(key))
+    .map((key) => ({ key, backend: before.get(key) ?? '' }));
 }
 
 /** Back-ends by service, of the slot tables that are not the very same in `other`. */

@@ -254,6 +254,19 @@ test('diff() cuts what the host itself had answered when a UDP port gets its fir
   t.deepEqual(diff(plans(none).network, plans(base()).network, 'vx').cut, []);
 });
 
+test('diff() cuts the UDP flows of a host-mode port that is added, moved or removed', (t) => {
+  const leadingTo = (...targets: string[]): NamespaceState => {
+    const ports = new Map(targets.map((target) => ['udp . 514', target]));
+    const table = { fingerprint: 1, sets: new Map([['ports', ports]]), slots: new Map() };
+    return { ...EMPTY_NAMESPACE, table };
+  };
+  const [none, first, second] = [leadingTo(), leadingTo('10.0.0.5 . 1'), leadingTo('10.0.0.6 . 1')];
+  t.deepEqual(diff(none, first, 'vx').cut, [{ key: 'udp . 514', backend: '' }]);
+  t.deepEqual(diff(first, second, 'vx').cut, [{ key: 'udp . 514', backend: '10.0.0.5 . 1' }]);
+  t.deepEqual(diff(second, none, 'vx').cut, [{ key: 'udp . 514', backend: '10.0.0.6 . 1' }]);
+  t.deepEqual(diff(first, first, 'vx').cut, []);
+});
+
 test('diff() makes routes before the maps that lead to them, and removes them after', (t) => {
   const before = plans(base());
   const moved = base();
