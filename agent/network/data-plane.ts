@@ -84,6 +84,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Filters of other tools must be looked at. */
   #filtersChanged = false;
   #isUsed = false;
+  #isBehindNat = false;
   #encrypts = false;
   #encryptionFault = '';
   /** Until it is known whose containers run, every namespace might be one of theirs: nothing is done. */
@@ -333,6 +334,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#unlisted = false;
     // Again with each look: settings of the host may have been loaded anew, too.
     if (verifying) await kernel.prepareHost();
+    if (verifying) this.#isBehindNat = !(await kernel.hasAddress(this.#deps.hostAddress));
     const settings = this.#settings(view);
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
@@ -409,6 +411,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     return {
       nodeId,
       hostAddress,
+      isBehindNat: this.#isBehindNat,
       dnsPort,
       dataPathPort,
       mtu: clusterMtu(view?.hosts.values() ?? []),

@@ -11,6 +11,8 @@ export interface Kernel {
   prepareHost(): Promise<void>;
   /** Lets our traffic pass the filters of other tools on the host; gives what stays in the way, in words. */
   passForeign(): Promise<readonly string[]>;
+  /** Reports whether an interface of the host has this IPv4 address. */
+  hasAddress(address: string): Promise<boolean>;
   /** Names of our namespaces that exist. */
   namespaces(): Promise<string[]>;
   /** False for a name with nothing behind it, as a power loss leaves it. */

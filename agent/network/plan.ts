@@ -5,6 +5,7 @@ import {
   type EgressLink,
   type HostPort,
   hasIpv6,
+  isEncryptedNetwork,
   type LocalLink,
   networkMtu,
   subnetsOf,
@@ -32,8 +33,10 @@ import type { NetworkSlice } from './view.ts';
 /** What is the same for all plans of this host. */
 export type HostSettings = Readonly<{
   nodeId: string;
-  /** Underlay source address of this host's VXLAN packets. */
+  /** Underlay address of this host, as the other hosts see it. */
   hostAddress: string;
+  /** No interface has `hostAddress`. The kernel then chooses the source address of VXLAN packets. */
+  isBehindNat?: boolean;
   dataPathPort: number;
   dnsPort: number;
   /** Largest inner packet that every host of the cluster can carry. */
@@ -64,10 +67,12 @@ export function hostTableOf(
 /** The two devices that a network's namespace has before any container. */
 export function networkDevices(settings: HostSettings, network: Network): Map<string, LinkState> {
   const mtu = networkMtu(network, settings.mtu);
+  // An encrypted network sends from the WireGuard device, which always has the advertised address.
+  const isUnbound = settings.isBehindNat && !isEncryptedNetwork(network);
   const vxlan = {
     vni: network.vni,
     port: settings.dataPathPort,
-    local: settings.hostAddress,
+    local: isUnbound ? '' : settings.hostAddress,
   };
   return new Map<string, LinkState>([
     [VXLAN_LINK, { kind: 'vxlan', up: true, mtu, mac: vtepMac(settings.hostAddress), vxlan }],

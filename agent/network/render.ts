@@ -105,7 +105,8 @@ function elements(
 /** `ip` command that makes a network's VXLAN device. Its UDP socket stays in the namespace that this is run in. */
 export function makeVxlan(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
-  return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port} local ${local} nolearning`;
+  const source = local === '' ? '' : ` local ${local}`;
+  return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} nolearning`;
 }
 
 /** `ip` command, run in the host's namespace, that makes the link between host and network. */

@@ -60,6 +60,12 @@ export class LinuxKernel implements Kernel {
     return passForeignFilters(OVERLAY_LINKS);
   }
 
+  async hasAddress(address: string): Promise<boolean> {
+    const { status, stdout, stderr } = await run('ip', ['-o', 'addr', 'show', 'to', address]);
+    if (status === 0) return stdout.trim() !== '';
+    throw new ShoalError('internal', `cannot list the addresses of the host: ${stderr.trim()}`);
+  }
+
   async namespaces(): Promise<string[]> {
     // Without a single namespace there is no folder. One that cannot be read is no empty one: all would be made anew.
     const names = await readdir(NETNS_DIR).catch((error) => {

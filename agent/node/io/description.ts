@@ -59,14 +59,18 @@ export function describeHost(options: {
   });
 }
 
-/** MTU of the interface that has the address. */
+/** Returns the MTU of the interface that has the address or, behind NAT, the default route. */
 function underlayMtu(address: string): number {
-  const name = hostInterfaces().find((candidate) => candidate.address === address)?.name;
+  const name =
+    hostInterfaces().find((candidate) => candidate.address === address)?.name ??
+    firstOf<{ dev?: string }>('-4', 'route', 'show', 'default')?.dev;
   if (name === undefined) return DEFAULT_MTU;
   // Not from /sys: a daemon in a network namespace may see another namespace's /sys.
-  const links: unknown = JSON.parse(
-    execFileSync('ip', ['-j', 'link', 'show', 'dev', name], { encoding: 'utf8' }),
-  );
-  const [link] = Array.isArray(links) ? (links as { mtu?: number }[]) : [];
-  return link?.mtu ?? DEFAULT_MTU;
+  return firstOf<{ mtu?: number }>('link', 'show', 'dev', name)?.mtu ?? DEFAULT_MTU;
+}
+
+/** Returns the first item that an `ip` command lists. */
+function firstOf<Item>(...args: string[]): Item | undefined {
+  const items: unknown = JSON.parse(execFileSync('ip', ['-j', ...args], { encoding: 'utf8' }));
+  return Array.isArray(items) ? items[0] : undefined;
 }

@@ -699,3 +699,14 @@ test('a namespace that cannot be read now is left as it is; a name with nothing 
   t.is(last.plane.appliedRevision, 1);
   await last.plane.close();
 });
+
+test('the VXLAN device is bound to the advertised address only while the host has it', async (t) => {
+  const world = await make();
+  const source = () => world.kernel.space(NS).links.get('vx')?.vxlan?.local;
+  world.plane.setView(view());
+  await world.run();
+  t.is(source(), '192.0.2.1');
+  world.kernel.isBehindNat = true;
+  await world.run(60_000);
+  t.is(source(), '');
+});

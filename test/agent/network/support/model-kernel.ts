@@ -221,6 +221,7 @@ export class ModelKernel implements Kernel {
   readonly hollow = new Set<string>();
   /** What stands in our way. */
   foreign: readonly string[] = [];
+  isBehindNat = false;
 
   space(name: Namespace): ModelNamespace {
     const space = this.spaces.get(name);
@@ -236,6 +237,10 @@ export class ModelKernel implements Kernel {
 
   async prepareHost(): Promise<void> {
     this.#note('prepareHost');
+  }
+
+  async hasAddress(): Promise<boolean> {
+    return !this.isBehindNat;
   }
 
   async namespaces(): Promise<string[]> {
@@ -296,7 +301,7 @@ export class ModelKernel implements Kernel {
         const vxlan = {
           vni: Number(after('id')),
           port: Number(after('dstport')),
-          local: after('local'),
+          local: words.includes('local') ? after('local') : '',
         };
         this.space(after('netns')).links.set('vx', { kind: 'vxlan', ...common, vxlan });
       } else {
