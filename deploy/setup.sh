@@ -51,6 +51,7 @@ if [ "${1:-}" = --test ]; then
   need redis-server redis-server
   need nats-server nats-server
   need iptables iptables
+  need mkfs.ext4 e2fsprogs
   need dnsmasq dnsmasq-base
   need wg wireguard-tools
   need wireguard-go wireguard-go
