@@ -237,13 +237,18 @@ export class EngineServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    await pacedConnection(request).turn(request, response);
+    const connection = pacedConnection(request);
+    await connection.turn(request, response);
     const gone = new AbortController();
-    response.once('close', () => gone.abort(CLIENT_GONE));
+    response.once('close', () => {
+      gone.abort(CLIENT_GONE);
+      discardBody(request, connection, this.#options.clock ?? systemClock);
+    });
     if (this.#isRefused(request)) response.setHeader('Connection', 'close');
-    const { reply, error } = await this.#answer(request, () => request, gone.signal);
+    // The default iterator destroys the request when a route stops reading, and the client could not finish sending.
+    const content = () => request.iterator({ destroyOnReturn: false });
+    const { reply, error } = await this.#answer(request, content, gone.signal);
     if (error !== undefined) this.#report(request, error);
-    if (!request.complete) cutOffLater(request);
     if (reply.kind === 'hijack') {
       await this.#hijackWithoutUpgrade(reply, response);
       return;
@@ -255,8 +260,10 @@ export class EngineServer {
     }
     const { status, body, headers } = flat(reply);
     response.writeHead(status, headers);
-    const { release } = this.#held.hold(body.length, () => request.socket.destroy());
-    response.once('close', release);
+    const { release } = this.#held.hold(body.length, () => connection.destroy());
+    // If the client has disconnected, the response will not emit 'close' again.
+    if (gone.signal.aborted) release();
+    else response.once('close', release);
     response.end(request.method === 'HEAD' ? undefined : body);
   }
 
@@ -270,9 +277,10 @@ export class EngineServer {
       const message = `the daemon serves ${this.#mostConnections} connections already: close some, or try again later`;
       return { reply: json({ message }, 503) };
     }
-    const holding = this.#held.hold(0, () => request.socket.destroy());
+    const connection = pacedConnection(request);
+    const holding = this.#held.hold(0, () => connection.destroy());
     try {
-      const caller = await this.#callerOf(pacedConnection(request), request.headers.authorization);
+      const caller = await this.#callerOf(connection, request.headers.authorization);
       const clock = this.#options.clock ?? systemClock;
       const isJson = request.headers['content-type']?.startsWith('application/json') === true;
       const moving = () => movingBody(body(), isJson ? JSON_PACE : STREAM_PACE, clock);
@@ -338,7 +346,7 @@ export class EngineServer {
   #serveHttp2(request: IncomingMessage, head: Buffer, caller: Caller): boolean {
     const { http2 } = this.#options;
     if (request.headers.upgrade?.toLowerCase() !== 'h2c' || this.#isRefused(request)) return false;
-    const path = (request.url ?? '').replace(/^\/v\d+\.\d+(?=\/)|\?.*$/g, '');
+    const path = (request.url ?? '').replace(/^\/v\d+\.\d+(?=\/)|\?.*/gs, '');
     if (request.method !== 'POST' || http2?.serves(path) !== true) return false;
     if (!usesHosts(caller)) return false;
     const socket = this.#release(pacedConnection(request));
@@ -523,14 +531,24 @@ function flat(reply: Exclude<Reply, { kind: 'stream' | 'hijack' }>): {
 }
 
 /**
- * The answer came before the body was read. Node discards the rest, so that the client, still
- * sending, gets to read it; one that never stops is cut off.
+ * Discards the unread part of a request's body after the response was sent, because many clients read the response only
+ * after they have sent everything. Closes the connection if the client does not finish in time.
  */
-function cutOffLater(request: IncomingMessage): void {
-  const timer = setTimeout(() => request.socket.destroy(), UNREAD_BODY_MS).unref();
-  const stop = () => clearTimeout(timer);
+function discardBody(request: IncomingMessage, connection: PacedConnection, clock: Clock): void {
+  if (request.complete || connection.destroyed) return;
+  const timer = clock.after(UNREAD_BODY_MS, () => connection.destroy());
+  const stop = () => {
+    timer.cancel();
+    connection.off('close', stop);
+  };
   request.once('end', stop);
-  request.once('close', stop);
+  connection.once('close', stop);
+  // resume() has no effect while an abandoned iterator still listens for 'readable'.
+  const discard = () => {
+    while (request.read() !== null);
+  };
+  request.on('readable', discard);
+  discard();
 }
 
 async function removeStaleSocket(path: string): Promise<void> {

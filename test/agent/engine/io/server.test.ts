@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -203,4 +204,33 @@ test('a body that the route has no use for does not begin the stream', async (t)
   const text = `${head('POST', '/attach', fields)}{"stream":true}typed`;
   const answer = await rawExchange(socketPath, text, { endAfter: true });
   t.is(answer.split('\r\n\r\n')[1], 'typed');
+});
+
+/** Reads only the first chunk of the body, like a route that finds a damaged archive. */
+async function stopEarly({ body }: RawRequest): Promise<string> {
+  for await (const _ of body()) break;
+  return '<refused>';
+}
+
+test('a client can finish sending a body that the route stopped reading', async (t) => {
+  const { socketPath } = await serve(t, stopEarly);
+  const socket = await connected(socketPath);
+  const body = Buffer.alloc(8 << 20);
+  socket.write(head('POST', '/load', `Content-Length: ${body.length}\r\n`));
+  await new Promise((resolve) => socket.write(body, resolve));
+  socket.write(head('GET', '/next'));
+  t.deepEqual(await answers(socket, 2), ['refused', 'refused']);
+});
+
+test('a client that never finishes such a body is disconnected', async (t) => {
+  const clock = new ManualClock();
+  const { socketPath } = await serve(t, stopEarly, { clock });
+  const socket = await connected(socketPath);
+  socket.write(`${head('POST', '/load', 'Content-Length: 1000\r\n')}part`);
+  await once(socket, 'data');
+  t.is((await get(socketPath, '/other')).status, 200);
+  const closed = once(socket, 'close');
+  await clock.advance(10_000);
+  await closed;
+  t.is((await get(socketPath, '/other')).status, 200);
 });
