@@ -3,8 +3,9 @@ import { containerEvent } from '../../events/container-events.ts';
 import { committedConfig } from '../../files/committed-config.ts';
 import { record } from '../../image/manifest.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
+import { config as containerConfig } from '../../standalone/options/config.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';
+import { type Call, isTrue, json, type Reply } from '../http.ts';
 import { containerJson } from '../json/container.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
@@ -18,10 +19,9 @@ export function commitRoutes(deps: CommitDeps): Route[] {
 
 async function commit(deps: CommitDeps, call: Call): Promise<Reply> {
   const { query, signal } = call;
-  const given = (await call.optionalJson()) ?? undefined;
-  if (given !== undefined && typeof given !== 'object') {
-    throw new HttpError(400, 'invalid JSON: the container configuration must be an object');
-  }
+  const body = (await call.optionalJson()) ?? undefined;
+  const given =
+    body === undefined ? undefined : containerConfig.encode(containerConfig.decode(body, ''));
   const container = await findContainer(deps.runtime, query.get('container') ?? '');
   const { config } = container;
   const image = await deps.images.get(config.imageId);
