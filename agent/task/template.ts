@@ -109,11 +109,12 @@ function filled(
     );
   }
   let isSecret = kind === 'secret';
-  const functions = functionsOf(task, host, held, () => {
+  const context = templateData(task, host);
+  const functions = functionsOf(task, context, held, () => {
     isSecret = true;
   });
   try {
-    const text = expand(new TextDecoder().decode(data), templateData(task, host), functions);
+    const text = expand(new TextDecoder().decode(data), context, functions);
     return { data: new TextEncoder().encode(text), isSecret };
   } catch (error) {
     if (!(error instanceof ShoalError)) throw error;
@@ -136,7 +137,7 @@ export function specOf(
 /** Swarm's: an environment variable of the service, and its other secrets and configs by their target. */
 function functionsOf(
   task: Task,
-  host: HostFacts,
+  context: Fields,
   held: HeldFiles,
   usesSecret: () => void,
 ): Functions {
@@ -145,9 +146,7 @@ function functionsOf(
     env: (name) => {
       const prefix = `${textArgument('env', name)}=`;
       const entry = env.find((each) => each.startsWith(prefix));
-      return entry === undefined
-        ? ''
-        : expand(entry.slice(prefix.length), templateData(task, host));
+      return entry === undefined ? '' : expand(entry.slice(prefix.length), context);
     },
     secret: (target) => {
       const found = secrets.find(({ file, secretName }) => (file?.name || secretName) === target);

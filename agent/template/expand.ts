@@ -1,6 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { templateError } from './error.ts';
-import { FUNCTIONS, type Functions } from './functions.ts';
+import { checkLength, FUNCTIONS, type Functions } from './functions.ts';
 import {
   type Branch,
   type Node,
@@ -13,16 +13,35 @@ import { Fields, fieldOf, isTrue, sortedEntries, textOf, type Value } from './va
 
 // A template runs in the daemon of the host: it must not be able to keep that busy, or to fill its memory.
 const MOST_STEPS = 200_000;
-const MOST_CHARACTERS = 4 * 1024 * 1024;
 const MOST_NESTED = 200;
+/** Bounds the total time of all expansions that share one data object. The unit is one processed character. */
+const MAX_WORK = 16 * 1024 * 1024;
+const STEP_WORK = 32;
+
+type Budget = { work: number };
+const budgets = new WeakMap<object, Budget>();
 
 /**
  * Fills a template in the language of Go's text/template; `functions` come beside Go's own. Throws ShoalError
- * `invalid-argument` with the line for what cannot be read or evaluated.
+ * `invalid-argument` with the line for what cannot be read or evaluated. Calls with the same `data` object share one
+ * work budget, so that a spec cannot multiply the limits by containing many templates.
  */
 export function expand(text: string, data: Value, functions: Functions = {}): string {
   if (!text.includes('{{')) return text;
-  return new Evaluation(parseTemplate(text), { ...FUNCTIONS, ...functions }).run(data);
+  const evaluation = new Evaluation(
+    parseTemplate(text),
+    { ...FUNCTIONS, ...functions },
+    budgetOf(data),
+  );
+  evaluation.charge(text.length);
+  return evaluation.run(data);
+}
+
+function budgetOf(data: Value): Budget {
+  if (typeof data !== 'object') return { work: 0 };
+  const budget = budgets.get(data) ?? { work: 0 };
+  budgets.set(data, budget);
+  return budget;
 }
 
 /** Innermost first. */
@@ -32,15 +51,23 @@ type Flow = 'on' | 'break' | 'continue';
 class Evaluation {
   readonly #template: Template;
   readonly #functions: Functions;
+  readonly #budget: Budget;
   readonly #parts: string[] = [];
   #characters = 0;
   #steps = 0;
   #nested = 0;
   #scope: Scope;
 
-  constructor(template: Template, functions: Functions) {
+  constructor(template: Template, functions: Functions, budget: Budget) {
     this.#template = template;
     this.#functions = functions;
+    this.#budget = budget;
+  }
+
+  charge(work: number): void {
+    this.#budget.work += work;
+    if (this.#budget.work > MAX_WORK)
+      throw templateError('evaluation takes too long: simplify the templates');
   }
 
   run(data: Value): string {
@@ -100,6 +127,7 @@ class Evaluation {
 
   /** Undefined: there was nothing to go through. */
   #range(value: Value, { variables, declares }: Pipe, body: readonly Node[]): Flow | undefined {
+    if (value instanceof Map) this.charge(value.size * STEP_WORK);
     const entries = entriesOf(value);
     const outer = this.#scope;
     let isEmpty = true;
@@ -175,6 +203,7 @@ class Evaluation {
   }
 
   #operand({ base, fields }: Operand, dot: Value): Value {
+    this.charge(STEP_WORK / 4);
     return fields.reduce(fieldOf, this.#base(base, dot));
   }
 
@@ -210,18 +239,21 @@ class Evaluation {
 
   #write(text: string): Flow {
     this.#characters += text.length;
-    this.#limited(undefined, this.#characters);
+    checkLength(this.#characters);
+    this.charge(text.length);
     this.#parts.push(text);
     return 'on';
   }
 
   #limited(value: Value, characters = lengthOf(value)): Value {
-    if (characters <= MOST_CHARACTERS) return value;
-    throw templateError(`makes more than ${MOST_CHARACTERS} characters`);
+    checkLength(characters);
+    this.charge(characters);
+    return value;
   }
 
   #step(): void {
     if (++this.#steps > MOST_STEPS) throw templateError(`needs more than ${MOST_STEPS} steps`);
+    this.charge(STEP_WORK);
   }
 }
 

@@ -52,8 +52,11 @@ export const FUNCTIONS: Functions = {
   le: (a, b) => compared(a, b) <= 0,
   gt: (a, b) => compared(a, b) > 0,
   ge: (a, b) => compared(a, b) >= 0,
-  join: (separator, ...parts) =>
-    parts.map((part) => textArgument('join', part)).join(textArgument('join', separator)),
+  join: (separator, ...parts) => {
+    const between = textArgument('join', separator);
+    checkLength(between.length * (parts.length - 1));
+    return parts.map((part) => textArgument('join', part)).join(between);
+  },
 };
 
 const HTML: Readonly<Record<string, string>> = {
@@ -64,6 +67,14 @@ const HTML: Readonly<Record<string, string>> = {
   "'": '&#39;',
   '\0': '\uFFFD',
 };
+
+const MAX_CHARACTERS = 4 * 1024 * 1024;
+
+/** Throws if a value or the output of a template is too long. */
+export function checkLength(characters: number): void {
+  if (characters > MAX_CHARACTERS)
+    throw templateError(`makes more than ${MAX_CHARACTERS} characters`);
+}
 
 export function textArgument(name: string, value: Value): string {
   if (typeof value === 'string') return value;

@@ -21,6 +21,8 @@ export type ExpandOptions = Readonly<{
 const MOST_LEVELS = 50;
 /** Of all variables in one text. `ENV A=$A$A`, sixty times, would fill any memory. */
 const MOST_CHARACTERS = 1024 ** 2;
+/** Matching a pattern takes up to its length times the value's length. */
+const MAX_COMPARISONS = 32_000_000;
 /** Of the text in a message. */
 const MOST_SHOWN = 200;
 
@@ -45,6 +47,7 @@ class Expander {
   #at = 0;
   #level = 0;
   #characters = 0;
+  #comparisons = 0;
 
   constructor(text: string, lookup: Lookup, options: ExpandOptions) {
     this.#text = text;
@@ -175,7 +178,7 @@ class Expander {
   #shortened(value: string, sign: '#' | '%'): string {
     const takesMost = this.#text.charAt(this.#at) === sign;
     if (takesMost) this.#at++;
-    const pattern = this.#pattern('}');
+    const pattern = this.#pattern('}', value);
     return sign === '#'
       ? withoutStart(value, pattern, takesMost)
       : withoutEnd(value, pattern, takesMost);
@@ -184,12 +187,16 @@ class Expander {
   #replacement(value: string): string {
     const isForAll = this.#text.charAt(this.#at) === '/';
     if (isForAll) this.#at++;
-    const pattern = this.#pattern('/');
+    const pattern = this.#pattern('/', value);
     return replaced(value, pattern, this.#until('}', true).text, isForAll);
   }
 
-  #pattern(stop: string) {
-    return parseTextPattern(this.#until(stop, true).text, this.#options.escapeChar);
+  #pattern(stop: string, value: string) {
+    const { text } = this.#until(stop, true);
+    this.#comparisons += text.length * value.length;
+    if (this.#comparisons > MAX_COMPARISONS)
+      throw refusal('its patterns are too long for the values of their variables');
+    return parseTextPattern(text, this.#options.escapeChar);
   }
 
   #value(name: string): string | undefined {

@@ -3,16 +3,17 @@ import { expand } from '../../../agent/template/expand.ts';
 import { Fields } from '../../../agent/template/values.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 
-const DATA = new Fields({
-  Service: new Fields({
-    Name: 'web',
-    Labels: new Map([
-      ['tier', 'front'],
-      ['with.dot', 'yes'],
-    ]),
-  }),
-  Task: new Fields({ Slot: '3' }),
-});
+const data = () =>
+  new Fields({
+    Service: new Fields({
+      Name: 'web',
+      Labels: new Map([
+        ['tier', 'front'],
+        ['with.dot', 'yes'],
+      ]),
+    }),
+    Task: new Fields({ Slot: '3' }),
+  });
 const FUNCTIONS = { env: (name: unknown) => (name === 'MODE' ? 'dev' : '') };
 
 // Each line as Go's text/template prints it.
@@ -57,7 +58,7 @@ const TABLE: readonly [template: string, expected: string][] = [
 ];
 for (const [template, expected] of TABLE) {
   test(`expand() fills ${JSON.stringify(template)}`, (t) => {
-    t.is(expand(template, DATA, FUNCTIONS), expected);
+    t.is(expand(template, data(), FUNCTIONS), expected);
   });
 }
 
@@ -96,16 +97,30 @@ const WRONG: readonly [template: string, message: RegExp][] = [
 ];
 for (const [template, message] of WRONG) {
   test(`expand() refuses ${JSON.stringify(template.slice(0, 60))} (${template.length})`, (t) => {
-    const error = t.throws(() => expand(template, DATA, FUNCTIONS), { message });
+    const error = t.throws(() => expand(template, data(), FUNCTIONS), { message });
     t.true(isShoalError(error, 'invalid-argument'));
   });
 }
 
+test('expand() bounds the work of functions on long values', (t) => {
+  const template = '{{$long := printf "%999999s" ""}}{{range 20000}}{{$n := len $long}}{{end}}';
+  t.throws(() => expand(template, data()), { message: /takes too long/ });
+  const joined = `{{$long := printf "%999999s" ""}}{{join $long${' ""'.repeat(2_000)}}}`;
+  t.throws(() => expand(joined, data()), { message: /more than 4194304 characters/ });
+});
+
+test('templates that share their data share one work budget', (t) => {
+  const shared = data();
+  const run = (using: Fields) => expand('{{range 150000}}{{end}}', using);
+  t.throws(() => Array.from({ length: 10 }, () => run(shared)), { message: /takes too long/ });
+  t.is(run(data()), '');
+});
+
 test('expand() takes no longer than the text for text that looks like a template', (t) => {
   const blanks = ' '.repeat(300_000);
   t.is(
-    expand(`${blanks}x{{- 1}}${blanks}x${blanks}{{1 -}}`, DATA),
+    expand(`${blanks}x{{- 1}}${blanks}x${blanks}{{1 -}}`, data()),
     `${blanks}x1${blanks}x${blanks}1`,
   );
-  t.throws(() => expand('{{"'.repeat(200_000), DATA));
+  t.throws(() => expand('{{"'.repeat(200_000), data()));
 });

@@ -95,3 +95,10 @@ test('expand() stops variables that double without end', (t) => {
   const long = 'x'.repeat(600_000);
   t.throws(() => expand('$A$A', () => long, OPTIONS), { message: /longer than 1 MB/ });
 });
+
+test('expand() rejects a pattern that would take too long to match', (t) => {
+  const text = `\${A#*${'x'.repeat(30_000)}y}`;
+  t.throws(() => expand(text, () => 'x'.repeat(600_000), OPTIONS), {
+    message: /patterns are too long/,
+  });
+});
