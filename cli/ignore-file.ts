@@ -1,3 +1,5 @@
+import { type LinearRegExp, linearRegExp, quoteRegExp } from '../shared/io/linear-regexp.ts';
+
 /** Paths of a folder that a `.dockerignore` file leaves out. */
 export type IgnoreRules = Readonly<{
   ignores(path: string): boolean;
@@ -5,7 +7,7 @@ export type IgnoreRules = Readonly<{
   looksInto(folder: string): boolean;
 }>;
 
-type Rule = Readonly<{ expression: RegExp; takesBack: boolean }>;
+type Rule = Readonly<{ expression: LinearRegExp; takesBack: boolean }>;
 
 /** As docker reads it: patterns are relative to the folder, and of several that match the last one counts. */
 export function parseIgnoreFile(text: string): IgnoreRules {
@@ -43,7 +45,7 @@ function cleaned(path: string): string {
 }
 
 /** Matches the path and all below it. */
-function expressionOf(pattern: string): RegExp {
+function expressionOf(pattern: string): LinearRegExp {
   let source = '';
   for (let at = 0; at < pattern.length; at++) {
     const rest = pattern.slice(at);
@@ -61,8 +63,8 @@ function expressionOf(pattern: string): RegExp {
       at += set.length - 1;
     } else {
       if (rest[0] === '\\' && rest.length > 1) at += 1;
-      source += (pattern[at] ?? '').replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+      source += quoteRegExp(pattern[at] ?? '');
     }
   }
-  return new RegExp(`^${source}(?:/|$)`, 's');
+  return linearRegExp(`(?s)^${source}(?:/|$)`);
 }

@@ -104,7 +104,7 @@ export const textMap = mapOf(text);
 export const base64: Codec<Buffer> = {
   decode(json, path) {
     const encoded = text.decode(json, path);
-    if (!/^[A-Za-z0-9+/\r\n]*={0,2}[\r\n]*$/.test(encoded)) {
+    if (!/^[A-Za-z0-9+/\r\n]*(?:={1,2}[\r\n]*)?$/.test(encoded)) {
       throw new ShoalError('invalid-argument', `invalid JSON: ${path} must be base64`);
     }
     return Buffer.from(encoded, 'base64');

@@ -1,3 +1,4 @@
+import { linearRegExp } from '../../shared/io/linear-regexp.ts';
 import { familiarRepository, parseReference } from '../image/reference.ts';
 import type { Image } from '../image/types.ts';
 import { booleanIn, type Filters, labelsMatch, valuesIn } from './filters.ts';
@@ -59,7 +60,7 @@ export async function filterImages(
 
 /** A pattern as Go's path.Match has it, against `name:tag` and against the name alone. Throws HttpError 400. */
 export function referencePattern(pattern: string): (name: string) => boolean {
-  const expression = new RegExp(`^${sourceOf(pattern)}$`, 'u');
+  const expression = linearRegExp(`^${sourceOf(pattern)}$`);
   return (name) =>
     expression.test(name) || expression.test(familiarRepository(parseReference(name)));
 }
@@ -73,7 +74,7 @@ function sourceOf(pattern: string): string {
     let character = characters.shift();
     if (character === '\\') character = characters.shift();
     if (character === undefined) throw bad();
-    return `\\u{${character.codePointAt(0)?.toString(16)}}`;
+    return `\\x{${character.codePointAt(0)?.toString(16)}}`;
   };
   let source = '';
   while (characters.length > 0) {
@@ -96,7 +97,9 @@ function sourceOf(pattern: string): string {
         if (pointOf(from) <= pointOf(to)) set += `${from}-${to}`;
       } while (characters[0] !== ']');
       characters.shift();
-      source += `[${negated ? '^' : ''}${set}]`;
+      // RE2 has no syntax for an empty class.
+      if (set === '') source += negated ? '[\\s\\S]' : '[^\\s\\S]';
+      else source += `[${negated ? '^' : ''}${set}]`;
     } else source += next();
   }
   return source;

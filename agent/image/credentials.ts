@@ -1,4 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
+import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import type { RegistryAuth } from './types.ts';
 
 /**
@@ -60,6 +61,5 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
 }
 
 function isLike(pattern: string, host: string): boolean {
-  const parts = pattern.split('*').map((part) => part.replace(/[.+?^${}()|[\]\\]/g, '\\$&'));
-  return new RegExp(`^${parts.join('.*')}$`).test(host);
+  return linearRegExp(`^${pattern.split('*').map(quoteRegExp).join('.*')}$`).test(host);
 }

@@ -83,7 +83,7 @@ export function registryName(domain: string): string {
 
 /** The registry of a login, as the docker CLI gives it: `https://index.docker.io/v1/`, `registry.example:5000`. */
 export function loginDomain(address: string): string {
-  const host = address.replace(/^https?:\/\//, '').replace(/\/.*$/, '');
+  const host = address.replace(/^https?:\/\//, '').replace(/\/.*/s, '');
   return ['', 'index.docker.io', 'registry-1.docker.io'].includes(host) ? DEFAULT_DOMAIN : host;
 }
 

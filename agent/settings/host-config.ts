@@ -1,5 +1,6 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
+import { quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/cidr.ts';
 import { parseDuration } from '../../shared/model/duration.ts';
 import { parseGenericResources } from '../../shared/model/generic-resources.ts';
@@ -191,7 +192,7 @@ export function parseHostConfig(json: string, path: string, isOwn: boolean): Hos
   }
   if (!isObject(parsed)) throw fail(0, 'expected an object: { "key": value }');
   return hostConfig(parsed, isOwn, (key, reason) =>
-    fail(json.search(new RegExp(`"${key}"\\s*:`)), reason),
+    fail(json.search(new RegExp(`"${quoteRegExp(key)}"\\s*:`)), reason),
   );
 }
 

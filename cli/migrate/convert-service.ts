@@ -1,3 +1,4 @@
+import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import type { Mount, ServiceSpec } from './docker-types.ts';
 import { restarted, SOURCE } from './marks.ts';
 
@@ -101,10 +102,10 @@ export function localVolumes(
     if (!Source.includes('{{')) return [Source];
     const parts = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name).split(/(\{\{.*?\}\})/);
     const patterns = parts.map((part) => {
-      if (!part.startsWith('{{')) return part.replace(/\W/g, '\\$&');
+      if (!part.startsWith('{{')) return quoteRegExp(part);
       return /^\{\{\s*\.Task\.Slot\s*\}\}$/.test(part) ? '\\d+' : '.+';
     });
-    const pattern = new RegExp(`^${patterns.join('')}$`);
+    const pattern = linearRegExp(`^${patterns.join('')}$`);
     return [Source, ...existing.filter((name) => pattern.test(name))];
   });
 }

@@ -7,6 +7,7 @@ import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/cron-
 import { sameValue } from '../../shared/model/equal.ts';
 import { POLICIES_FEATURE } from '../../shared/model/features.ts';
 import { isJob } from '../../shared/model/jobs.ts';
+import { checkLogPatterns } from '../../shared/model/log-patterns.ts';
 import { replicasOf, saidReplicas, withReplicas } from '../../shared/model/replicas.ts';
 import { replacesTasks } from '../../shared/model/spec-change.ts';
 import { featuresOfService, requireManagers } from '../model/features.ts';
@@ -134,6 +135,11 @@ function requirePolicies(view: ReadView, spec: ServiceSpec, id: string): StoreAc
 function judge(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
   const spec = completeServiceSpec(given);
   checkServiceSpec(spec);
+  const stored = view.get('service', ownId);
+  const [options, ...storedOptions] = [spec, stored?.spec, stored?.previousSpec].map(
+    (each) => each?.task?.logDriver?.options,
+  );
+  checkLogPatterns('TaskSpec', options, ...storedOptions);
   const resolved = resolveReferences(view, spec);
   checkPortConflicts(view, resolved, ownId);
   return resolved;

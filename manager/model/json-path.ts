@@ -60,7 +60,7 @@ export function numberAt(document: unknown, steps: readonly PathStep[]): number 
   return value;
 }
 
-const NUMBER = /^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/;
+const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
 
 /** Undefined when there is nothing; what is inherited (`constructor`) is nothing. */
 function stepInto(here: unknown, step: PathStep): unknown {

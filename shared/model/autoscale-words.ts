@@ -156,8 +156,8 @@ const BARE_CORES_BELOW = 10;
 
 const cores: Words<number> = {
   read(text) {
-    const match = /^([^a-z]*?)\s*(cores?|m|)$/i.exec(text);
-    const value = numberIn(match?.[1]);
+    const match = /^([^a-z]*)(cores?|m|)$/i.exec(text);
+    const value = numberIn(match?.[1]?.trimEnd());
     const unit = (match?.[2] ?? '').toLowerCase();
     if (value === undefined) return undefined;
     if (unit === 'm') return value / 1000;

@@ -6,6 +6,7 @@ import { checkHostPool } from './host-pool.ts';
 import { isImagePattern } from './image-pattern.ts';
 import { checkLabels } from './labels.ts';
 import { checkLogDriver } from './log-driver.ts';
+import { checkLogPatterns } from './log-patterns.ts';
 import { NS_PER_MS, NS_PER_SECOND } from './units.ts';
 
 const HOUR_NS = 3600 * NS_PER_SECOND;
@@ -86,6 +87,11 @@ export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
     }
   }
   checkLogDriver('TaskDefaults', spec.defaultLogDriver);
+  checkLogPatterns(
+    'TaskDefaults',
+    spec.defaultLogDriver?.options,
+    before.defaultLogDriver?.options,
+  );
   checkImagePolicy(spec.imagePolicy);
   checkHostPool(spec.hostPool);
   checkExternalCas(spec);

@@ -1,3 +1,5 @@
+import { compileLegacyPattern, compilePattern, type Pattern } from '../pattern.ts';
+
 const DAYS = 'Monday Tuesday Wednesday Thursday Friday Saturday Sunday'.split(' ');
 const MONTHS =
   'January February March April May June July August September October November December'.split(
@@ -29,7 +31,7 @@ const TIME_CODES: Readonly<Record<string, string>> = {
   '%': '%',
 };
 
-/** Go's spellings that JavaScript would read as something else. */
+/** Earlier versions translated these parts of Go's syntax and passed the rest to JavaScript's engine. */
 const FROM_GO: Readonly<Record<string, string>> = {
   '\\A': '^',
   '\\z': '$',
@@ -49,10 +51,11 @@ const FROM_GO: Readonly<Record<string, string>> = {
 };
 const GO_PART = /\\.|\(\?P<|\[:\^?[a-z]+:\]/g;
 
-/** Matches the first line of an event of `awslogs`. Undefined: each line is one. A string says why the option is wrong. */
+/** Returns the pattern for the first line of an `awslogs` event, undefined if none is set, or the reason why it is invalid. */
 export function eventPattern(
   options: Readonly<Record<string, string>>,
-): RegExp | string | undefined {
+  syntax: 'go' | 'go-or-legacy' = 'go-or-legacy',
+): Pattern | string | undefined {
   const isTime = Boolean(options['awslogs-datetime-format']);
   const name = isTime ? 'awslogs-datetime-format' : 'awslogs-multiline-pattern';
   const given = options[name];
@@ -62,17 +65,17 @@ export function eventPattern(
     if (TIME_CODES[code] === undefined) unknown.push(whole);
     return `(?:${TIME_CODES[code]})`;
   };
-  const [head = '', flags = ''] = /^\(\?([ims]+)\)/.exec(given) ?? [];
-  const source = given.slice(head.length).replace(GO_PART, (part) => {
-    if (FROM_GO[part] === undefined && /^(\[|\\[pPQ])/.test(part)) unknown.push(part);
-    return FROM_GO[part] ?? part;
-  });
-  const whole = isTime ? source.replace(/%(.)/g, timeCode) : source;
-  const wrong = `invalid value for ${name}: "${given}"`;
-  if (unknown.length > 0) return `${wrong}: ${unknown[0]} is not supported`;
-  try {
-    return new RegExp(whole, flags);
-  } catch {
-    return `${wrong} is not a regular expression`;
-  }
+  const source = isTime ? given.replace(/%(.)/g, timeCode) : given;
+  const invalid = `invalid value for ${name}: "${given}"`;
+  if (unknown.length > 0) return `${invalid}: ${unknown[0]} is not supported`;
+  const pattern = compilePattern(source);
+  if (typeof pattern !== 'string') return pattern;
+  const legacy = syntax === 'go' ? undefined : legacyPattern(source);
+  return legacy ?? `${invalid} is not a regular expression in Go's syntax: ${pattern}`;
+}
+
+function legacyPattern(source: string): Pattern | undefined {
+  const [head = '', flags = ''] = /^\(\?([ims]+)\)/.exec(source) ?? [];
+  const translated = source.slice(head.length).replace(GO_PART, (part) => FROM_GO[part] ?? part);
+  return compileLegacyPattern(translated, flags);
 }

@@ -204,17 +204,9 @@ function wrongNumber(options: Options, name: string): string | undefined {
 }
 
 function wrongShared(options: Options): string | undefined {
-  const wrong =
+  return (
     wrongLogMode(options) ??
     wrongNumber(options, 'cache-max-size') ??
-    wrongNumber(options, 'cache-max-file');
-  if (wrong !== undefined) return wrong;
-  for (const name of ['labels-regex', 'env-regex']) {
-    try {
-      new RegExp(options[name] ?? '');
-    } catch {
-      return `invalid value for ${name}: "${options[name]}" is not a regular expression`;
-    }
-  }
-  return undefined;
+    wrongNumber(options, 'cache-max-file')
+  );
 }

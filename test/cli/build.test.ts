@@ -131,3 +131,9 @@ test('buildsOfCompose() reads what services are built from', (t) => {
     message: /NONE is not set: name a/,
   });
 });
+
+test('an ignore pattern with many wildcards does not backtrack', (t) => {
+  const { ignores } = parseIgnoreFile(`${'*a'.repeat(30)}b`);
+  t.false(ignores('a'.repeat(200)));
+  t.true(ignores(`${'a'.repeat(200)}b`));
+});

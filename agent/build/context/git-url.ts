@@ -26,7 +26,7 @@ export function parseGitUrl(text: string): GitSource | undefined {
   const fragment = mark < 0 ? '' : text.slice(mark + 1);
   const colon = fragment.indexOf(':');
   const ref = colon < 0 ? fragment : fragment.slice(0, colon);
-  const folder = (colon < 0 ? '' : fragment.slice(colon + 1)).replace(/^\/+|\/+$/g, '');
+  const folder = (colon < 0 ? '' : fragment.slice(colon + 1)).replace(/^\/+|(?<!\/)\/+$/g, '');
   // Git would take it for an option, or for several refs.
   if (/^-|[\s:~^?*[\\]|\.\.|\p{Cc}/u.test(ref)) {
     throw new ShoalError('invalid-argument', `"${ref}" is not a valid git reference`);

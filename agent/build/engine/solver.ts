@@ -269,7 +269,7 @@ class Run {
 const imageVertex = (name: ImageName) => sha256(`image ${imageKey(name)}`);
 
 /** The same for all stages that begin alike. */
-const fromId = (text: string) => sha256(text.replace(/\s+as\s+\S+\s*$/i, ''));
+const fromId = (text: string) => sha256(text.replace(/(?<!\s)\s+as\s+\S+\s*$/i, ''));
 
 /** For clients that show the lines of the Dockerfile. */
 function atStep(error: unknown, { firstLine, lastLine }: Step, request: BuildRequest): unknown {

@@ -177,7 +177,7 @@ function lintSources(
   // A folder may be ignored and a file in it wanted.
   if (ignore.haveExceptions) return;
   for (const source of instruction.sources) {
-    const path = source.replace(/^(\.?\/)+|\/+$/g, '');
+    const path = source.replace(/^(\.?\/)+|(?<!\/)\/+$/g, '');
     if (path === '' || /[$*?[\\:]|^\.{1,2}(\/|$)/.test(path) || !ignore.isIgnored(path)) continue;
     warnings.add(
       'CopyIgnoredFile',

@@ -16,6 +16,7 @@ import {
 import { endpointsOf, networkMode } from '../json/container-networks.ts';
 import { portMatcher } from '../json/ports.ts';
 import { checkPsArgs, hasOwnColumns, psJson, topJson } from '../json/top.ts';
+import { filterByName } from '../name-filter.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
@@ -77,7 +78,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const since = bound('since');
   const portsMatch = portMatcher(filters);
   const images = new Map((await deps.images.list()).map((image) => [image.id, image]));
-  const wanted = everything
+  const wanted = filterByName(everything, filters, ({ config }) => [config.name, `/${config.name}`])
     .filter(
       (one) =>
         (all || UP.includes(one.state.status)) &&
@@ -123,7 +124,6 @@ function matches(
   const image = images.get(config.imageId);
   return (
     anyOf(filters, 'id', (id) => config.id.startsWith(id)) &&
-    anyOf(filters, 'name', (name) => nameMatches(name, config.name)) &&
     labelsMatch(filters, config.labels) &&
     anyOf(filters, 'status', (status) => state.status === status) &&
     anyOf(
@@ -157,15 +157,6 @@ function matches(
     anyOf(filters, 'health', (wanted) => health === wanted) &&
     (isTask === undefined || isTask === Object.hasOwn(config.labels, 'com.docker.swarm.task.id'))
   );
-}
-
-/** A regular expression as in Docker; what is none is a part of the name. */
-function nameMatches(pattern: string, name: string): boolean {
-  try {
-    return new RegExp(pattern).test(name) || new RegExp(pattern).test(`/${name}`);
-  } catch {
-    return name.includes(pattern);
-  }
 }
 
 async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {

@@ -21,6 +21,7 @@ import {
   networkRequest,
 } from '../json/network.ts';
 import { type NetworkUsers, networkServicesJson } from '../json/network-services.ts';
+import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../rights.ts';
 import type { Route } from '../router.ts';
 import type { ControlClient } from '../types.ts';
@@ -52,7 +53,8 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
     ...own.map((network) => hostNetworkJson(network, [], call)),
     ...overlays.map((network) => networkJson(network, [])),
   ];
-  const shown = all.filter((network) => matches(filters, network));
+  const named = filterByName(all, filters, ({ Name }) => [Name]);
+  const shown = named.filter((network) => matches(filters, network));
   if (dangling === undefined) return json(shown);
   const used = await usedNetworks(deps, control, call.signal);
   return json(shown.filter((network) => dangling !== (isBuiltIn(network) || used.has(network.Id))));
@@ -99,7 +101,6 @@ async function usedNetworks(
 function matches(filters: Filters, network: NetworkView): boolean {
   return (
     anyOf(filters, 'id', (id) => network.Id.startsWith(id)) &&
-    anyOf(filters, 'name', (part) => network.Name.includes(part)) &&
     anyOf(filters, 'driver', (driver) => network.Driver === driver) &&
     anyOf(filters, 'scope', (scope) => network.Scope === scope) &&
     anyOf(filters, 'type', (type) => type === (isBuiltIn(network) ? 'builtin' : 'custom')) &&

@@ -6,6 +6,7 @@ import type { EngineDeps } from '../deps.ts';
 import { anyOf, booleanIn, labelsMatch, parseFilters } from '../filters.ts';
 import { type Call, empty, isTrue, json, type Reply } from '../http.ts';
 import { volumeJson, volumeLabels } from '../json/volume.ts';
+import { filterByName } from '../name-filter.ts';
 import type { Route } from '../router.ts';
 
 const volumeCreate = struct<{
@@ -160,9 +161,9 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, ['name', 'label', 'driver', 'dangling']);
   const dangling = booleanIn(filters, 'dangling');
   const containers = dangling === undefined ? [] : await deps.runtime.list();
-  const volumes = (await deps.volumes.list()).filter(
+  const named = filterByName(await deps.volumes.list(), filters, ({ name }) => [name]);
+  const volumes = named.filter(
     (volume) =>
-      anyOf(filters, 'name', (part) => volume.name.includes(part)) &&
       anyOf(filters, 'driver', (driver) => volume.driver === driver) &&
       labelsMatch(filters, volumeLabels(volume)) &&
       (dangling === undefined ||

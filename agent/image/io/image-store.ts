@@ -289,7 +289,7 @@ function digestOf({ digest }: Descriptor): string {
 function withoutMount(message: string): string {
   return message
     .replace(/^.*(mount callback failed on|failed to extract layer) \S+: /, '')
-    .replace(/\/\S*?(tmpmounts|containerd-mount)[^/\s:]*(\/containerd-mount\d+)?/g, '');
+    .replace(/\/\S{0,512}?(tmpmounts|containerd-mount)[^/\s:]*(\/containerd-mount\d+)?/g, '');
 }
 
 /** The host's own first; another that was asked for by `--platform` is better than none. */

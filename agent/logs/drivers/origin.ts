@@ -1,5 +1,6 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { isForwarding } from '../../../shared/model/log-driver.ts';
+import { keyPattern } from '../../../shared/model/log-patterns.ts';
 import type { ContainerConfig } from '../../runtime/types.ts';
 import { expand } from '../../template/expand.ts';
 import { Fields, LenientMap } from '../../template/values.ts';
@@ -104,15 +105,15 @@ function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, st
   return chosen(Object.fromEntries(variables), 'env', options);
 }
 
-/** Those that `kind` lists, or `kind`-regex fits. */
+/** Returns the entries that the option `kind` lists or `kind`-regex matches. A pattern that exceeds its time limit selects nothing. */
 function chosen(
   values: Readonly<Record<string, string>>,
   kind: 'labels' | 'env',
   options: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const named = (options[kind] ?? '').split(',').filter(Boolean);
+  const named = new Set((options[kind] ?? '').split(',').filter(Boolean));
   const pattern = options[`${kind}-regex`];
-  const fits = pattern ? new RegExp(pattern) : undefined;
-  const wanted = Object.entries(values).filter(([key]) => named.includes(key) || fits?.test(key));
+  const matches = pattern ? keyPattern(pattern)?.(Object.keys(values)) : undefined;
+  const wanted = Object.entries(values).filter(([key], i) => named.has(key) || matches?.[i]);
   return Object.fromEntries(wanted);
 }

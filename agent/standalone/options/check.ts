@@ -12,6 +12,7 @@ import {
 } from '../../../shared/model/log-driver.ts';
 import { logNumber } from '../../../shared/model/log-number.ts';
 import { isForwardingOption } from '../../../shared/model/log-options.ts';
+import { checkLogPatterns } from '../../../shared/model/log-patterns.ts';
 import { signalNumber } from '../../../shared/model/signal.ts';
 import { isSysctlName } from '../../../shared/model/sysctl.ts';
 import { ulimitProblem } from '../../../shared/model/ulimit.ts';
@@ -104,6 +105,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
     `logger: no log driver named '${name}' is registered`,
   );
   checkLogDriver('LogConfig', { name, options });
+  checkLogPatterns('LogConfig', options);
   if (isForwarding(name)) return;
   // Without a name the driver is the host's default: its options are judged once that is known.
   const isKnown = (option: string) =>

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { invalid } from '../../model/refuse.ts';
 
-const DNS_COMPONENT = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/;
+const DNS_COMPONENT = /^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/;
 const FILE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/;
 const NETWORK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 const MAX_NAME_LENGTH = 63; // of a DNS label
@@ -12,7 +12,6 @@ const PREDEFINED_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'non
 
 export function checkServiceName(name: string): void {
   if (name === '') throw invalid('name must be provided');
-  // Length first: the pattern is linear only on what is short.
   if (name.length > MAX_NAME_LENGTH) throw invalid('name must be 63 characters or fewer');
   if (!DNS_COMPONENT.test(name)) throw invalid('name must be valid as a DNS name component');
 }

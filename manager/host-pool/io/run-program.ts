@@ -56,7 +56,8 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       child.stderr.destroy();
       const clean = (words: string) => {
         // A line that was cut off may end in the middle of the secret.
-        const whole = output.bytes > MOST_OUTPUT_BYTES ? words.replace(/[^\n]*$/, '') : words;
+        const whole =
+          output.bytes > MOST_OUTPUT_BYTES ? words.slice(0, words.lastIndexOf('\n') + 1) : words;
         return secret === '' ? whole : whole.replaceAll(secret, '***');
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);

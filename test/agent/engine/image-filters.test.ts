@@ -115,3 +115,9 @@ for (const pattern of ['[', '[]', '[a', 'a\\', '[a-', '[-a]', '[^]']) {
     t.throws(() => referencePattern(pattern), { message: /syntax error in pattern$/ });
   });
 }
+
+test('a reference pattern with many wildcards does not backtrack', (t) => {
+  const matches = referencePattern(`${'*a'.repeat(30)}b`);
+  t.false(matches(`${'a'.repeat(200)}:1`));
+  t.true(matches(`${'a'.repeat(200)}b:1`));
+});

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { NodeRole, type Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeRole, type Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture, idOf } from '../../support/control.ts';
 import { networkFixture, nodeFixture } from '../../support/objects.ts';
 
@@ -450,4 +450,37 @@ test('a request without an object, or with one that clients do not make, is refu
       'kind "volume" is unknown: expected one of node, service, task, network, secret, config',
   });
   t.is(idOf({ kind: undefined }), '');
+});
+
+test('a long service name with an invalid character is rejected without backtracking', async (t) => {
+  const { createService } = await controlFixture();
+  await t.throwsAsync(createService({ name: `${'a'.repeat(61)}.b` }), {
+    message: /valid as a DNS name/,
+  });
+});
+
+test("a service stored with a JavaScript log pattern can be updated, but new patterns need Go's syntax", async (t) => {
+  const logging = (pattern: string) => ({
+    name: 'web',
+    task: {
+      container: { image: 'web:1' },
+      logDriver: { name: 'journald', options: { 'env-regex': pattern } },
+    },
+  });
+  const { createService, updateService, service, writer } = await controlFixture();
+  const refused = { message: /env-regex.*Go's syntax/ };
+  await t.throwsAsync(createService(logging('^(?!A)')), refused);
+  const id = await createService(logging('^A'));
+  const created = await service(id);
+  const task = ServiceSpec.fromPartial(logging('^(?!A)')).task;
+  await writer.write([
+    updateAction('service', { ...created, spec: created.spec && { ...created.spec, task } }),
+  ]);
+  const update = async (spec: Parameters<typeof updateService>[2], rollback = false) =>
+    updateService(id, (await service(id)).meta?.version, spec, { rollback });
+  await update({ ...logging('^(?!A)'), labels: { tier: 'front' } });
+  await t.throwsAsync(update(logging('^(?!B)')), refused);
+  await update(logging('^B'));
+  await update({}, true);
+  t.is((await service(id)).spec?.task?.logDriver?.options['env-regex'], '^(?!A)');
 });

@@ -3,6 +3,7 @@ import type { LogDriverName } from '../../../shared/model/log-driver.ts';
 import { checkLogDriver, logKept } from '../../../shared/model/log-driver.ts';
 import { eventPattern } from '../../../shared/model/log-event-pattern.ts';
 import { logNumber } from '../../../shared/model/log-number.ts';
+import type { Pattern } from '../../../shared/pattern.ts';
 import fc from '../../support/properties.ts';
 
 const refusal = (name: string, options: Record<string, string> = {}) => {
@@ -122,10 +123,12 @@ test('eventPattern() reads the formats of strftime and the patterns of Go, and n
     ['datetime-format', '\\[%b %d, %Y %H:%M:%S%L\\]', '[May 01, 2017 19:00:01.123] a'],
     ['multiline-pattern', '(?i)\\A(?P<level>info)', 'INFO a'],
     ['multiline-pattern', '^[^[:space:]]', 'Error'],
+    ['multiline-pattern', '^\\p{Lu}', 'Über'],
+    // Only JavaScript has lookahead. Earlier versions stored such patterns.
+    ['multiline-pattern', '(?i)\\A(?![[:space:]])', 'Error'],
   ] as const) {
-    const pattern = eventPattern({ [`awslogs-${name}`]: given }) as RegExp;
-    t.regex(first, pattern);
-    t.notRegex('  at info', pattern);
+    const pattern = eventPattern({ [`awslogs-${name}`]: given }) as Pattern;
+    t.deepEqual(pattern([first, '  at info']), [true, false]);
   }
   const texts = fc.string({ unit: fc.constantFrom(...'%Yq\\()?i[]:*P<') });
   fc.assert(fc.property(texts, (text) => void eventPattern({ 'awslogs-datetime-format': text })));

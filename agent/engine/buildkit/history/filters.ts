@@ -12,7 +12,7 @@ const CONDITION = /^(\w+)(==|!=|~=|>=|<=|>|<)(.*)$/s;
 const TEXTS: Readonly<Record<string, (record: BuildHistoryRecord) => string>> = {
   ref: ({ ref }) => ref,
   repository: ({ frontendAttrs }) =>
-    frontendAttrs['vcs:source'] ?? frontendAttrs.context?.replace(/#.*$/, '') ?? '',
+    frontendAttrs['vcs:source'] ?? frontendAttrs.context?.replace(/#.*/s, '') ?? '',
   status: statusOf,
 };
 const TIMES: Readonly<Record<string, (record: BuildHistoryRecord) => number>> = {

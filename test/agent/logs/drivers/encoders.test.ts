@@ -197,3 +197,14 @@ test('Fluentd and the journal get the fields for reassembling a line', (t) => {
     ]);
   }
 });
+
+test("env-regex has Go's syntax, and a stored JavaScript pattern works within a time limit", (t) => {
+  const selected = (pattern: string, ...env: string[]) =>
+    Object.keys(originOf({ ...config, env, logOptions: { 'env-regex': pattern } }, 'h1').extra);
+  const nearMatch = `${'A'.repeat(80)}2=x`;
+  t.deepEqual(selected('(?i)^stage\\z', 'STAGE=1', 'STAGES=2'), ['STAGE']);
+  t.deepEqual(selected('^([A-Z]+_?)+$', nearMatch, 'STAGE=1'), ['STAGE']);
+  t.deepEqual(selected('^(?!SECRET)', 'SECRET=1', 'STAGE=1'), ['STAGE']);
+  t.deepEqual(selected('^(?!SECRET)([A-Z]+_?)+$', nearMatch), []);
+  t.deepEqual(selected('(', 'STAGE=1'), []);
+});

@@ -7,11 +7,11 @@ import { eventPattern } from '../../../../../shared/model/log-event-pattern.ts';
 import type { Destination } from '../../io/destination.ts';
 import { LineJoiner } from '../../line-joiner.ts';
 import type { Origin } from '../../origin.ts';
+import { eventStarts } from '../event-starts.ts';
 import { AWS_EVENT_BYTES, awsBatches, awsEncoder, type Options } from '../events.ts';
 import { Expiring } from '../expiring.ts';
 import { type AwsAccount, containerKeys } from './aws-account.ts';
 import { type CloudHost, REJECTED } from './cloud-host.ts';
-import { eventStarts } from './event-starts.ts';
 import { refusal } from './exchange.ts';
 
 type Failure = Readonly<{ type: string; error: ShoalError }>;
@@ -26,7 +26,7 @@ export function awslogs(
   account: AwsAccount,
 ): Destination {
   const pattern = eventPattern(options);
-  const starts = pattern instanceof RegExp ? eventStarts(pattern, host.log) : undefined;
+  const starts = typeof pattern === 'function' ? eventStarts(pattern, host.log) : undefined;
   const path = options['awslogs-credentials-endpoint'];
   const keys = path ? new Expiring(host.clock, () => containerKeys(host, path)) : account.keys;
   const name = options['awslogs-stream'] || (options.tag ? origin.tag : origin.containerId);

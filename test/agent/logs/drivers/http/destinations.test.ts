@@ -208,9 +208,9 @@ test('awslogs prefers its option to the environment, that to files, those to the
   t.is(await signer({ 'awslogs-credentials-endpoint': '/v2/credentials/task' }), 'TASK eu-north-1');
 });
 
-test('awslogs gives up a pattern that would stop the daemon', async (t) => {
+test('awslogs gives up a stored JavaScript pattern that would stop the daemon', async (t) => {
   const { sender, json, warnings } = await setUp(t);
-  await sender('awslogs', { 'awslogs-multiline-pattern': '^(a+)+$' })(
+  await sender('awslogs', { 'awslogs-multiline-pattern': '^(?!b)(a+)+$' })(
     `${'a'.repeat(80)}!`,
     'b',
     'c',

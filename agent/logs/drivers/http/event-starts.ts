@@ -1,0 +1,18 @@
+import type { Log } from '../../../../shared/log.ts';
+import type { Pattern } from '../../../../shared/pattern.ts';
+import { textOf } from '../encoder.ts';
+import type { EventStarts } from '../line-joiner.ts';
+
+/** Finds the lines that start an event. Once the pattern exceeds its time limit, every line is an event. */
+export function eventStarts(pattern: Pattern, log: Log): EventStarts {
+  let isTooSlow = false;
+  return (lines) => {
+    if (!isTooSlow) {
+      const starts = pattern(lines.map(({ data }) => textOf(data)));
+      if (starts !== undefined) return starts;
+      isTooSlow = true;
+      log.warn('each line is an event from now on: simplify the multiline pattern');
+    }
+    return lines.map(() => true);
+  };
+}
