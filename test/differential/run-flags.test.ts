@@ -52,7 +52,8 @@ async function lifeWith(engine: Engine, flags: readonly string[]): Promise<boole
   // The results of health checks depend on timing. container.test.ts compares them.
   if (status === 204 && !flags.includes('--health-cmd')) {
     await observe('running');
-    await engine.request('POST /containers/subject/stop?t=0');
+    // With --init or --pid host, any other signal would race with the SIGKILL that follows it.
+    await engine.request('POST /containers/subject/stop?t=0&signal=KILL');
     await observe('exited');
   }
   await remove(engine, 'subject');
