@@ -11,7 +11,7 @@ import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
 import type { TaskManager } from '../task/manager.ts';
 import type { ClusterSide } from './membership-ports.ts';
-import type { ManagerCounts } from './quorum.ts';
+import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 import type { CertificateKeeper } from './renewal.ts';
 import { RoleKeeper } from './role-keeper.ts';
@@ -31,7 +31,7 @@ export interface LocalManager {
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo>;
   /** The cluster's unlock key now, then each that takes its place; empty for none. */
   followUnlockKey(signal: AbortSignal): AsyncIterable<UnlockKey>;
-  quorum(signal: AbortSignal): Promise<ManagerCounts>;
+  quorum(signal: AbortSignal): Promise<QuorumView>;
   backup(signal: AbortSignal): AsyncIterable<BackupMessage>;
   /** Takes this node out of the Raft group. */
   resign(signal: AbortSignal): Promise<void>;
@@ -82,6 +82,7 @@ export class MemberSide implements ClusterSide {
   #manager: LocalManager | undefined;
   #saving: Promise<void> = Promise.resolve();
   #connected = Promise.withResolvers<void>();
+  #demoted = Promise.withResolvers<void>();
   #background: Promise<unknown> | undefined;
 
   constructor(deps: MemberSideDeps) {
@@ -197,8 +198,12 @@ export class MemberSide implements ClusterSide {
     return this.#manager?.clusterInfo(signal);
   }
 
-  async quorum(signal: AbortSignal): Promise<ManagerCounts | undefined> {
+  async quorum(signal: AbortSignal): Promise<QuorumView | undefined> {
     return this.#manager?.quorum(signal);
+  }
+
+  demoted(): Promise<void> {
+    return this.#record.role === 'worker' ? Promise.resolve() : this.#demoted.promise;
   }
 
   backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined {
@@ -289,6 +294,8 @@ export class MemberSide implements ClusterSide {
     await this.#deps.clearManager();
     await this.#remember({ role: 'worker' });
     this.#manager = undefined;
+    this.#demoted.resolve();
+    this.#demoted = Promise.withResolvers<void>();
   }
 
   #update(update: SessionUpdate): void {

@@ -10,7 +10,7 @@ import type { ManagerMode } from '../../shared/manager-start.ts';
 import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
 import type { FoundImage } from '../image/found-image.ts';
 import type { InterfaceAddress } from './address.ts';
-import type { ManagerCounts } from './quorum.ts';
+import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 
 /** All that runs on a node because it is in a cluster: manager process, session, tasks, data plane. */
@@ -25,7 +25,9 @@ export interface ClusterSide {
   demandMs(): number;
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
   /** How the managers are, as the cluster sees them; undefined where this host is none. */
-  quorum(signal: AbortSignal): Promise<ManagerCounts | undefined>;
+  quorum(signal: AbortSignal): Promise<QuorumView | undefined>;
+  /** Resolves when the node has stopped its manager and recorded the worker role. */
+  demoted(): Promise<void>;
   /** The whole cluster's state; undefined where this host is no manager. */
   backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined;
   /** Names of the images of all tasks here. */

@@ -12,6 +12,7 @@ import {
 import { joinHostPort } from '../../shared/model/host-port.ts';
 import type { TlsIdentity } from '../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../shared/pki/unlock-key.ts';
+import { within } from '../../shared/within.ts';
 import { LOCKED, NOT_A_MANAGER } from '../engine/swarm-words.ts';
 import type {
   InitRequest,
@@ -35,6 +36,7 @@ const NOT_LOCKED = 'swarm is not locked';
 const INVALID_KEY = 'swarm could not be unlocked: invalid key provided';
 const UNLOCKED_WITHIN_MS = 10_000;
 const RESIGN_WITHIN_MS = 10_000;
+const DEMOTED_WITHIN_MS = 10_000;
 
 /** This host's way into a cluster, and out of it. One change at a time. */
 export class NodeMembership implements Membership {
@@ -284,7 +286,14 @@ export class NodeMembership implements Membership {
         });
         return undefined;
       });
-    if (!force) throw new ShoalError('unavailable', leaveRefusal(counts));
+    if (!force) {
+      // The cluster shows a demotion as complete before the node has stopped its manager. In between, that manager is outside
+      // the Raft group and may not answer at all.
+      const mayBeDemoted = counts === undefined || counts.isDemoted;
+      if (mayBeDemoted && (await within(this.#deps.clock, DEMOTED_WITHIN_MS, side.demoted())))
+        return;
+      throw new ShoalError('unavailable', leaveRefusal(counts));
+    }
     if (counts !== undefined && counts.reachable + counts.unreachable <= 1) return;
     await side
       .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))

@@ -8,6 +8,9 @@ const FORCE_HINT =
 /** Managers that the cluster counts as members, by whether they can be reached. */
 export type ManagerCounts = Readonly<{ reachable: number; unreachable: number }>;
 
+/** The managers as the cluster reports them. `isDemoted`: the asking node no longer has the manager role. */
+export type QuorumView = ManagerCounts & Readonly<{ isDemoted: boolean }>;
+
 /** Whether those who are left could not decide any more, once a reachable one has gone without a word. */
 function losesQuorum({ reachable, unreachable }: ManagerCounts): boolean {
   return reachable - 1 < Math.floor((reachable + unreachable) / 2) + 1;

@@ -76,7 +76,7 @@ export function localManager(options: {
     async quorum(signal) {
       const request = ListRequest.fromPartial({ kind: 'node', roles: [NodeRole.MANAGER] });
       const options = { signal, deadlineMs: CALL_WITHIN_MS };
-      let [reachable, unreachable] = [0, 0];
+      let [reachable, unreachable, isDemoted] = [0, 0, true];
       for await (const { objects } of serverStream(
         channel,
         ControlService.list,
@@ -84,12 +84,14 @@ export function localManager(options: {
         options,
       )) {
         for (const { kind } of objects) {
-          const status = kind?.$case === 'node' ? kind.value.managerStatus : undefined;
-          if (status?.reachable) reachable++;
-          else if (status !== undefined) unreachable++;
+          if (kind?.$case !== 'node') continue;
+          const { id, spec, managerStatus } = kind.value;
+          if (id === start.nodeId) isDemoted = spec?.role !== NodeRole.MANAGER;
+          if (managerStatus?.reachable) reachable++;
+          else if (managerStatus !== undefined) unreachable++;
         }
       }
-      return { reachable, unreachable };
+      return { reachable, unreachable, isDemoted };
     },
     backup: (signal) => serverStream(channel, ControlService.backup, {}, { signal }),
     async resign(signal) {

@@ -133,3 +133,45 @@ test('a cluster that does not come up on this host in time says where to look, a
   await t.throwsAsync(join, { message: /is not up after 30 s: the log of shoald says why/ });
   t.deepEqual(done.slice(-2), ['tear down', 'clear']);
 });
+
+const QUORUM = { reachable: 3, unreachable: 0, isDemoted: false };
+for (const [when, quorum] of [
+  ['lists it as a worker', async () => ({ ...QUORUM, isDemoted: true })],
+  ['no longer answers it', () => Promise.reject(new Error('not a member'))],
+] as const) {
+  test(`a demoted node that still runs its manager can leave when the cluster ${when}`, async (t) => {
+    const demoted = Promise.withResolvers<void>();
+    const side = {
+      record: RECORD,
+      ready: async () => undefined,
+      quorum,
+      demoted: () => demoted.promise,
+    };
+    const { node, done, clock } = newNode(side);
+    await node.join(JOIN, signal);
+    const leave = node.leave(false, signal);
+    await clock.advance(2_000);
+    t.false(done.includes('tear down'));
+    demoted.resolve();
+    await leave;
+    t.is(node.standing().localState, 'inactive');
+  });
+}
+
+test('a manager without a quorum is refused after a bounded wait, and one with a quorum at once', async (t) => {
+  for (const isAnswered of [true, false]) {
+    const { node, clock } = newNode({
+      record: RECORD,
+      ready: async () => undefined,
+      quorum: () => (isAnswered ? Promise.resolve(QUORUM) : Promise.reject(new Error('no leader'))),
+      demoted: () => new Promise(() => undefined),
+    });
+    await node.join(JOIN, signal);
+    const refused = t.throwsAsync(node.leave(false, signal), {
+      message: /participating as a manager/,
+    });
+    await new Promise((resolve) => setImmediate(resolve));
+    if (!isAnswered) await clock.advance(10_000);
+    await refused;
+  }
+});
