@@ -11,7 +11,7 @@ const KILL_WAIT_MS = 10_000;
 const GRACE_MS = 10_000;
 
 /** How a process ended. */
-export type Outcome = Readonly<{ exitCode: number; oomKilled: boolean }>;
+export type Outcome = Readonly<{ exitCode: number; oomKilled: boolean; error?: string }>;
 
 export type Stop = Readonly<{
   containerId: string;

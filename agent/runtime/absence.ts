@@ -1,8 +1,8 @@
 import { messageOf } from '../../shared/errors.ts';
 import type { Log } from '../../shared/log.ts';
-import type { ContainerEnd } from './entry.ts';
 import type { CgroupFiles } from './io/cgroup-files.ts';
 import type { ContainerStore } from './io/container-store.ts';
+import type { ContainerEnd } from './types.ts';
 
 export type AbsenceDeps = Readonly<{
   store: ContainerStore;

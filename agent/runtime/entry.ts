@@ -2,9 +2,7 @@ import type { Mount } from '../../shared/gen/containerd/types.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Attachment } from './io/attachment.ts';
 import { type LifeRecord, NEW_LIFE, restingState } from './record.ts';
-import type { ContainerConfig, ContainerState } from './types.ts';
-
-export type ContainerEnd = Readonly<{ exitCode: number; oomKilled: boolean; atMs: number }>;
+import type { ContainerConfig, ContainerEnd, ContainerState } from './types.ts';
 
 type Waiter = Readonly<{ resolve: (end: ContainerEnd) => void; reject: (error: unknown) => void }>;
 
@@ -22,6 +20,8 @@ export class Entry {
   mounts: readonly Mount[] | undefined;
   /** The kernel killed a process of it for lack of memory. */
   oomSeen = false;
+  /** Shoal has sent SIGKILL during the current run. */
+  wasKilled = false;
   /** containerd may still have an ended task of it. */
   taskLeft = false;
   /** containerd said that it took its last task away: nothing of it is left in cgroups or with the OCI runtime. */
@@ -63,6 +63,7 @@ export class Entry {
     const { finishedAtMs } = this.life;
     this.life = { ...NEW_LIFE, startedAtMs };
     this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
+    this.wasKilled = false;
     this.taskLeft = true;
     this.logsDone = false;
     this.removing = false; // that had failed
@@ -98,8 +99,8 @@ export class Entry {
   }
 
   end(): ContainerEnd {
-    const { exitCode, oomKilled, finishedAtMs } = this.life;
-    return { exitCode, oomKilled, atMs: finishedAtMs };
+    const { exitCode, oomKilled, finishedAtMs, error } = this.life;
+    return { exitCode, oomKilled, atMs: finishedAtMs, ...(error !== '' && { error }) };
   }
 
   /** Resolves at its next end. */

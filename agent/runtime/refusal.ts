@@ -2,6 +2,9 @@ const EXECVE_FAILED =
   /^exec(?: container process [^`]*`(.*)`)?: (No such file or directory|Exec format error|Permission denied|Operation not permitted)(\r?\n)$/;
 const MOUNT_HINT =
   'Are you trying to mount a directory onto a file (or vice-versa)? Check if the specified host path exists and is the expected type';
+/** crun applies the container's limits to itself before it writes the filter to a file. */
+const FILTER_TOO_LARGE =
+  'cannot write the seccomp filter: the fsize ulimit is too small (use at least 32768), or the runtime directory is full';
 
 /**
  * Returns the reason why a process cannot start, in runc's wording and with the suffix ": unknown". The docker CLI derives its exit
@@ -31,6 +34,7 @@ const BAD_PROGRAM =
 
 /** Returns undefined for a message that needs no translation. */
 function crunReason(reason: string, program: string): string | undefined {
+  if (reason.startsWith('write to seccomp fd')) return FILTER_TOO_LARGE;
   const [, folder, why] = /^chdir(?: to)? `(.*)`: (.*)$/.exec(reason) ?? [];
   if (folder !== undefined && why !== undefined) {
     return `chdir to cwd ("${folder}") set in config.json failed: ${why.toLowerCase()}`;

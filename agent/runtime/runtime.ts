@@ -28,6 +28,7 @@ import { ImageUserFiles } from './io/user-files.ts';
 import { VolumeContents } from './io/volume-contents.ts';
 import { liftedLimits } from './limit-change.ts';
 import { ociLimits } from './limits.ts';
+import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
 import type { ContainerDefaults } from './options.ts';
@@ -42,6 +43,7 @@ import type {
   Container,
   ContainerChange,
   ContainerConfig,
+  ContainerEnd,
   ContainerMount,
   ContainerResources,
   ContainerStats,
@@ -128,6 +130,7 @@ export class ContainerdRuntime implements Runtime {
   readonly #starts: Limiter;
   readonly #table: ContainerTable;
   readonly #streams: ContainerStreams;
+  readonly #logSupervisor: LogSupervisor;
   readonly #execs: Execs;
   readonly #starter: Starter;
 
@@ -186,12 +189,19 @@ export class ContainerdRuntime implements Runtime {
       clock: options.clock,
       log: options.log,
     });
+    this.#logSupervisor = new LogSupervisor({
+      folders: this.#folders,
+      logHelper,
+      clock: options.clock,
+      log: options.log,
+    });
     this.#streams = new ContainerStreams({
       table: this.#table,
       store: this.#store,
       folders: this.#folders,
       fifos,
       logHelper,
+      logSupervisor: this.#logSupervisor,
       ociRuntime,
       log: options.log,
     });
@@ -200,6 +210,7 @@ export class ContainerdRuntime implements Runtime {
       store: this.#store,
       folders: this.#folders,
       streams: this.#streams,
+      logSupervisor: this.#logSupervisor,
       specifier: this.#specifier,
       sharedMemory: this.#sharedMemory,
       imageMounts: this.#imageMounts,
@@ -228,10 +239,13 @@ export class ContainerdRuntime implements Runtime {
   async open(signal: AbortSignal): Promise<void> {
     await this.#table.open(signal);
     for (const { config } of this.#table.all()) this.#followLog(config);
+    const running = this.#table.all().filter(({ alive }) => alive);
+    await Promise.all(running.map(({ config }) => this.#logSupervisor.supervise(config.id)));
   }
 
   /** Containers run on. */
   async close(): Promise<void> {
+    this.#logSupervisor.close();
     await this.#table.close();
     this.#cgroups.close();
   }
@@ -348,10 +362,7 @@ export class ContainerdRuntime implements Runtime {
     return entry && { config: entry.config, state: entry.state };
   }
 
-  async wait(
-    id: string,
-    signal: AbortSignal,
-  ): Promise<{ exitCode: number; oomKilled: boolean; atMs: number }> {
+  async wait(id: string, signal: AbortSignal): Promise<ContainerEnd> {
     const entry = this.#table.need(id);
     return entry.state.status === 'exited' ? entry.end() : entry.nextEnd(signal);
   }
@@ -498,8 +509,10 @@ export class ContainerdRuntime implements Runtime {
   }
 
   /** By ourselves where we see the process: the OCI runtime would be started for it. */
-  async #signal({ config: { id }, state }: Entry, signal: number): Promise<void> {
-    if (!signalMember(state.pid, id, signal)) await this.#store.kill(id, signal);
+  async #signal(entry: Entry, signal: number): Promise<void> {
+    const { id } = entry.config;
+    entry.wasKilled ||= signal === SIGKILL;
+    if (!signalMember(entry.state.pid, id, signal)) await this.#store.kill(id, signal);
   }
 
   async #killForGood(entry: Entry): Promise<void> {

@@ -10,6 +10,7 @@ import type { ImageMounts } from './io/image-mounts.ts';
 import { labelledMounts } from './io/root-folder.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
 import type { Subpaths } from './io/subpaths.ts';
+import type { LogSupervisor } from './log-supervisor.ts';
 import { startFailureCode } from './record.ts';
 import { refusalText } from './refusal.ts';
 import type { SelinuxContexts } from './selinux.ts';
@@ -23,6 +24,7 @@ export type StarterParts = Readonly<{
   store: ContainerStore;
   folders: ContainerFolders;
   streams: ContainerStreams;
+  logSupervisor: LogSupervisor;
   specifier: Specifier;
   sharedMemory: SharedMemory;
   imageMounts: ImageMounts;
@@ -69,6 +71,7 @@ export class Starter {
         this.#createTask(entry, root, streams),
       );
       if (!entry.alive) this.#correct(pid, config);
+      if (!entry.alive) await this.#parts.logSupervisor.supervise(id);
       entry.hasStreams = true;
       await this.#parts.streams.connectWaiting(entry);
       const size = entry.terminalSize;

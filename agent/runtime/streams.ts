@@ -7,6 +7,7 @@ import type { ContainerStore, TaskStreams } from './io/container-store.ts';
 import type { Fifos } from './io/fifos.ts';
 import { readLogFiles } from './io/log-files.ts';
 import type { LogHelper } from './io/log-helper.ts';
+import type { LogSupervisor } from './log-supervisor.ts';
 import type { ContainerTable } from './table.ts';
 import type { AttachedStreams, ContainerConfig, LogLine, LogQuery, StreamChoice } from './types.ts';
 
@@ -16,6 +17,7 @@ export type StreamParts = Readonly<{
   folders: ContainerFolders;
   fifos: Fifos;
   logHelper: LogHelper;
+  logSupervisor: LogSupervisor;
   ociRuntime: string;
   log: Log;
 }>;
@@ -65,7 +67,7 @@ export class ContainerStreams {
 
   async attach(id: string, streams: StreamChoice, signal: AbortSignal): Promise<AttachedStreams> {
     signal.throwIfAborted();
-    const { table, folders, logHelper } = this.#parts;
+    const { table, logHelper } = this.#parts;
     const entry = table.need(id);
     if (!logHelper.servesClients) {
       throw new ShoalError(
@@ -79,19 +81,19 @@ export class ContainerStreams {
       client.end();
     };
     signal.addEventListener('abort', leave, { once: true });
-    if (entry.alive || entry.hasStreams) await client.connect(folders.folder(id), false);
+    if (entry.alive || entry.hasStreams) await this.#connect(id, client, false);
     else entry.waiting.add(client);
     return client;
   }
 
   /** Clients that came before the start, before anything is printed. */
   async connectWaiting(entry: Entry): Promise<void> {
-    const { folders, log } = this.#parts;
+    const { log } = this.#parts;
     const { id } = entry.config;
     const waiting = [...entry.waiting];
     entry.waiting.clear();
     const connections = waiting.map((client) =>
-      client.connect(folders.folder(id), true).catch((error) => {
+      this.#connect(id, client, true).catch((error) => {
         log.warn('container: a client is not attached', { id, error: messageOf(error) });
         client.end();
       }),
@@ -117,6 +119,11 @@ export class ContainerStreams {
       return readLogFiles(folder, { ...query, follow: true }, isWhole, signal);
     }
     return readLogFiles(folder, query, () => this.#logsOver(entry), signal);
+  }
+
+  #connect(id: string, client: Attachment, waitedFor: boolean): Promise<void> {
+    if (client.endsStdin) this.#parts.logSupervisor.releaseStdin(id);
+    return client.connect(this.#parts.folders.folder(id), waitedFor);
   }
 
   #logsOver(entry: Entry): boolean {

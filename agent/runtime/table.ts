@@ -32,6 +32,9 @@ const RECONNECT_MAX_MS = 2_000;
 const ORPHANS_AFTER_MS = [0, 2_000];
 const LOOK_AGAIN_MS = 2_000;
 const KILLED = 128 + 9;
+/** Exit codes that containerd reports for a task whose shim has died. */
+const DEAD_SHIM_CODES = [KILLED, 255];
+const SHIM_DIED = 'the container was terminated because its containerd shim exited unexpectedly';
 
 /**
  * All containers of this host as containerd has them: kept true by its events, and by listing again whenever
@@ -166,8 +169,24 @@ export class ContainerTable {
       if (!entry.alive) return;
       // Of a shim that died and could not be asked any more.
       if (pid === 0) await this.refresh(entry);
-      else if ([pid, 0].includes(entry.state.pid)) await this.#finish(entry, exitCode, atMs);
+      else if ([pid, 0].includes(entry.state.pid)) {
+        const error = (await this.#isShimDead(entry, exitCode)) ? SHIM_DIED : '';
+        await this.#finish(entry, exitCode, atMs, error);
+      }
     });
+  }
+
+  /** containerd lists an exited task until Shoal deletes it. It drops the task earlier only when the shim has died. */
+  async #isShimDead(entry: Entry, exitCode: number): Promise<boolean> {
+    if (entry.wasKilled || !DEAD_SHIM_CODES.includes(exitCode)) return false;
+    const { store, log } = this.#options;
+    const { id } = entry.config;
+    try {
+      return (await store.task(id)) === undefined;
+    } catch (error) {
+      log.debug('container: cannot check its shim', { id, error: messageOf(error) });
+      return false;
+    }
   }
 
   async #resync(): Promise<void> {
@@ -271,7 +290,7 @@ export class ContainerTable {
 
   async #reconcile(entry: Entry, task: TaskProcess | undefined): Promise<void> {
     if (!this.holds(entry)) return;
-    const { clock } = this.#options;
+    const { clock, log } = this.#options;
     switch (task?.status) {
       case TaskStatus.RUNNING:
       case TaskStatus.PAUSED:
@@ -299,7 +318,14 @@ export class ContainerTable {
         if (entry.unresolved) {
           const end = this.#absence.endOf(entry.config.id);
           entry.oomSeen ||= end?.oomKilled === true;
-          await this.#finish(entry, end?.exitCode ?? KILLED, end?.atMs || clock.now());
+          // A container that this process saw running cannot have been lost in a reboot.
+          const error = end === undefined && entry.alive ? SHIM_DIED : '';
+          if (end === undefined && !entry.alive) {
+            log.warn('container: lost while shoald was down, by a reboot or the exit of its shim', {
+              id: entry.config.id,
+            });
+          }
+          await this.#finish(entry, end?.exitCode ?? KILLED, end?.atMs || clock.now(), error);
         }
         return;
       case TaskStatus.CREATED:
@@ -336,11 +362,12 @@ export class ContainerTable {
   }
 
   /** How it ended is on disk before containerd may forget it, and told before the cleaning up. */
-  async #finish(entry: Entry, exitCode: number, atMs: number): Promise<void> {
+  async #finish(entry: Entry, exitCode: number, atMs: number, error = ''): Promise<void> {
     const { id } = entry.config;
+    if (error !== '') this.#options.log.warn(error, { id, exitCode });
     const oomKilled = entry.oomSeen || this.#options.cgroups.oomKills(entry.cgroup) > 0;
     const startedAtMs = entry.life.startedAtMs || atMs;
-    const life = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error: '' };
+    const life = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
     this.#options.cgroups.forget(entry.cgroup);
     this.#options.log.debug('container: ended', { id, exitCode, oomKilled });
     let stored = true;

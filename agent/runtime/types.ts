@@ -278,6 +278,14 @@ export interface ExecProcess {
   kill(signal: number): Promise<void>;
 }
 
+/** How a container's run ended. `error` is set when the runtime failed, as opposed to the container's process. */
+export type ContainerEnd = Readonly<{
+  exitCode: number;
+  oomKilled: boolean;
+  atMs: number;
+  error?: string;
+}>;
+
 /** A connection to a server in a container. */
 export type PortLink = Readonly<{
   output(): AsyncIterable<Uint8Array>;
@@ -420,10 +428,7 @@ export interface Runtime {
   list(): Promise<readonly Container[]>;
   get(id: string): Promise<Container | undefined>;
   /** Resolves when the container has ended; at once when it has already. */
-  wait(
-    id: string,
-    signal: AbortSignal,
-  ): Promise<{ exitCode: number; oomKilled: boolean; atMs: number }>;
+  wait(id: string, signal: AbortSignal): Promise<ContainerEnd>;
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   exec(id: string, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess>;
   /** The first process's streams. May be called before `start`: then nothing it prints is missed. */

@@ -381,14 +381,13 @@ export class TaskRunner {
     return imageId === undefined ? undefined : (await this.#deps.images.get(imageId))?.config;
   }
 
-  #reportExit(id: string, { exitCode, oomKilled }: Outcome): void {
+  #reportExit(id: string, { exitCode, oomKilled, error }: Outcome): void {
     const container = { containerId: id, pid: 0, exitCode };
     if (exitCode === 0 && !oomKilled) {
       this.#report(TaskState.COMPLETE, 'finished', '', container);
     } else {
-      const reason = oomKilled
-        ? `task: non-zero exit (${exitCode}): out of memory`
-        : `task: non-zero exit (${exitCode})`;
+      const cause = oomKilled ? 'out of memory' : error;
+      const reason = `task: non-zero exit (${exitCode})${cause === undefined ? '' : `: ${cause}`}`;
       this.#report(TaskState.FAILED, 'started', reason, container);
     }
   }

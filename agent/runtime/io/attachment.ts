@@ -1,10 +1,10 @@
-import { closeSync, constants, openSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { ShoalError } from '../../../shared/errors.ts';
 import { FrameReader } from '../../../shared/stream-frames.ts';
 import { HeldOutput } from '../held-output.ts';
 import { logTimeMs } from '../logs.ts';
 import type { AttachedStreams, StreamChoice } from '../types.ts';
+import { connectToLogHelper } from './log-helper-watch.ts';
 import { roomIn } from './writable.ts';
 
 /** First byte to the log helper: see `logger/attach.c`. */
@@ -38,15 +38,18 @@ export class Attachment implements AttachedStreams {
     return this.#attachedAtMs;
   }
 
+  /** Whether the end of this client's input closes the container's stdin. */
+  get endsStdin(): boolean {
+    return this.#choice.stdin && this.#choice.stdinOnce === true;
+  }
+
   /**
    * Resolves once nothing is missed any more. `waitedFor`: the container stands still while this client does not read;
    * one that is not waited for is cut off when it falls behind. Throws `failed-precondition` where there is no socket.
    */
   async connect(folder: string, waitedFor: boolean): Promise<void> {
     if (this.#finished) return;
-    // By a short name: a socket's path has room for 107 bytes.
-    const at = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
-    const socket = connect(`/proc/self/fd/${at}/attach`);
+    const socket = connectToLogHelper(folder);
     this.#socket = socket;
     let failure: unknown;
     socket.on('error', (error: NodeJS.ErrnoException) => {
@@ -58,11 +61,7 @@ export class Attachment implements AttachedStreams {
     socket.on('data', (bytes) => {
       for (const { stream, data } of frames.push(bytes)) this.#take(stream, data);
     });
-    try {
-      await this.#ready.promise;
-    } finally {
-      closeSync(at);
-    }
+    await this.#ready.promise;
     if (failure !== undefined) {
       throw new ShoalError(
         'failed-precondition',
@@ -110,12 +109,12 @@ export class Attachment implements AttachedStreams {
   }
 
   #flags(waitedFor: boolean): number {
-    const { stdin, stdout, stderr, stdinOnce } = this.#choice;
+    const { stdin, stdout, stderr } = this.#choice;
     return (
       (stdin ? STDIN : 0) |
       (stdout ? STDOUT : 0) |
       (stderr ? STDERR : 0) |
-      (stdin && stdinOnce === true ? ENDS_STDIN : 0) |
+      (this.endsStdin ? ENDS_STDIN : 0) |
       (waitedFor ? WAITED_FOR : 0)
     );
   }

@@ -2,7 +2,8 @@
  * wants (the flags below), what follows is for the container's stdin. It gets frames: stream (1 stdout, 2 stderr), three
  * zeros, the length as four bytes, data. Frame 0 comes first and has the time: what is in the log from then on comes here too.
  * A client that is waited for loses nothing: the container stands still while it does not read. Any other one is cut off
- * when it is HELD bytes behind. The container's stdin is the pipe behind the link `stdin`; without one it has none. */
+ * when it is HELD bytes behind. A client that WATCHES also gets this process's pid and stdin descriptor in frame 0, and an
+ * empty frame 3 when the container's output has ended. The container's stdin is the pipe behind the link `stdin`; without one it has none. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <errno.h>
@@ -16,7 +17,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { STDIN = 1, STDOUT = 2, STDERR = 4, ENDS_STDIN = 8, WAITED_FOR = 16, GREETED = 128 };
+enum { STDIN = 1, STDOUT = 2, STDERR = 4, ENDS_STDIN = 8, WAITED_FOR = 16, WATCHES = 32, GREETED = 128 };
 enum { HEAD = 8, HELD = 1 << 20 };
 struct client {
   int fd, flags, ended; /* ended: it sends nothing more */
@@ -46,7 +47,7 @@ static int open_input(void) {
   return both;
 }
 
-void attach_open(void) {
+void attach_open(int inherited_input) {
   struct sockaddr_un name = {AF_UNIX, "attach"};
   mode_t before = umask(0177);
   unlink(name.sun_path);
@@ -54,7 +55,7 @@ void attach_open(void) {
   if (bind(listener, (struct sockaddr *)&name, sizeof name) != 0 || listen(listener, CLIENTS) != 0)
     listener = (close(listener), -1);
   umask(before);
-  input = open_input();
+  input = inherited_input >= 0 ? inherited_input : open_input();
 }
 
 /* Gives what was typed to the container; once all is there, its stdin ends if it shall. */
@@ -136,14 +137,15 @@ int attach_waits(void) {
 }
 
 static void receive(struct client *c) {
-  char greeting[TIME + 1];
+  char greeting[TIME + 32];
   unsigned char flags;
   ssize_t n;
   if ((c->flags & GREETED) == 0) {
     if ((n = read(c->fd, &flags, 1)) == 1) {
       c->flags = flags | GREETED;
       now_text(greeting);
-      deliver(c, 0, greeting, TIME);
+      if ((flags & WATCHES) != 0) snprintf(greeting + TIME, sizeof greeting - TIME, " %d %d", (int)getpid(), input);
+      deliver(c, 0, greeting, strlen(greeting));
       return;
     }
   } else if ((n = read(c->fd, typed, sizeof typed)) > 0) {
@@ -194,6 +196,8 @@ void attach_serve(const struct pollfd *polls) {
 void attach_finish(void) {
   struct pollfd polls[CLIENTS];
   int behind = 0;
+  for (struct client *c = clients; c < clients + count; c++)
+    if (c->fd >= 0 && (c->flags & WATCHES) != 0) deliver(c, 3, "", 0);
   for (int i = 0; i < count; i++) behind += clients[i].from < clients[i].to;
   if (behind == 0 || fork() > 0) return;
   files_leave();

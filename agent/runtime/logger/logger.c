@@ -3,6 +3,7 @@
  * = MAXBYTES,MAXFILES,[COMPRESS,BUFFER,]FOLDER (bytes 0: no rotation; files 0: no log; compress 1: rotated files; buffer 0: the
  * container waits for the disk). Lines: TIME stdout|stderr F|P|E TEXT, P when the line goes on in the next one (longer than
  * 16 KiB), E when the stream ended before the line did. `files.c` keeps the files; clients attach in FOLDER/..
+ * A helper that replaces a dead one can have a third argument, `stdin`: fd 6 is then the container's stdin.
  * Ends when both streams have; ignores SIGTERM, which containerd sends while output is still in the pipes. */
 #include "parts.h"
 #include <signal.h>
@@ -74,7 +75,7 @@ int main(int argc, char **argv) {
   if (sscanf(argv[2] + at, "%d,%lld,%n", &compress, &buffer, &more) == 2) at += more;
   signal(SIGTERM, SIG_IGN);
   if (max_files > 0) files_open(argv[2] + at, max_bytes, max_files, compress, buffer);
-  if (chdir(argv[2] + at) == 0 && chdir("..") == 0) attach_open();
+  if (chdir(argv[2] + at) == 0 && chdir("..") == 0) attach_open(argc > 3 && strcmp(argv[3], "stdin") == 0 ? 6 : -1);
   close(5);
   while (open_streams > 0) {
     int is_open = !attach_waits();

@@ -17,7 +17,7 @@ void files_leave(void);
 void files_finish(void);
 
 /* attach.c */
-void attach_open(void); /* in the current folder */
+void attach_open(int inherited_input); /* in the current directory; -1 opens the link `stdin` */
 void attach_polls(struct pollfd *polls);
 void attach_serve(const struct pollfd *polls);
 int attach_waits(void); /* 1 while the container must not print more */

@@ -1,11 +1,13 @@
 // What is known of containers after this process, containerd or a shim died.
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
+import { watchLogHelper } from '../../../agent/runtime/io/log-helper-watch.ts';
 import type { RuntimeOptions } from '../../../agent/runtime/runtime.ts';
 import { shimGroups } from '../../../agent/runtime/shim-group.ts';
 import type { StandaloneRecord } from '../../../agent/runtime/standalone-record.ts';
 import { EXEC } from '../../support/container-config.ts';
 import { soon, TestHost } from '../../support/container-host.ts';
+import { until } from '../../support/until.ts';
 
 const test = anyTest as TestFn;
 let host: TestHost;
@@ -109,14 +111,92 @@ test.serial('how one ended that is to be removed is known to the next process', 
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial('a container whose shim was killed has ended with 137', async (t) => {
+test.serial('a container whose shim was killed has ended with 137, and says why', async (t) => {
   const id = await host.run('exec sleep 600');
   const shim = host.daemon.processes().find((line) => line.includes(`-id ${id}`));
   const end = host.runtime.wait(id, soon());
   process.kill(Number(shim?.split(' ')[0]), 'SIGKILL');
-  t.is((await end).exitCode, 137);
-  t.like(await state(id), { status: 'exited', exitCode: 137 });
+  const error = 'the container was terminated because its containerd shim exited unexpectedly';
+  t.like(await end, { exitCode: 137, error });
+  t.like(await state(id), { status: 'exited', exitCode: 137, error });
+
+  const { pid } = await host.runtime.start(id, soon());
+  const next = host.runtime.wait(id, soon());
+  process.kill(pid, 'SIGKILL');
+  await next;
+  t.like(
+    await state(id),
+    { exitCode: 137, error: '' },
+    'an ordinary kill is not blamed on the shim',
+  );
   await host.runtime.remove(id, { force: false });
+});
+
+const helperOf = (id: string) =>
+  host.daemon
+    .processes()
+    .filter((line) => line.includes('shoal-logger') && line.includes(id))
+    .map((line) => Number(line.split(' ')[0]))[0];
+
+/** Kills the container's log helper, and resolves when a new one accepts clients. */
+async function killHelper(id: string) {
+  const dead = helperOf(id);
+  process.kill(dead ?? Number.NaN, 'SIGKILL');
+  await until('a new log helper', async () => {
+    const watch = watchLogHelper(host.runtime.folderOf(id));
+    const helper = await watch.process.finally(watch.close);
+    return typeof helper === 'object' && helper.pid !== dead;
+  });
+}
+
+for (const tty of [false, true]) {
+  test.serial(`a dead log helper is replaced ${tty ? 'with' : 'without'} a terminal`, async (t) => {
+    const script = 'while read -r line; do echo "got $line"; [ "$line" != last ] || exit 7; done';
+    const id = await host.run(script, { tty, openStdin: true });
+    const type = async (line: string) => {
+      const choice = { stdin: true, stdout: false, stderr: false };
+      const client = await host.runtime.attach(id, choice, soon());
+      await client.writeStdin(Buffer.from(`${line}\n`));
+      await until(`the answer to ${line}`, async () =>
+        (await host.output(id, { follow: false })).join().includes(`got ${line}`),
+      );
+    };
+    await killHelper(id);
+    await type('first');
+    await killHelper(id);
+    await type('second');
+    await host.runtime.close();
+    host.runtime = await host.daemon.runtime();
+    await killHelper(id);
+    await type('last');
+    t.is((await host.runtime.wait(id, soon())).exitCode, 7);
+    await until('the helper to exit', async () => helperOf(id) === undefined);
+    await host.runtime.remove(id, { force: false });
+  });
+}
+
+test.serial('output that is printed while there is no log helper is kept', async (t) => {
+  const id = await host.run('trap "seq 3000; exit 0" USR1; echo ready; sleep 600 & wait');
+  await until('the trap', async () => (await host.output(id, { follow: false })).length > 0);
+  const helper = helperOf(id) ?? Number.NaN;
+  process.kill(helper, 'SIGKILL');
+  await host.runtime.kill(id, 10);
+  t.is((await host.runtime.wait(id, soon())).exitCode, 0);
+  await until('all lines', async () => (await host.output(id)).length === 3001);
+  await host.runtime.remove(id, { force: false });
+});
+
+test.serial('a small file size limit does not affect later containers', async (t) => {
+  await host.runtime.close();
+  host.runtime = await host.daemon.runtime();
+  const ulimits = [{ name: 'fsize', soft: 1024, hard: 1024 }];
+  const limited = await host.create('true', { ulimits });
+  // runc starts this container, and crun does not.
+  await host.runtime
+    .start(limited, soon())
+    .catch((error) => t.regex(error.message, /fsize ulimit/));
+  await host.runtime.remove(limited, { force: true });
+  t.deepEqual(await host.outputOf('grep Seccomp: /proc/self/status'), ['1Seccomp:\t2']);
 });
 
 test.serial('so has one whose shim and containerd died together', async (t) => {

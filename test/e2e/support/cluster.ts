@@ -2,8 +2,12 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { until } from '../../support/until.ts';
 
 const run = promisify(execFile);
+
+export { until };
+
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LOCAL_CLUSTER = `${ROOT}deploy/local-cluster`;
 const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
@@ -321,27 +325,6 @@ export function spread(tasks: readonly TaskView[]): number[] {
   const counts = new Map<string, number>();
   for (const { NodeID } of tasks) counts.set(NodeID, (counts.get(NodeID) ?? 0) + 1);
   return [...counts.values()].sort((a, b) => a - b);
-}
-
-/** Asks again until there is an answer; the bound is there to end a broken test, not to time a good one. */
-export async function until<T>(
-  what: string,
-  ask: () => Promise<T | undefined | false>,
-  withinMs = 240_000,
-): Promise<T> {
-  const end = Date.now() + withinMs;
-  let last = '';
-  for (;;) {
-    try {
-      const answer = await ask();
-      if (answer !== undefined && answer !== false) return answer;
-      last = '';
-    } catch (error) {
-      last = error instanceof Error ? `: ${error.message}` : '';
-    }
-    if (Date.now() > end) throw new Error(`waited in vain for ${what}${last}`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
 }
 
 function parseHosts(text: string): Host[] {

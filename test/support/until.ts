@@ -1,0 +1,20 @@
+/** Polls until `ask` returns a value. The timeout only ends a broken test; it does not measure a working one. */
+export async function until<T>(
+  what: string,
+  ask: () => Promise<T | undefined | false>,
+  withinMs = 240_000,
+): Promise<T> {
+  const end = Date.now() + withinMs;
+  let last = '';
+  for (;;) {
+    try {
+      const answer = await ask();
+      if (answer !== undefined && answer !== false) return answer;
+      last = '';
+    } catch (error) {
+      last = error instanceof Error ? `: ${error.message}` : '';
+    }
+    if (Date.now() > end) throw new Error(`waited in vain for ${what}${last}`);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+}
