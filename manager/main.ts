@@ -132,7 +132,7 @@ container.register(CONTROL, {
 
 container.register(AUDIT, {
   useFactory: once((c) => {
-    const file = auditFile(join(c.resolve(START).stateDir, 'audit', 'changes.log'));
+    const file = auditFile(join(c.resolve(START).stateDir, 'audit'));
     return new AuditLog(file, systemClock, c.resolve(LOG));
   }),
 });

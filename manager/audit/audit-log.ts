@@ -3,12 +3,20 @@ import type { Clock } from '../../shared/clock.ts';
 import { isShoalError, messageOf, NotLeaderError } from '../../shared/errors.ts';
 import { AuditLine, type AuditQuery } from '../../shared/gen/shoal/v1/access.ts';
 import type { Log } from '../../shared/log.ts';
+import {
+  boundedLine,
+  CATEGORIES,
+  type Category,
+  categoryOf,
+  lineLimit,
+  mergeLines,
+} from './entries.ts';
 
-/** Lines on this host, bounded (`io/audit-file.ts`). */
+/** Storage on this host, with a separate size limit for each category (`io/audit-file.ts`). */
 export interface AuditFile {
-  append(lines: readonly string[]): Promise<void>;
+  append(category: Category, lines: readonly string[]): Promise<void>;
   /** Newest last. */
-  read(): Promise<readonly string[]>;
+  read(category: Category): Promise<readonly string[]>;
 }
 
 /** Object of a change. */
@@ -26,10 +34,11 @@ export interface AuditTrail {
   follow<T>(caller: Caller, subject: () => Subject, change: () => Promise<T>): Promise<T>;
 }
 
-/** Lines that wait for the disk; more than that are lost, and counted. */
+/** `sequence` orders entries of the same millisecond that are stored in different files. */
+type StoredLine = Readonly<{ line: AuditLine; sequence: number }>;
+
+/** Maximum number of lines of one category that wait for the disk. Further lines are dropped and counted. */
 const MOST_WAITING = 10_000;
-const DEFAULT_LINES = 100;
-const MOST_LINES = 10_000;
 
 /**
  * Changes that this manager has carried out as the leader, and what its host did in tasks: who, from where, what, and the result.
@@ -39,7 +48,8 @@ export class AuditLog {
   readonly #file: AuditFile;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #log: Log;
-  #waiting: string[] = [];
+  readonly #waiting = new Map<Category, string[]>();
+  #sequence = 0;
   #lost = 0;
   #writing: Promise<void> | undefined;
 
@@ -71,15 +81,19 @@ export class AuditLog {
 
   async read({ sinceMs, who, limit }: AuditQuery): Promise<AuditLine[]> {
     await this.#writing;
-    const found: AuditLine[] = [];
-    const most = Math.min(limit || DEFAULT_LINES, MOST_LINES);
-    for (const text of (await this.#file.read()).toReversed()) {
-      const line = parseLine(text);
-      if (line === undefined || (who !== '' && line.who !== who)) continue;
-      if (line.atMs < sinceMs || found.length >= most) break;
-      found.push(line);
+    const found: StoredLine[] = [];
+    for (const category of CATEGORIES) {
+      const max = found.length + lineLimit(limit);
+      for (const text of (await this.#file.read(category)).toReversed()) {
+        const stored = parseLine(text);
+        if (stored === undefined || (who !== '' && stored.line.who !== who)) continue;
+        if (stored.line.atMs < sinceMs || found.length >= max) break;
+        found.push(stored);
+      }
     }
-    return found.reverse();
+    found.reverse().sort((a, b) => a.sequence - b.sequence);
+    // Earlier versions stored fields of any length.
+    return mergeLines([found.map(({ line }) => line)], limit).map(boundedLine);
   }
 
   /** Resolves when all lines are written. */
@@ -90,18 +104,21 @@ export class AuditLog {
   #record(caller: Caller, host: string, subject: Subject, result: string): void {
     const { name: who, way, from } = caller;
     const atMs = this.#clock.now();
-    const line: AuditLine = { atMs, who, way, from, host, command: '', ...subject, result };
-    if (this.#waiting.length >= MOST_WAITING) this.#lost += 1;
-    else this.#waiting.push(JSON.stringify(line));
+    const line = boundedLine({ atMs, who, way, from, host, command: '', ...subject, result });
+    const category = categoryOf(line);
+    const waiting = this.#waiting.get(category) ?? [];
+    this.#waiting.set(category, waiting);
+    if (waiting.length >= MOST_WAITING) this.#lost += 1;
+    else waiting.push(JSON.stringify({ ...line, sequence: ++this.#sequence }));
     this.#writing ??= this.#write();
   }
 
   async #write(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const lines = this.#waiting;
-      this.#waiting = [];
+    // The iterator also visits the categories that are added while a write is in progress.
+    for (const [category, lines] of this.#waiting) {
+      this.#waiting.delete(category);
       try {
-        await this.#file.append(lines);
+        await this.#file.append(category, lines);
       } catch (error) {
         this.#lost += lines.length;
         this.#log.error('changes are missing in the audit log', {
@@ -114,16 +131,11 @@ export class AuditLog {
   }
 }
 
-/** Lines of several managers, oldest first; the newest `limit` of them. */
-export function mergeLines(lists: readonly (readonly AuditLine[])[], limit: number): AuditLine[] {
-  const all = lists.flat().sort((a, b) => a.atMs - b.atMs);
-  return all.slice(-Math.min(limit || DEFAULT_LINES, MOST_LINES));
-}
-
-/** Undefined for a line that a power loss has cut. */
-function parseLine(text: string): AuditLine | undefined {
+/** Returns undefined for a line that a power loss has truncated. */
+function parseLine(text: string): StoredLine | undefined {
   try {
-    return AuditLine.fromPartial(JSON.parse(text));
+    const fields = JSON.parse(text);
+    return { line: AuditLine.fromPartial(fields), sequence: fields.sequence ?? 0 };
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

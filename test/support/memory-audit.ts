@@ -1,9 +1,10 @@
 import type { AuditFile } from '../../manager/audit/audit-log.ts';
 
 export function memoryAudit(): AuditFile {
-  const all: string[] = [];
+  const files = new Map<string, string[]>();
   return {
-    append: async (lines) => void all.push(...lines),
-    read: async () => all,
+    append: async (category, lines) =>
+      void files.set(category, [...(files.get(category) ?? []), ...lines]),
+    read: async (category) => files.get(category) ?? [],
   };
 }

@@ -1,22 +1,31 @@
 import { appendFile, mkdir, readFile, rename, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { join } from 'node:path';
 import type { AuditFile } from '../audit-log.ts';
+import type { Category } from '../entries.ts';
 
-/** Of each of the two files: some 50,000 changes. */
-const MOST_BYTES = 8 * 1024 * 1024;
+const MIB = 1024 * 1024;
+/** Size at which a file is rotated. 8 MiB hold about 40,000 entries. */
+const MAX_BYTES: Readonly<Record<Category, number>> = {
+  changes: 8 * MIB,
+  rejected: 2 * MIB,
+  'sign-ins': 2 * MIB,
+  'failed-sign-ins': 2 * MIB,
+};
 
-/** A file for root alone, and the one before it. */
-export function auditFile(path: string, mostBytes = MOST_BYTES): AuditFile {
-  const before = `${path}.1`;
+/** Stores each category in `CATEGORY.log` and one rotated file, readable only by root. */
+export function auditFile(directory: string, maxBytes?: number): AuditFile {
+  const pathOf = (category: Category) => join(directory, `${category}.log`);
   return {
-    async append(lines) {
+    async append(category, lines) {
+      const path = pathOf(category);
       const size = await sizeOf(path);
-      if (size === undefined) await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-      else if (size >= mostBytes) await rename(path, before);
+      if (size === undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
+      else if (size >= (maxBytes ?? MAX_BYTES[category])) await rename(path, `${path}.1`);
       await appendFile(path, `${lines.join('\n')}\n`, { mode: 0o600 });
     },
-    async read() {
-      const texts = [await textOf(before), await textOf(path)];
+    async read(category) {
+      const path = pathOf(category);
+      const texts = [await textOf(`${path}.1`), await textOf(path)];
       return texts.flatMap((text) => text.split('\n')).filter((line) => line !== '');
     },
   };

@@ -2,10 +2,11 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { AuditLog, mergeLines } from '../../../manager/audit/audit-log.ts';
+import { AuditLog } from '../../../manager/audit/audit-log.ts';
+import { mergeLines } from '../../../manager/audit/entries.ts';
 import { auditFile } from '../../../manager/audit/io/audit-file.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
-import { NotLeaderError } from '../../../shared/errors.ts';
+import { NotLeaderError, ShoalError } from '../../../shared/errors.ts';
 import { AuditLine, AuditQuery } from '../../../shared/gen/shoal/v1/access.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
@@ -39,10 +40,10 @@ test('the file is bounded, for root alone, and survives a line that was cut', as
   const folder = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const path = join(folder, 'audit', 'changes.log');
-  const file = auditFile(path, 1_000);
+  const file = auditFile(join(folder, 'audit'), 1_000);
   const audit = new AuditLog(file, { now: () => 1 }, silentLog);
   t.deepEqual(await audit.read(query()), []);
-  await file.append(['{"who":"cut']);
+  await file.append('changes', ['{"who":"cut']);
   for (let i = 0; i < 100; i++) {
     await audit.by('h1').follow(SOCKET_CALLER, subject(`s${i}`), async () => undefined);
     await audit.close();
@@ -69,3 +70,50 @@ test('mergeLines() puts the lines of all managers into one order', (t) => {
     [2, 3, 4],
   );
 });
+
+test('every field is truncated, and control characters are replaced', async (t) => {
+  const file = memoryAudit();
+  const audit = new AuditLog(file, { now: () => 1 }, silentLog);
+  const long = `\u001b[2J\n${'😀'.repeat(100_000)}`;
+  const fields = { action: long, kind: long, name: long, id: long, command: long };
+  const caller = { ...SOCKET_CALLER, name: long, from: long };
+  await audit.by(long).follow(
+    caller,
+    () => fields,
+    async () => undefined,
+  );
+  await audit.close();
+  const [stored = ''] = await file.read('changes');
+  t.true(stored.length < 2_000, `${stored.length} characters`);
+  t.notRegex(stored, /\\[un]/);
+});
+
+for (const [flood, action, error] of [
+  ['failed sign-ins', 'sign-in', new ShoalError('unauthenticated', 'wrong password')],
+  ['sign-ins', 'sign-in', undefined],
+  ['denied requests', 'create', new ShoalError('permission-denied', 'denied')],
+  ['invalid requests', 'create', new ShoalError('invalid-argument', 'invalid')],
+] as const) {
+  test(`a flood of ${flood} displaces no change from the files or from a query`, async (t) => {
+    const directory = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
+    t.teardown(() => rm(directory, { recursive: true }));
+    let now = 0;
+    const audit = new AuditLog(auditFile(directory, 5_000), { now: () => ++now }, silentLog);
+    const trail = audit.by('h1');
+    await trail.follow(SOCKET_CALLER, subject('real'), async () => undefined);
+    const noise = () => ({ ...subject('noise')(), action });
+    const attempt = () => (error ? Promise.reject(error) : Promise.resolve());
+    for (let round = 0; round < 5; round++) {
+      await Promise.allSettled(
+        Array.from({ length: 50 }, () => trail.follow(SOCKET_CALLER, noise, attempt)),
+      );
+      await audit.close();
+    }
+    const found = await audit.read(query({ limit: 20 }));
+    t.deepEqual(
+      found.map(({ name }) => name),
+      ['real', ...Array(19).fill('noise')],
+    );
+    t.is(found.at(-1)?.atMs, now);
+  });
+}
