@@ -38,6 +38,11 @@ import { createUser, findUser, removeUser, shownUser, updateUser } from './users
 export type AccessControlDeps = AccessDeps &
   Readonly<{ consensus: Pick<Consensus, 'readBarrier'>; provider: ProviderSignIn }>;
 
+/** Password checks that are running or queued. Further attempts are rejected. */
+const MAX_ATTEMPTS = 16;
+/** Longer than any user name. Bounds the memory of the failure counters. */
+const MAX_KEY_LENGTH = 256;
+
 /**
  * Users, their tokens and their sessions, without a transport. Who may call what was judged before. Writes work on the leader, and
  * sign-ins too: there the failures are counted.
@@ -49,6 +54,9 @@ export class AccessControl {
   readonly #failuresOfAddress: Failures;
   /** A write removes what has expired: two at a time would remove it twice. */
   readonly #writes = new Limiter(1);
+  /** Passwords are checked one at a time, so each attempt sees the failures of all earlier attempts. */
+  readonly #passwordChecks = new Limiter(1);
+  #attempts = 0;
 
   constructor(deps: AccessControlDeps) {
     this.#deps = deps;
@@ -130,29 +138,48 @@ export class AccessControl {
     await this.#writes.run(() => removeCredential(this.#deps, reference, signal), signal);
   }
 
-  /** Guesses are counted of one name from everywhere, and of all names from one address. */
   async #userWith({ name, password }: Password, from: string): Promise<User> {
     const { store, secrets } = this.#deps;
+    const key = name.slice(0, MAX_KEY_LENGTH);
+    // Checked before the queue too, so that clients that are locked out cannot fill it.
+    this.#checkLockout(key, from);
+    if (this.#attempts >= MAX_ATTEMPTS) {
+      throw new ShoalError(
+        'resource-exhausted',
+        'too many sign-ins at once: try again in a moment',
+      );
+    }
+    this.#attempts += 1;
+    try {
+      return await this.#passwordChecks.run(async () => {
+        this.#checkLockout(key, from);
+        const user = store.byName('user', name);
+        if (!(await secrets.isPassword(password, user?.passwordHash)) || user === undefined) {
+          this.#failuresOfName.failed(key);
+          this.#failuresOfAddress.failed(from);
+          throw unauthenticated('the name or the password is wrong');
+        }
+        // The address keeps its count. Otherwise an attacker could reset it by signing in to an account of their own.
+        this.#failuresOfName.succeeded(key);
+        return user;
+      });
+    } finally {
+      this.#attempts -= 1;
+    }
+  }
+
+  /** Failures are counted for each name across all addresses, and for each address across all names. */
+  #checkLockout(name: string, from: string): void {
     const waitMs = Math.max(
       this.#failuresOfName.waitMs(name),
       this.#failuresOfAddress.waitMs(from),
     );
-    if (waitMs > 0) {
-      const seconds = Math.ceil(waitMs / 1_000);
-      throw new ShoalError(
-        'resource-exhausted',
-        `too many wrong passwords: try again in ${seconds} s`,
-      );
-    }
-    const user = store.byName('user', name);
-    if (!(await secrets.isPassword(password, user?.passwordHash)) || user === undefined) {
-      this.#failuresOfName.failed(name);
-      this.#failuresOfAddress.failed(from);
-      throw unauthenticated('the name or the password is wrong');
-    }
-    // Not of the address: else a guesser with an account would begin anew by it.
-    this.#failuresOfName.succeeded(name);
-    return user;
+    if (waitMs === 0) return;
+    const seconds = Math.ceil(waitMs / 1_000);
+    throw new ShoalError(
+      'resource-exhausted',
+      `too many wrong passwords: try again in ${seconds} s`,
+    );
   }
 
   #begin(user: User, signal?: AbortSignal): Promise<NewCredential> {

@@ -294,6 +294,26 @@ test('guessing gets slower, for one name and for one address, and begins anew af
   t.true(isShoalError(address, 'resource-exhausted'));
 });
 
+test('the lockout holds for concurrent attempts, and concurrent correct passwords succeed', async (t) => {
+  const the = await setUp();
+  await the.add('ann', {}, 'correct horse');
+  const codes = (count: number, password: string) =>
+    Promise.all(
+      Array.from({ length: count }, (_, i) =>
+        the.byPassword('ann', password, `10.0.0.${i}`).then(
+          () => 'done',
+          (error: unknown) => (isShoalError(error) ? error.code : 'internal'),
+        ),
+      ),
+    );
+  const compared = async () =>
+    (await codes(30, 'wrong')).filter((code) => code !== 'resource-exhausted');
+  t.deepEqual(await codes(10, 'correct horse'), Array(10).fill('done'));
+  t.deepEqual(await compared(), Array(5).fill('unauthenticated'));
+  await the.clock.advance(1_000);
+  t.deepEqual(await compared(), ['unauthenticated']);
+});
+
 test('a link signs in once, also when two use it at a time', async (t) => {
   const the = await setUp();
   await the.add('ann');
