@@ -400,7 +400,7 @@ async function main(): Promise<void> {
     socketPath: flags.socket,
     keptSocket,
     tcpHosts: flags.tcpHosts,
-    identify: identifyBy(people, () => container.resolve(NODE_STORE).hostUsers),
+    identify: identifyBy(people, () => container.resolve(NODE_STORE).hostUsers, systemClock),
     http2: new BuildkitDoor({
       deps,
       tool: new FileTool(FILE_TOOL),

@@ -1,7 +1,9 @@
 import type { Authenticator } from '../../shared/access/authenticator.ts';
 import { bearerIn } from '../../shared/access/browser.ts';
-import type { Caller } from '../../shared/access/caller.ts';
+import type { Clock } from '../../shared/clock.ts';
+import { ShoalError } from '../../shared/errors.ts';
 import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Identify } from '../engine/clients.ts';
 import { callerWithCertificate } from './certificates.ts';
 
 /**
@@ -11,12 +13,12 @@ import { callerWithCertificate } from './certificates.ts';
 export function identifyBy(
   authenticator: Pick<Authenticator, 'identify'>,
   hostUsers: () => HostUsers | undefined,
-) {
-  return (
-    client: Readonly<{ certificateName: string; address: string }>,
-    authorization: string | undefined,
-  ): Caller | Promise<Caller> => {
-    const { certificateName, address } = client;
+  clock: Pick<Clock, 'now'>,
+): Identify {
+  return ({ certificateName, address, expiresAtMs }, authorization) => {
+    if (expiresAtMs !== undefined && expiresAtMs < clock.now()) {
+      throw new ShoalError('unauthenticated', 'the client certificate has expired: use a new one');
+    }
     const users = hostUsers();
     const secret = bearerIn(authorization);
     if (secret !== undefined && (users?.users.length ?? 0) > 0) {

@@ -13,6 +13,7 @@ import { PAGE_HEADERS } from '../../shared/dashboard/headers.ts';
 import type { PageFile } from '../../shared/dashboard/page-file.ts';
 import { routeOf } from '../../shared/dashboard/route.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
+import { revalidate } from '../access/revalidate.ts';
 import { type Dispatch, engineDispatch, type RawRequest } from '../engine/dispatch.ts';
 import { type Call, errorAnswer, HttpError, json, type Reply } from '../engine/http.ts';
 
@@ -89,6 +90,11 @@ async function answer(
       return { reply: await file(deps, route.name, request) };
     case 'api': {
       const caller = await callerOf(deps, request);
+      const { signal, disconnect } = request;
+      if (disconnect !== undefined) {
+        const identify = () => callerOf(deps, request);
+        revalidate(deps.clock, { caller, identify, signal, disconnect });
+      }
       const passed = PASSED_HEADERS.map((name) => [name, headers[name]] as const);
       return deps.api({
         ...request,

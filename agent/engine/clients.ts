@@ -5,6 +5,8 @@ export type Client = Readonly<{
   /** Common name of its certificate; empty when that has none. */
   certificateName: string;
   address: string;
+  /** When the certificate expires. TLS checks that only during the handshake. */
+  expiresAtMs?: number;
 }>;
 
 /**

@@ -20,6 +20,8 @@ export type RawRequest = Readonly<{
   signal: AbortSignal;
   /** Told how many more bytes of the body are kept until it is whole. */
   hold: (bytes: number) => void;
+  /** Closes the client's connection. Absent for requests that have none of their own. */
+  disconnect?: () => void;
 }>;
 
 /** Answers a request; never throws. `error` is what led to an answer of 500 and above. */

@@ -1,6 +1,6 @@
 import type { Caller as User } from '../../shared/access/caller.ts';
 import { CLAIM_KEY, parseClaim } from '../../shared/access/claim.ts';
-import type { Clock } from '../../shared/clock.ts';
+import type { Clock, Timer } from '../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { Caller } from '../../shared/rpc/caller.ts';
@@ -36,7 +36,7 @@ export type GuardDeps = Readonly<{
   store: Pick<WatchableStore, 'get' | 'byName' | 'count' | 'cluster' | 'onCommit'>;
   consensus: Pick<Consensus, 'readBarrier'>;
   clusterId: string;
-  clock: Pick<Clock, 'now'>;
+  clock: Pick<Clock, 'now' | 'after'>;
 }>;
 
 /** A stream that was let begin. */
@@ -112,7 +112,13 @@ export class Guard {
     if (user.way !== 'socket') {
       const stream = { claim: origin.metadata(CLAIM_KEY) ?? '', user, revoked };
       this.#ofUsers.add(stream);
-      return { signal, release: () => void this.#ofUsers.delete(stream) };
+      this.#checkUser(stream); // The user may have changed since the call was admitted.
+      const cancel = this.#closeAtExpiry(stream);
+      const release = () => {
+        cancel();
+        this.#ofUsers.delete(stream);
+      };
+      return { signal, release };
     }
     if (caller === undefined || caller.local) return { signal, release: () => undefined };
     const stream: OpenStream = { path, caller, revoked };
@@ -124,6 +130,22 @@ export class Guard {
       if (streams.size === 0) this.#open.delete(caller.nodeId);
     };
     return { signal, release };
+  }
+
+  /** The expiry of a token or session changes nothing in the store, so it needs a timer. Returns a function that cancels it. */
+  #closeAtExpiry(stream: UserStream): () => void {
+    const { store, clock } = this.#deps;
+    const expiresAtMs = store.get('credential', stream.user.credentialId)?.expiresAtMs ?? 0;
+    let timer: Timer | undefined;
+    const wait = () => {
+      if (expiresAtMs === 0 || stream.revoked.signal.aborted) return;
+      timer = clock.after(Math.min(expiresAtMs - clock.now(), EXPIRY_CHECK_MS), () => {
+        this.#checkUser(stream);
+        wait();
+      });
+    };
+    wait();
+    return () => timer?.cancel();
   }
 
   #committed({ changes }: ChangeBatch): void {
@@ -165,6 +187,9 @@ export class Guard {
       : undefined;
   }
 }
+
+/** Longest timer for an expiry. The wall clock can step, and timers overflow after 24 days. */
+const EXPIRY_CHECK_MS = 60_000;
 
 const USER_TABLES: ReadonlySet<string> = new Set(['user', 'credential']);
 

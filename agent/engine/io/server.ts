@@ -9,6 +9,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { drained } from '../../../shared/io/drained.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Log } from '../../../shared/log.ts';
+import { revalidate } from '../../access/revalidate.ts';
 import type { Client, Identify } from '../clients.ts';
 import type { Dispatch, RawRequest } from '../dispatch.ts';
 import { HeldMemory } from '../held-memory.ts';
@@ -192,8 +193,12 @@ export class EngineServer {
           paced.emit('close'); // so that the HTTP server lets go of it
           const caller = this.#callerOf(paced, undefined);
           const accept = (by: Caller) => {
-            if (this.#isFull() || !usesHosts(by)) raw.destroy();
-            else http2.accept(undefined, {}, raw);
+            if (this.#isFull() || !usesHosts(by)) {
+              raw.destroy();
+              return;
+            }
+            this.#revalidate(by, paced, undefined, raw);
+            http2.accept(undefined, {}, raw);
           };
           if (caller instanceof Promise) caller.then(accept, () => raw.destroy());
           else accept(caller);
@@ -229,6 +234,25 @@ export class EngineServer {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Destroys `socket` when the caller loses access, until `signal` aborts or, without a signal, the socket closes. */
+  #revalidate(
+    caller: Caller,
+    connection: PacedConnection,
+    authorization: string | undefined,
+    socket: NodeDuplex,
+    signal?: AbortSignal,
+  ): void {
+    if (caller.way === 'socket' || socket.destroyed) return;
+    const closed = new AbortController();
+    if (signal === undefined) socket.once('close', () => closed.abort(CLIENT_GONE));
+    revalidate(this.#options.clock ?? systemClock, {
+      caller,
+      identify: () => this.#callerOf(connection, authorization),
+      signal: signal ?? closed.signal,
+      disconnect: () => socket.destroy(),
+    });
   }
 
   /** It came when there was no room, and there still is none. */
@@ -281,6 +305,7 @@ export class EngineServer {
     const holding = this.#held.hold(0, () => connection.destroy());
     try {
       const caller = await this.#callerOf(connection, request.headers.authorization);
+      this.#revalidate(caller, connection, request.headers.authorization, connection, signal);
       const clock = this.#options.clock ?? systemClock;
       const isJson = request.headers['content-type']?.startsWith('application/json') === true;
       const moving = () => movingBody(body(), isJson ? JSON_PACE : STREAM_PACE, clock);
@@ -350,6 +375,7 @@ export class EngineServer {
     if (request.method !== 'POST' || http2?.serves(path) !== true) return false;
     if (!usesHosts(caller)) return false;
     const socket = this.#release(pacedConnection(request));
+    this.#revalidate(caller, pacedConnection(request), request.headers.authorization, socket);
     if (head.length > 0) socket.unshift(head);
     const accept = () => {
       socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n');
@@ -481,6 +507,7 @@ function rawRequest(
   signal: AbortSignal,
   hold: (bytes: number) => void,
 ): RawRequest {
+  const { socket } = request;
   const headers: Record<string, string | undefined> = {};
   for (const [name, value] of Object.entries(request.headers)) {
     headers[name] = Array.isArray(value) ? value[0] : value;
@@ -493,6 +520,7 @@ function rawRequest(
     body,
     signal,
     hold,
+    disconnect: () => socket.destroy(),
   };
 }
 

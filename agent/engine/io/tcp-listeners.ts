@@ -50,10 +50,12 @@ export async function checkTcpHosts(hosts: readonly TcpHost[], log: Log): Promis
 /** Undefined without TLS: on sockets of this host, and on loopback. */
 export function clientOf(socket: Socket): Client | undefined {
   if (!(socket instanceof TLSSocket)) return undefined;
-  const name: unknown = socket.getPeerCertificate().subject?.CN;
+  const { subject, valid_to: validTo } = socket.getPeerCertificate();
+  const name: unknown = subject?.CN;
   return {
     certificateName: typeof name === 'string' ? name : '',
     address: socket.remoteAddress ?? '',
+    ...(validTo && { expiresAtMs: Date.parse(validTo) }),
   };
 }
 

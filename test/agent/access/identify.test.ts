@@ -18,7 +18,7 @@ function callerOf(users: HostUsers | undefined, certificateName: string, authori
     return byToken;
   };
   const client = { certificateName, address: '10.0.0.7' };
-  const caller = identifyBy({ identify }, () => users)(client, authorization);
+  const caller = identifyBy({ identify }, () => users, { now: () => 0 })(client, authorization);
   return { caller, asked };
 }
 
@@ -48,4 +48,12 @@ test('a token counts before the certificate', async (t) => {
   const { caller, asked } = callerOf(USERS, 'ann', 'Bearer secret');
   t.is(await caller, byToken);
   t.deepEqual(asked, [{ kind: 'token', secret: 'secret' }]);
+});
+
+test('a certificate that expires during a connection is rejected', (t) => {
+  const client = { certificateName: 'ann', address: '10.0.0.7', expiresAtMs: 1_000 };
+  const at = (nowMs: number) =>
+    identifyBy({ identify: async () => byToken }, () => USERS, { now: () => nowMs })(client, '');
+  t.like(at(1_000), { name: 'ann' });
+  t.throws(() => at(1_001), { code: 'unauthenticated' });
 });

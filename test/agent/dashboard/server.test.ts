@@ -94,6 +94,18 @@ test('a session makes calls with the rights of its person, until it is ended', a
   t.is((await ask(dashboard, 'GET', 'api/services', { headers: viewer })).status, 401);
 });
 
+test.serial('an open stream is closed when its session ends', async (t) => {
+  const { dashboard } = t.context;
+  const headers = { cookie: await cookieOf(dashboard, 'vera') };
+  const options = { headers, ca: SERVER_ROOT.certificatePem, agent: false };
+  const sent = request(new URL('api/events', dashboard.url), options).end();
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  t.is(response.statusCode, 200);
+  const closed = t.throwsAsync(response.toArray(), { code: 'ECONNRESET' });
+  await ask(dashboard, 'POST', 'sign-out', { headers });
+  await closed;
+});
+
 test('requests from other pages are refused, also to sign in', async (t) => {
   const { dashboard } = t.context;
   const cookie = await cookieOf(dashboard, 'ann');

@@ -9,12 +9,14 @@ import {
 } from '../../../manager/rpc/authorisation.ts';
 import { FORWARDED_BY, FORWARDED_FOR, Guard } from '../../../manager/rpc/guard.ts';
 import { createAction } from '../../../manager/store/tables.ts';
+import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { claimOf } from '../../../shared/access/claim.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { AccessService } from '../../../shared/gen/shoal/v1/access.ts';
 import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts';
 import { ControlService } from '../../../shared/gen/shoal/v1/control.ts';
 import { DispatcherService } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import { Credential, type Node, NodeRole, User } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PeerService } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Caller } from '../../../shared/rpc/caller.ts';
 import { clusterFixture, nodeFixture } from '../../support/objects.ts';
@@ -172,6 +174,27 @@ async function guardWith(nodes: readonly Node[]) {
     });
   return { ...fixture, admit };
 }
+
+test('a stream is closed when its token expires', async (t) => {
+  const { store, writer, clock, consensus } = await storeFixture({});
+  const user = User.fromPartial({ id: 'u', spec: { name: 'vic', role: 'viewer' } });
+  const expiresAtMs = clock.now() + 90_000;
+  const token = Credential.fromPartial({ id: 't', userId: 'u', kind: 'token', expiresAtMs });
+  await writer.write([createAction('user', user), createAction('credential', token)]);
+  const guard = new Guard({ store, consensus, clock, clusterId: 'c' });
+  const claim = claimOf({ ...SOCKET_CALLER, name: 'vic', way: 'token', credentialId: 't' });
+  const origin = {
+    caller: callerOf('local')[0],
+    metadata: (key: string) => claim?.[key],
+    signal: new AbortController().signal,
+  };
+  const path = '/shoal.v1.Control/Watch';
+  const { signal } = guard.follow(path, origin, (await guard.admit(path, origin)).user);
+  await clock.advance(89_999);
+  t.false(signal.aborted);
+  await clock.advance(1);
+  t.true(isShoalError(signal.reason, 'unauthenticated'));
+});
 
 test('a node that was removed is refused, after the replica was made sure of', async (t) => {
   const { admit, consensus } = await guardWith([]);
