@@ -41,6 +41,7 @@ import { ContainerNames } from './network/bridge/container-names.ts';
 import { LinuxHostNetworks } from './network/bridge/io/linux-host-networks.ts';
 import { ClusterLinks } from './network/guests/cluster-links.ts';
 import { ContainerNetworks } from './network/guests/container-networks.ts';
+import { HostForwarding } from './network/io/forwarding.ts';
 import { SocketPortHolder } from './network/io/host-ports.ts';
 import { RuleWatch } from './network/io/rule-watch.ts';
 import { hostInterfaces } from './node/io/description.ts';
@@ -363,6 +364,7 @@ container.register(HOST_NETWORKS, {
       random: systemRandom,
       log: c.resolve(LOG).with({ part: 'networks of this host' }),
       settings: c.resolve(FLAGS).networks,
+      forwarding: new HostForwarding(c.resolve(FLAGS).forwarding, c.resolve(FLAGS).runDir),
       ports: c.resolve(HOST_PORTS),
       rules: c.resolve(RULE_WATCH),
       definitionFile: join(c.resolve(FLAGS).stateDir, 'networks.json'),

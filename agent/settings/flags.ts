@@ -12,6 +12,7 @@ import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ProxySettings } from '../image/proxy.ts';
 import { type NetworkSettings, NO_NETWORK_SETTINGS } from '../network/bridge/definitions.ts';
+import type { ForwardingSettings } from '../network/forwarding.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../task/task-defaults.ts';
 import type { ImagePolicy } from '../trust/policy.ts';
 import { type HostConfig, NO_HOST_CONFIG } from './host-config.ts';
@@ -59,6 +60,7 @@ export type AgentFlags = Readonly<{
   taskDefaults: TaskDefaults;
   /** Of containers without a service. */
   networks: NetworkSettings;
+  forwarding: ForwardingSettings;
   /** Of `host-gateway`; empty: where other nodes reach this one. */
   hostGateway: string;
   labels: Readonly<Record<string, string>>;
@@ -127,6 +129,8 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
   const level = text('log-level', settings.logLevel ?? 'info');
   const logLevel = LEVELS.find((known) => known === level);
   if (logLevel === undefined) throw bad('log-level', level, LEVELS.join(', '));
+  const ipForward = text('ip-forward', String(settings.ipForward ?? true));
+  if (!['true', 'false'].includes(ipForward)) throw bad('ip-forward', ipForward, 'true or false');
   const runDir = path('run-dir', settings.runDir ?? '/run/shoal');
   const cgroupParent = path('cgroup-parent', '');
   if (cgroupParent === '/') throw bad('cgroup-parent', cgroupParent, 'a group below the root');
@@ -177,7 +181,15 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
     taskDefaults: settings.taskDefaults
       ? { ...NO_TASK_DEFAULTS, ...settings.taskDefaults }
       : NO_TASK_DEFAULTS,
-    networks: { ...NO_NETWORK_SETTINGS, ...settings.networks },
+    networks: {
+      ...NO_NETWORK_SETTINGS,
+      ...settings.networks,
+      ...(raw['allow-direct-routing'] === true && { allowDirectRouting: true }),
+    },
+    forwarding: {
+      enable: ipForward === 'true',
+      noDrop: raw['ip-forward-no-drop'] === true || settings.ipForwardNoDrop === true,
+    },
     hostGateway: settings.hostGateway ?? '',
     labels: Object.fromEntries(
       list('label', settings.labels).map((entry) => {

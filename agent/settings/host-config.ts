@@ -33,6 +33,8 @@ export type HostSettings = Readonly<{
   genericResources: readonly GenericResource[];
   taskDefaults: Partial<TaskDefaults>;
   networks: Partial<NetworkSettings>;
+  ipForward: boolean;
+  ipForwardNoDrop: boolean;
   hostGateway: string;
   logLevel: string;
   metricsAddress: string;
@@ -127,6 +129,9 @@ const COMMON: Readonly<Record<string, Reader>> = {
   'ip-masq': (value) =>
     bridgeOption('com.docker.network.bridge.enable_ip_masquerade', yesOrNo(value)),
   ip: (value) => bridgeOption('com.docker.network.bridge.host_binding_ipv4', address(text(value))),
+  'ip-forward': (value) => ({ ipForward: yesOrNo(value) }),
+  'ip-forward-no-drop': (value) => ({ ipForwardNoDrop: yesOrNo(value) }),
+  'allow-direct-routing': (value) => ({ networks: { allowDirectRouting: yesOrNo(value) } }),
   'default-network-opts': (value, ignore) => {
     const { bridge = {}, ...others } = mapOf(value, (options) => mapOf(options, text));
     for (const driver of Object.keys(others)) ignore(driver);

@@ -54,6 +54,7 @@ function flagValue(
     if (typeof value === 'boolean') return value;
     throw fail('expected true or false');
   }
+  if (key === 'ip-forward' && typeof value === 'boolean') return String(value);
   const isText = (each: unknown) => typeof each === 'string' || typeof each === 'number';
   if (isText(value)) return multiple ? [String(value)] : String(value);
   if (multiple && Array.isArray(value) && value.every(isText)) return value.map(String);

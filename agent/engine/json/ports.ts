@@ -16,7 +16,7 @@ export function portsJson({ ports = [] }: ContainerConfig, exposed: readonly str
     ...ports.map(({ target, published: port, protocol, hostAddress }) => ({
       IP: hostAddress || ANY_ADDRESS,
       PrivatePort: target,
-      PublicPort: port,
+      ...(port !== 0 && { PublicPort: port }),
       Type: protocol,
     })),
     ...exposed
@@ -39,7 +39,7 @@ export function portMapJson(
     exposed.map((port) => [withProtocol(port), null]),
   );
   for (const port of ports) {
-    const bound = { HostIp: port.hostAddress || ip, HostPort: String(port.published) };
+    const bound = { HostIp: port.hostAddress || ip, HostPort: String(port.published || '') };
     map[keyOf(port)] = [...(map[keyOf(port)] ?? []), bound];
   }
   return map;

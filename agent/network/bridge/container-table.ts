@@ -120,7 +120,12 @@ export class ContainerTable {
       return address === undefined ? undefined : withoutPrefix(address);
     };
     const taken = this.all.flatMap(({ ports }) => ports);
-    const rules = { taken, known, defaultAddresses, relayTo };
+    const isRouted = (address: string) => {
+      const family = address.includes(':') ? 6 : 4;
+      const network = publishedPlace(places, family)?.network;
+      return network !== undefined && bridgeOptions(network).gatewayModes[family] === 'routed';
+    };
+    const rules = { taken, known, defaultAddresses, relayTo, isRouted };
     try {
       const { ports, held } = await holdPorts(this.#ports, attachment.ports, rules);
       container.ports = ports;

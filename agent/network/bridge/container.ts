@@ -197,11 +197,10 @@ export function linkPlan(containerId: string, { network, endpoint }: Place): Lin
 export function portFacts({ places, ports }: Attached): PortFacts[] {
   return ports.flatMap((port) => {
     const family = port.hostAddress.includes(':') ? 6 : 4;
-    const endpoint = publishedPlace(places, family)?.endpoint;
-    if (endpoint === undefined) return [];
-    return [
-      { ...port, address: withoutPrefix(family === 4 ? endpoint.address : endpoint.address6) },
-    ];
+    const place = publishedPlace(places, family);
+    if (place === undefined) return [];
+    const address = withoutPrefix(family === 4 ? place.endpoint.address : place.endpoint.address6);
+    return [{ ...port, address, bridge: bridgePlan(place.network).name }];
   });
 }
 

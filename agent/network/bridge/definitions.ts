@@ -35,6 +35,8 @@ export type NetworkSettings = Readonly<{
   defaultOptions: Readonly<Record<string, string>>;
   /** Subnets for networks that name none. */
   pools: readonly PoolRange[];
+  /** Whether other machines can reach published ports at the container's own address. */
+  allowDirectRouting: boolean;
 }>;
 
 export const NO_NETWORK_SETTINGS: NetworkSettings = {
@@ -44,6 +46,7 @@ export const NO_NETWORK_SETTINGS: NetworkSettings = {
   bridgeOptions: {},
   defaultOptions: {},
   pools: DEFAULT_POOLS,
+  allowDirectRouting: false,
 };
 
 /** Docker's three. `address` is the host's on the network `bridge`, with its length; empty: not chosen yet. */
@@ -209,6 +212,14 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
   if (spec.configOnly) return { ...spec, id, createdAtMs: nowMs };
   if (isOnParent(spec)) parentOptions(spec);
   const bridgeName = spec.driver === 'bridge' ? bridgeOptions(spec).bridgeName : '';
+  if (spec.driver === 'bridge' && !spec.internal) {
+    if (Object.values(bridgeOptions(spec).gatewayModes).includes('isolated')) {
+      throw new ShoalError(
+        'invalid-argument',
+        "gateway mode 'isolated' can only be used for an internal network",
+      );
+    }
+  }
   const rival = networks.find(
     (network) =>
       bridgeName && !network.configOnly && bridgeOptions(network).bridgeName === bridgeName,

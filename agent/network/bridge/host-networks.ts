@@ -80,9 +80,10 @@ export class HostNetworkController implements HostNetworks {
 
   constructor(deps: HostNetworksDeps) {
     this.#deps = deps;
-    this.#networks = new NetworkTable(deps.store, deps.settings ?? NO_NETWORK_SETTINGS);
+    const { settings = NO_NETWORK_SETTINGS } = deps;
+    this.#networks = new NetworkTable(deps.store, settings);
     this.#containers = new ContainerTable(deps);
-    this.#wirer = new BridgeWirer(deps.kernel, deps.log);
+    this.#wirer = new BridgeWirer(deps.kernel, deps.log, settings.allowDirectRouting);
   }
 
   get warnings(): readonly string[] {
@@ -318,7 +319,7 @@ export class HostNetworkController implements HostNetworks {
 
   /** Another program has changed packet filters of this host: the next look does not wait. */
   rulesChanged(change: RuleChange): void {
-    if (this.#verify === undefined) return; // no containers
+    if (this.#closed || this.#wirer.isIdle) return;
     if (change === 'lost') void this.#look();
     else void this.#turns.run(() => this.#wirer.passForeign());
   }

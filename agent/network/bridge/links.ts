@@ -95,6 +95,12 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
     if (addresses.includes(address) || address.startsWith('fe80:')) continue;
     lines.push(`addr del ${address} dev ${name}`);
   }
+  // Without a link-local address the kernel sends no neighbor solicitations for the packets that it forwards.
+  const isOwn = found === undefined || found.networkId === networkId;
+  const hasLinkLocal = left.some((address) => address.startsWith('fe80:'));
+  if (isOwn && !hasLinkLocal && addresses.some((address) => address.includes(':'))) {
+    lines.push(`addr replace ${linkLocalOf(gatewayMac(networkId, 'host'))} nodad dev ${name}`);
+  }
   if (!found?.up) lines.push(`link set ${name} up`);
   for (const address of found?.up ? addresses : []) {
     const cidr = parseCidr(address);

@@ -9,6 +9,10 @@ const MIN_MTU = { ipv4: 68, ipv6: 1280 };
 const PREFIX = 'com.docker.network.bridge.';
 const IFACE_PREFIX_OPTION = 'com.docker.network.container_iface_prefix';
 
+const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
+/** How other machines reach the containers of a bridge network. See docs/firewalls.md. */
+export type GatewayMode = (typeof GATEWAY_MODES)[number];
+
 /** What the options of a bridge network ask for. */
 export type BridgeOptions = Readonly<{
   /** Of the bridge; empty: one is made up. */
@@ -21,6 +25,9 @@ export type BridgeOptions = Readonly<{
   hostAddress: string;
   mtu: number;
   interfacePrefix: string;
+  gatewayModes: Readonly<Record<4 | 6, GatewayMode>>;
+  /** Host interfaces from which published ports can be reached at the container's own address. */
+  trustedInterfaces: readonly string[];
 }>;
 
 /** `--opt` of a bridge network. Throws ShoalError `invalid-argument` for values that mean nothing. */
@@ -51,7 +58,22 @@ export function bridgeOptions({
   if (!Number.isInteger(mtu) || mtu < least || mtu > 65_535) {
     throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number from ${least} on`);
   }
+  const gatewayMode = (family: 4 | 6) => {
+    const name = `${PREFIX}gateway_mode_ipv${family}`;
+    const value = options[name] ?? 'nat';
+    const mode = GATEWAY_MODES.find((known) => known === value);
+    if (mode === undefined) throw invalid(name, value, `use ${GATEWAY_MODES.join(', ')}`);
+    return mode;
+  };
+  const trusted = options[`${PREFIX}trusted_host_interfaces`] ?? '';
+  const trustedInterfaces = trusted.split(':').filter((name) => name !== '');
+  if (!trustedInterfaces.every((name) => /^[\w.-]{1,15}$/.test(name))) {
+    const hint = 'use interface names that are separated by colons';
+    throw invalid(`${PREFIX}trusted_host_interfaces`, trusted, hint);
+  }
   return {
+    gatewayModes: { 4: gatewayMode(4), 6: gatewayMode(6) },
+    trustedInterfaces,
     bridgeName,
     areConnected: yesOrNo('enable_icc'),
     masquerade: yesOrNo('enable_ip_masquerade'),
@@ -119,7 +141,15 @@ const KNOWN_BY_PARENT = {
   ipvlan: new Set(['parent', 'ipvlan_mode', 'ipvlan_flag', MTU_OPTION]),
 };
 const KNOWN = new Set([
-  ...['name', 'enable_icc', 'enable_ip_masquerade', 'host_binding_ipv4'].map((key) => PREFIX + key),
+  ...[
+    'name',
+    'enable_icc',
+    'enable_ip_masquerade',
+    'host_binding_ipv4',
+    'gateway_mode_ipv4',
+    'gateway_mode_ipv6',
+    'trusted_host_interfaces',
+  ].map((key) => PREFIX + key),
   IFACE_PREFIX_OPTION,
   MTU_OPTION,
 ]);

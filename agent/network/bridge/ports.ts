@@ -18,20 +18,29 @@ export type PortRules = Readonly<{
   defaultAddresses: readonly string[];
   /** The container's own address now, for connections that the kernel cannot translate. */
   relayTo: () => string | undefined;
+  /** Reports whether the container's network is routed for the family of a host address. No host port is held then. */
+  isRouted?: (address: string) => boolean;
 }>;
 
 /** Holds the host's ports for a container, all or none. Throws ShoalError `resource-exhausted` in Docker's words. */
 export async function holdPorts(
   holder: PortHolder,
   requests: readonly PublishRequest[],
-  { taken, known, defaultAddresses, relayTo }: PortRules,
+  { taken, known, defaultAddresses, relayTo, isRouted = () => false }: PortRules,
 ): Promise<HeldPorts> {
   const ports: PublishedPort[] = [];
   const held: HeldPort[] = [];
   const left = [...known];
   try {
     for (const request of requests) {
-      const addresses = request.hostAddress === '' ? defaultAddresses : [request.hostAddress];
+      const requested = request.hostAddress === '' ? defaultAddresses : [request.hostAddress];
+      for (const address of requested.filter(isRouted)) {
+        const { protocol, target } = request;
+        const hostAddress = address.includes(':') ? '::' : '0.0.0.0';
+        ports.push({ protocol, target, hostAddress, published: 0 });
+      }
+      const addresses = requested.filter((address) => !isRouted(address));
+      if (addresses.length === 0) continue;
       const relay = () => {
         const host = relayTo();
         return host === undefined ? undefined : { host, port: request.target };

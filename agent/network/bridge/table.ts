@@ -4,7 +4,25 @@ import { BRIDGE_TABLE, CONTAINER_NAMESERVER } from '../names.ts';
 import type { TableState } from '../state.ts';
 import { shape } from '../tables.ts';
 import { NAMESERVER_ADDRESS, NAMESERVER_PORT } from './names.ts';
+import type { GatewayMode } from './options.ts';
 import type { PublishedPort } from './types.ts';
+
+/** Sets that exist for both address families have the suffix 6 for IPv6. */
+const FAMILIES = [
+  { version: 4, suffix: '', ip: 'ip', icmp: 'icmp' },
+  { version: 6, suffix: '6', ip: 'ip6', icmp: 'ipv6-icmp' },
+] as const;
+
+/** Builds rules for each address family. `exposed` matches packets for a published port at the container's own address. */
+function perFamily(
+  rules: (parts: Readonly<{ suffix: string; icmp: string; exposed: string }>) => string[],
+): string[] {
+  return FAMILIES.flatMap(({ version, suffix, ip, icmp }) =>
+    rules({ suffix, icmp, exposed: `${ip} daddr . meta l4proto . th dport @exposed${suffix}` }).map(
+      (rule) => `meta nfproto ipv${version} ${rule}`,
+    ),
+  );
+}
 
 /**
  * The rules for all bridges of this host, whose facts are in its sets. A network is reached from outside by published
@@ -25,6 +43,15 @@ export const BRIDGE_SHAPE = shape(
     'set subnets6 { type ipv6_addr; flags interval; }',
     'set egress { type ipv4_addr; flags interval; }',
     'set egress6 { type ipv6_addr; flags interval; }',
+    // Direct routing: bridges that allow it from all interfaces, and pairs of a trusted interface and a bridge.
+    'set direct { type ifname; }',
+    'set trusted { type ifname . ifname; }',
+    ...FAMILIES.flatMap(({ version, suffix }) => [
+      `set exposed${suffix} { type ipv${version}_addr . inet_proto . inet_service; }`,
+      `set routed${suffix} { type ifname; }`,
+      `set unprotected${suffix} { type ifname; }`,
+      `set isolated${suffix} { type ifname; }`,
+    ]),
   ],
   [
     {
@@ -70,12 +97,25 @@ export const BRIDGE_SHAPE = shape(
       name: 'transit',
       hook: 'type filter hook forward priority 0',
       rules: [
+        // The host's own connections are not forwarded, so this is another machine that sends to 127.0.0.1 through the host.
+        // loopback0 is the Windows side of WSL 2 with mirrored networking.
+        'oifname @bridges iifname != "loopback0" ct direction original ct original ip daddr 127.0.0.0/8 drop',
         'ct state established,related accept',
         // Also what stays on one bridge, where the kernel shows it to filters.
         'iifname . oifname @loops accept',
         'iifname @internal drop',
         'oifname @internal drop',
         'oifname @bridges ct status dnat accept',
+        ...perFamily(({ suffix, icmp, exposed }) => [
+          `oifname @routed${suffix} meta l4proto ${icmp} accept`,
+          `oifname @routed${suffix} ${exposed} accept`,
+        ]),
+        'iifname @bridges oifname @bridges drop',
+        ...perFamily(({ suffix, exposed }) => [
+          `oifname @unprotected${suffix} accept`,
+          `oifname @direct ${exposed} accept`,
+          `iifname . oifname @trusted ${exposed} accept`,
+        ]),
         'oifname @bridges drop',
       ],
     },
@@ -84,6 +124,8 @@ export const BRIDGE_SHAPE = shape(
       hook: 'type filter hook input priority 0',
       rules: [
         'iifname @bridges ct direction original ip daddr 127.0.0.0/8 drop',
+        `iifname @isolated ip daddr != ${NAMESERVER_ADDRESS} drop`,
+        'iifname @isolated6 meta nfproto ipv6 drop',
         `iifname != @bridges iifname != "lo" ip daddr ${NAMESERVER_ADDRESS} drop`,
       ],
     },
@@ -98,10 +140,13 @@ export type BridgeFacts = Readonly<{
   subnets: readonly string[];
   /** Its packets leave with the host's address. */
   masquerade: boolean;
+  gatewayModes: Readonly<Record<4 | 6, GatewayMode>>;
+  trustedInterfaces: readonly string[];
+  allowDirectRouting: boolean;
 }>;
 
 /** `address` is the container's, of the family of `hostAddress`. */
-export type PortFacts = PublishedPort & Readonly<{ address: string }>;
+export type PortFacts = PublishedPort & Readonly<{ address: string; bridge: string }>;
 
 export const ALL_ADDRESSES = ['0.0.0.0', '::'];
 
@@ -111,12 +156,12 @@ export function bridgeTable(
 ): TableState {
   const published = new Map(PORT_MAPS.map((name) => [name, new Map<string, string>()]));
   for (const { protocol, published: port, target, hostAddress, address } of ports) {
+    if (port === 0) continue;
     const key = `${protocol} . ${port}`;
     const isAny = ALL_ADDRESSES.includes(hostAddress);
     const map = `${isAny ? 'any' : 'one'}${isIpv6(address) ? '6' : ''}`;
     published.get(map)?.set(isAny ? key : `${hostAddress} . ${key}`, `${address} . ${target}`);
   }
-  const names = (wanted: readonly BridgeFacts[]) => new Map(wanted.map(({ name }) => [name, '']));
   const subnets = (wanted: readonly BridgeFacts[], six: boolean) =>
     new Map(
       wanted
@@ -124,7 +169,8 @@ export function bridgeTable(
         .filter((subnet) => isIpv6(subnet) === six)
         .map((subnet) => [subnet, '']),
     );
-  const masqueraded = bridges.filter(({ masquerade }) => masquerade);
+  const masqueraded = (version: 4 | 6) =>
+    bridges.filter((bridge) => bridge.masquerade && bridge.gatewayModes[version] !== 'routed');
   return {
     fingerprint: BRIDGE_SHAPE.fingerprint,
     sets: new Map([
@@ -134,11 +180,56 @@ export function bridgeTable(
       ['internal', names(bridges.filter(({ internal }) => internal))],
       ['subnets', subnets(bridges, false)],
       ['subnets6', subnets(bridges, true)],
-      ['egress', subnets(masqueraded, false)],
-      ['egress6', subnets(masqueraded, true)],
+      ['egress', subnets(masqueraded(4), false)],
+      ['egress6', subnets(masqueraded(6), true)],
+      ...directRoutingSets(bridges, ports),
     ]),
     slots: new Map(),
   };
+}
+
+function directRoutingSets(
+  bridges: readonly BridgeFacts[],
+  ports: readonly PortFacts[],
+): [string, Map<string, string>][] {
+  const trusted = bridges.flatMap(({ name, trustedInterfaces }) =>
+    trustedInterfaces.map((link) => `${link} . ${name}`),
+  );
+  return [
+    ['direct', names(bridges.filter(({ allowDirectRouting }) => allowDirectRouting))],
+    ['trusted', setOf(trusted)],
+    ...FAMILIES.flatMap(({ version, suffix }): [string, Map<string, string>][] => {
+      const inMode = (mode: GatewayMode) =>
+        names(bridges.filter(({ gatewayModes }) => gatewayModes[version] === mode));
+      const routable = names(
+        bridges.filter(
+          ({ allowDirectRouting, trustedInterfaces, gatewayModes }) =>
+            allowDirectRouting ||
+            trustedInterfaces.length > 0 ||
+            gatewayModes[version] === 'routed',
+        ),
+      );
+      const exposed = ports
+        .filter(
+          ({ address, bridge }) => routable.has(bridge) && isIpv6(address) === (version === 6),
+        )
+        .map(({ address, protocol, target }) => `${address} . ${protocol} . ${target}`);
+      return [
+        [`exposed${suffix}`, setOf(exposed)],
+        [`routed${suffix}`, inMode('routed')],
+        [`unprotected${suffix}`, inMode('nat-unprotected')],
+        [`isolated${suffix}`, inMode('isolated')],
+      ];
+    }),
+  ];
+}
+
+function names(bridges: readonly BridgeFacts[]): Map<string, string> {
+  return setOf(bridges.map(({ name }) => name));
+}
+
+function setOf(elements: readonly string[]): Map<string, string> {
+  return new Map(elements.map((element) => [element, '']));
 }
 
 const PORT_MAPS = ['any', 'any6', 'one', 'one6'];

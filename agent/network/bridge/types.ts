@@ -80,6 +80,7 @@ export type PublishedPort = Readonly<{
   target: number;
   /** 0.0.0.0 and :: for all. */
   hostAddress: string;
+  /** 0 on a routed network, where the port is open only at the container's own address. */
   published: number;
 }>;
 

@@ -31,6 +31,7 @@ import type { HostNetwork } from './types.ts';
 export class BridgeWirer {
   readonly #kernel: BridgeKernel;
   readonly #log: Log;
+  readonly #allowDirectRouting: boolean;
   /** Networks whose bridge is in the kernel. */
   readonly #bridged = new Map<string, HostNetwork>();
   /** As the kernel has it; undefined: not known. */
@@ -39,7 +40,8 @@ export class BridgeWirer {
   #warnings: readonly string[] = [];
   #told: ReadonlySet<string> = new Set();
 
-  constructor(kernel: BridgeKernel, log: Log) {
+  constructor(kernel: BridgeKernel, log: Log, allowDirectRouting: boolean) {
+    this.#allowDirectRouting = allowDirectRouting;
     this.#kernel = kernel;
     this.#log = log;
   }
@@ -138,12 +140,18 @@ export class BridgeWirer {
 
   /** Makes the rules those of the bridges and these containers. */
   async applyTable(containers: readonly Attached[]): Promise<void> {
-    const bridges = [...this.#bridged.values()].map((network) => ({
-      name: bridgePlan(network).name,
-      internal: network.internal,
-      subnets: network.pools.map(({ subnet }) => subnet),
-      masquerade: !network.internal && bridgeOptions(network).masquerade,
-    }));
+    const bridges = [...this.#bridged.values()].map((network) => {
+      const { masquerade, gatewayModes, trustedInterfaces } = bridgeOptions(network);
+      return {
+        name: bridgePlan(network).name,
+        internal: network.internal,
+        subnets: network.pools.map(({ subnet }) => subnet),
+        masquerade: !network.internal && masquerade,
+        gatewayModes,
+        trustedInterfaces,
+        allowDirectRouting: this.#allowDirectRouting,
+      };
+    });
     const before = this.#table;
     const wanted = bridgeTable(bridges, containers.flatMap(portFacts));
     const { change } = diffTable(before, wanted);

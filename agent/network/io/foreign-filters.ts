@@ -63,7 +63,7 @@ async function firewallCmd(args: readonly string[]): Promise<string | undefined>
   }
 }
 
-const listChains = () => output('nft', ['-j', 'list', 'chains']);
+export const listChains = () => output('nft', ['-j', 'list', 'chains']);
 
 async function foreignFilters(chains: string): Promise<ForeignFilter[]> {
   const filters: ForeignFilter[] = [];
@@ -75,7 +75,7 @@ async function foreignFilters(chains: string): Promise<ForeignFilter[]> {
   return filters;
 }
 
-async function nft(commands: readonly string[]): Promise<void> {
+export async function nft(commands: readonly string[]): Promise<void> {
   if (commands.length === 0) return;
   const { status, stderr } = await run('nft', ['-f', '-'], `${commands.join('\n')}\n`);
   if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
@@ -95,7 +95,7 @@ async function legacy(
   }
 }
 
-async function output(command: string, args: readonly string[]): Promise<string> {
+export async function output(command: string, args: readonly string[]): Promise<string> {
   const { status, stdout, stderr } = await run(command, args);
   if (status !== 0) {
     throw new ShoalError('internal', `${command} ${args.join(' ')}: ${oneLine(stderr)}`);

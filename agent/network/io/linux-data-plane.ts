@@ -10,6 +10,7 @@ import type { LocalTask, NetworkView, Wiring } from '../types.ts';
 import { publishedEverywhere, taskWithoutIpv6, withoutIpv6 } from '../view.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
 import { DnsServer } from './dns-server.ts';
+import type { HostForwarding } from './forwarding.ts';
 import { SocketPortHolder } from './host-ports.ts';
 import { LinuxKernel } from './linux-kernel.ts';
 import { hasIpv6 } from './network-features.ts';
@@ -25,6 +26,7 @@ export type LinuxDataPlaneOptions = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
+  forwarding: HostForwarding;
   /** Shared with all else on this host that publishes ports. */
   ports?: SocketPortHolder | undefined;
   /** Without it, changes that other programs make to packet filters are found once a minute. */
@@ -72,7 +74,7 @@ export class LinuxDataPlane extends NetworkController {
       nodeId,
       hostAddress,
       encryption,
-      kernel: new LinuxKernel({ clock, log }),
+      kernel: new LinuxKernel({ forwarding: options.forwarding, clock, log }),
       ports,
       clock,
       log,

@@ -23,6 +23,7 @@ import { type Dump, parseCounters, parseHost, parseNetwork } from '../parse.ts';
 import type { NamespaceState } from '../state.ts';
 import { ruleCount, type TableShape } from '../tables.ts';
 import { passForeignFilters, removeFromForeignFilters } from './foreign-filters.ts';
+import type { HostForwarding } from './forwarding.ts';
 import { removeOldHistory } from './old-history.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
@@ -38,20 +39,22 @@ type Shells = { ip: IpShell; ip6: IpShell; bridge: IpShell; nft: NftShell; reade
 export class LinuxKernel implements Kernel {
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #forwarding: HostForwarding;
   readonly #shells = new Map<Namespace, Shells>();
   readonly #scripts: ScriptShell;
   readonly #closing = new AbortController();
   #tidied: Promise<void> | undefined;
   #conntrackMissing = false;
 
-  constructor(deps: { clock: Clock; log: Log }) {
+  constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding }) {
+    this.#forwarding = deps.forwarding;
     this.#clock = deps.clock;
     this.#log = deps.log;
     this.#scripts = new ScriptShell(deps.clock);
   }
 
   async prepareHost(): Promise<void> {
-    await writeSetting('ipv4/ip_forward', '1');
+    await this.#forwarding.prepare();
     // Networks do not wait for it: it may be large.
     this.#tidied ??= removeOldHistory(this.#closing.signal, this.#log);
   }
@@ -104,7 +107,7 @@ export class LinuxKernel implements Kernel {
         await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
         if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
       }
-      if (ipv6) await forwardIpv6();
+      if (ipv6 && (await this.#forwarding.enableIpv6())) await this.passForeign();
       return;
     }
     const outcome = await run(
@@ -408,18 +411,6 @@ export async function writeSetting(name: string, value: string): Promise<void> {
   // A link that is gone by now has no settings.
   if (now === undefined || now.trim() === value) return;
   await writeFile(path, value);
-}
-
-/** A host that forwards takes no routes from its routers, unless it is told to (accept_ra 2): it may have no others. */
-export async function forwardIpv6(): Promise<void> {
-  const links = await readdir('/proc/sys/net/ipv6/conf').catch((cause: unknown) => {
-    throw new ShoalError('failed-precondition', 'this host has no IPv6', { cause });
-  });
-  for (const link of links) {
-    const now = await readFile(`/proc/sys/net/ipv6/conf/${link}/accept_ra`, 'utf8').catch(() => '');
-    if (now.trim() === '1') await writeSetting(`ipv6/conf/${link}/accept_ra`, '2');
-  }
-  await writeSetting('ipv6/conf/all/forwarding', '1');
 }
 
 function ignoreMissing(error: NodeJS.ErrnoException): void {

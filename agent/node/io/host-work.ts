@@ -14,6 +14,7 @@ import type { ImageNeighbours } from '../../image/peers/types.ts';
 import type { ContainerNames } from '../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
+import { HostForwarding } from '../../network/io/forwarding.ts';
 import type { SocketPortHolder } from '../../network/io/host-ports.ts';
 import { LinuxDataPlane } from '../../network/io/linux-data-plane.ts';
 import { taskNamespace } from '../../network/names.ts';
@@ -68,6 +69,7 @@ export function hostWork(
     hostAddress: record.dataPathAddress,
     clock: systemClock,
     random: systemRandom,
+    forwarding: new HostForwarding(flags.forwarding, flags.runDir),
     ports: parts.ports,
     rules: parts.rules,
     localNames: (taskId, question) =>

@@ -100,7 +100,10 @@ test('what cannot be is refused in words that clients know', async (t) => {
     ['-d ipvlan -o parent=eth0 -o ipvlan_mode=l4 x', /invalid value "l4" .* use l2, l3, l3s/],
     ['-d other x', /could not find plugin other: use bridge, macvlan, ipvlan or overlay/],
     ['-o com.docker.network.bridge.enable_icc=perhaps x', /invalid value "perhaps"/],
-    ['-o com.docker.network.bridge.gateway_mode_ipv4=routed x', /not supported yet/],
+    ['-o com.docker.network.bridge.inhibit_ipv4=true x', /not supported yet/],
+    ['-o com.docker.network.bridge.gateway_mode_ipv4=open x', /invalid value "open"/],
+    ['-o com.docker.network.bridge.gateway_mode_ipv6=isolated x', /only .* an internal network/],
+    ['-o com.docker.network.bridge.trusted_host_interfaces=a,b x', /separated by colons/],
   ] as const) {
     t.regex(await docker(t, `network create ${line}`), words, line);
   }

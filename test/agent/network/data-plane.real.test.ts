@@ -532,7 +532,8 @@ test.serial('removeAll() leaves nothing of ours', async (t) => {
     const namespaces = (await host.run('ip', 'netns', 'list')).match(/^\S+/gm) ?? [];
     const routes = await host.run('ip', 'route', 'show', 'table', 'all');
     const addresses = await host.run('ip', '-o', 'addr', 'show', 'dev', 'lo');
-    t.is(tables.trim(), '');
+    // Forwarding stays enabled, so the drop policy of iptables stays too.
+    t.deepEqual(tables.match(/^table (?!ip6? filter$).*/gm), null);
     t.deepEqual(
       namespaces.filter((name) => name.startsWith('sw-')),
       [],

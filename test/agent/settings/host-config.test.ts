@@ -233,6 +233,15 @@ test('a flag wins over its key, lists too; settings win over the environment', (
   t.like(given, { insecureRegistries: ['b:1'], labels: { a: '1' }, logLevel: 'info' });
 });
 
+test("Docker's keys for forwarding and direct routing are read", (t) => {
+  const json = '{"ip-forward": false, "ip-forward-no-drop": true, "allow-direct-routing": true}';
+  t.like(parseHostConfig(json, 'daemon.json', false).settings, {
+    ipForward: false,
+    ipForwardNoDrop: true,
+    networks: { allowDirectRouting: true },
+  });
+});
+
 test('the keys of networks come together, options of the bridge too', (t) => {
   const { settings, ignored } = read(
     '{"bip": "10.1.0.1/24", "fixed-cidr": "10.1.0.128/25", "mtu": 1400, "icc": false, "default-network-opts": {"bridge": {"a": "b"}, "overlay": {}}, "default-address-pools": [{"base": "10.9.0.0/16", "size": 24}]}',

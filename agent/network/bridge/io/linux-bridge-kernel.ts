@@ -5,7 +5,8 @@ import type { Log } from '../../../../shared/log.ts';
 import type { Changes, CutFlow } from '../../diff.ts';
 import type { OwnLinks } from '../../foreign.ts';
 import { passForeignFilters, removeFromForeignFilters } from '../../io/foreign-filters.ts';
-import { forwardIpv6, LinuxKernel } from '../../io/linux-kernel.ts';
+import { type HostForwarding, isForwarding } from '../../io/forwarding.ts';
+import { LinuxKernel, writeSetting } from '../../io/linux-kernel.ts';
 import { run } from '../../io/run.ts';
 import { oneLine } from '../../io/shells.ts';
 import { BRIDGE_TABLE } from '../../names.ts';
@@ -33,8 +34,10 @@ const DUMP = [
 /** Bridges by way of iproute2 and nft, in the network namespace of this process. */
 export class LinuxBridgeKernel implements BridgeKernel {
   readonly #kernel: LinuxKernel;
+  readonly #forwarding: HostForwarding;
 
-  constructor(deps: { clock: Clock; log: Log }) {
+  constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding }) {
+    this.#forwarding = deps.forwarding;
     this.#kernel = new LinuxKernel(deps);
   }
 
@@ -65,7 +68,11 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
   async tune(bridges: readonly string[], ipv6: boolean): Promise<void> {
     await this.#kernel.tune(undefined, bridges);
-    if (ipv6) await forwardIpv6();
+    // Otherwise a container could announce itself as the host's IPv6 router.
+    for (const bridge of bridges.filter(isOwnBridge)) {
+      await writeSetting(`ipv6/conf/${bridge}/accept_ra`, '0');
+    }
+    if (ipv6) await this.#forwarding.enableIpv6();
   }
 
   undo(lines: readonly string[]): Promise<void> {
@@ -100,8 +107,10 @@ export class LinuxBridgeKernel implements BridgeKernel {
     return this.#kernel.apply(undefined, { ...NO_CHANGES, cut: stranded }, transactions);
   }
 
-  passForeign(bridges: readonly string[]): Promise<readonly string[]> {
-    return passForeignFilters(linksOf([BRIDGE_LINKS, ...bridges.filter(isNamedByUser)]));
+  async passForeign(bridges: readonly string[]): Promise<readonly string[]> {
+    const links = linksOf([BRIDGE_LINKS, ...bridges.filter(isNamedByUser)]);
+    const warnings = await passForeignFilters(links);
+    return (await isForwarding('ip')) ? warnings : [...warnings, 'IPv4 forwarding is disabled'];
   }
 
   async leaveForeign(bridge: string): Promise<void> {

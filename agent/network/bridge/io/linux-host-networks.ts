@@ -4,6 +4,7 @@ import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { DnsForwarder } from '../../io/dns-forwarder.ts';
 import { DnsServer } from '../../io/dns-server.ts';
+import type { HostForwarding } from '../../io/forwarding.ts';
 import { SocketPortHolder } from '../../io/host-ports.ts';
 import { CONTAINER_NAMESERVER } from '../../names.ts';
 import type { RuleChanges } from '../../rule-changes.ts';
@@ -20,6 +21,7 @@ export type LinuxHostNetworksOptions = Readonly<{
   random: Random;
   log: Log;
   onChange: (change: NetworkChange) => void;
+  forwarding: HostForwarding;
   /** Shared with all else on this host that publishes ports. */
   ports?: SocketPortHolder | undefined;
   /** Without it, changes that other programs make to packet filters are found once a minute. */
@@ -59,7 +61,7 @@ export class LinuxHostNetworks extends HostNetworkController {
       log,
     });
     super({
-      kernel: new LinuxBridgeKernel({ clock, log }),
+      kernel: new LinuxBridgeKernel({ forwarding: options.forwarding, clock, log }),
       ports: options.ports ?? new SocketPortHolder(),
       store: definitionFile(options.definitionFile),
       clock,

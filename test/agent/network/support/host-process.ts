@@ -10,6 +10,7 @@ import type {
   HostAttachment,
   HostNetworkSpec,
 } from '../../../../agent/network/bridge/types.ts';
+import { HostForwarding } from '../../../../agent/network/io/forwarding.ts';
 import { SocketPortHolder } from '../../../../agent/network/io/host-ports.ts';
 import { LinuxDataPlane } from '../../../../agent/network/io/linux-data-plane.ts';
 import { RuleWatch } from '../../../../agent/network/io/rule-watch.ts';
@@ -28,6 +29,7 @@ const common = {
   log: consoleLog('warn', { host: nodeId }),
   dnsForwarders: server === undefined ? [] : [server],
   dnsForwarderPort: port === undefined ? undefined : Number(port),
+  forwarding: new HostForwarding({ enable: true, noDrop: false }, '/run'),
   ports: new SocketPortHolder(),
   rules: new RuleWatch({
     program: join(LIB_FOLDER, 'shoal-rule-watch'),

@@ -1,0 +1,44 @@
+import { foreignChains, type IptablesFamily } from '../foreign.ts';
+import type { ForwardChain, ForwardPolicy } from '../forwarding.ts';
+import { listChains, nft, output } from './foreign-filters.ts';
+import { run } from './run.ts';
+
+// The chain FORWARD of iptables. Other tools add their own exceptions to this chain, which would have no effect on a drop in a
+// separate nftables table. The chain is changed with nft, unless the host's iptables uses the legacy backend.
+
+const TOOLS = { ip: 'iptables', ip6: 'ip6tables' };
+const WAIT_FOR_LOCK = ['-w', '5'];
+
+export async function readForwardChain(family: IptablesFamily): Promise<ForwardChain> {
+  if (await isLegacy(family)) {
+    const listing = await output(TOOLS[family], [...WAIT_FOR_LOCK, '-S', 'FORWARD']);
+    return listing.includes('-P FORWARD DROP') ? 'drop' : 'accept';
+  }
+  const chain = foreignChains(await listChains()).find(
+    (each) => each.family === family && each.table === 'filter' && each.name === 'FORWARD',
+  );
+  if (chain === undefined) return 'missing';
+  return chain.policy === 'drop' ? 'drop' : 'accept';
+}
+
+export async function setForwardPolicy(
+  family: IptablesFamily,
+  policy: ForwardPolicy,
+): Promise<void> {
+  if (await isLegacy(family)) {
+    await output(TOOLS[family], [...WAIT_FOR_LOCK, '-P', 'FORWARD', policy.toUpperCase()]);
+    return;
+  }
+  const isMissing = (await readForwardChain(family)) === 'missing';
+  const hook = isMissing ? 'type filter hook forward priority 0; ' : '';
+  await nft([
+    `add table ${family} filter`,
+    `add chain ${family} filter FORWARD { ${hook}policy ${policy}; }`,
+  ]);
+}
+
+async function isLegacy(family: IptablesFamily): Promise<boolean> {
+  // iptables does not have to be installed.
+  const version = await run(TOOLS[family], ['--version']).catch(() => undefined);
+  return version?.status === 0 && !version.stdout.includes('nf_tables');
+}
