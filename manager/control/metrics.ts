@@ -123,6 +123,14 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
       }),
     ),
     gauge(
+      'shoal_node_disk_pressure',
+      'Whether a node receives no new tasks because of disk pressure: 1 or 0.',
+      nodes.map(({ id, description }) => {
+        const labels = { node_id: id, hostname: description?.hostname ?? '' };
+        return [labels, Number(Boolean(description?.diskPressure))] as const;
+      }),
+    ),
+    gauge(
       'swarm_manager_tasks_total',
       'Tasks by state.',
       [...tasks].map(([state, count]) => [{ state: taskStateName(state) }, count] as const),

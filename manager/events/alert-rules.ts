@@ -15,6 +15,7 @@ export type AlertKind =
   | 'crash-loop'
   | 'metric-unreadable'
   | 'node-down'
+  | 'disk-pressure'
   | 'quorum-at-risk';
 
 /** What is wrong now, in a sentence; `againAtMs`: when that may change though nothing else does. */
@@ -98,6 +99,13 @@ export function unreadableMetric(scaling: Autoscaling | undefined): Finding {
 export function nodeDown({ status }: Node): Finding {
   if (status?.state !== NodeState.DOWN) return {};
   return { message: status.message || 'the node does not answer' };
+}
+
+/** The last report of a node that is down is outdated, and that node has an alert of its own. */
+export function diskPressure({ status, description }: Node): Finding {
+  const reason = description?.diskPressure;
+  if (!reason || status?.state === NodeState.DOWN) return {};
+  return { message: `${reason}: the node receives no new tasks` };
 }
 
 /** A single manager has no spare one by choice. */

@@ -8,6 +8,7 @@ import {
   alertId,
   alertOf,
   crashLoop,
+  diskPressure,
   type Finding,
   nodeDown,
   pendingTasks,
@@ -100,6 +101,11 @@ class Alerts implements LoopBody {
       const name = node?.description?.hostname ?? '';
       actions.push(
         ...this.#change('node-down', { id, name }, node === undefined ? {} : nodeDown(node)),
+        ...this.#change(
+          'disk-pressure',
+          { id, name },
+          node === undefined ? {} : diskPressure(node),
+        ),
       );
     }
     this.#services.clear();

@@ -102,7 +102,7 @@ function emptyHost(
     id: TEMPLATE_ID,
     spec: { labels: { [POOL_HOST_LABEL]: TEMPLATE_ID }, availability: NodeAvailability.ACTIVE },
     // A task that is bound to a host by its name finds no other one.
-    description: { ...description, hostname: '' },
+    description: { ...description, hostname: '', diskPressure: undefined },
     status: { state: NodeState.READY },
   });
   const view = (usage: MutableUsage): ClusterView => ({

@@ -7,6 +7,7 @@ import {
 import { slotName } from '../../shared/model/task-name.ts';
 import { isTerminal } from '../../shared/model/task-state.ts';
 import { isDirty, type ServiceContext } from './context.ts';
+import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
 import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
@@ -58,7 +59,11 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     return;
   }
   const most = Math.max(0, Math.min(count, canaries));
-  const picked = dirty.sort(brokenFirst).slice(0, most);
+  const blocker = diskPressureCheck(service, context);
+  const picked = dirty
+    .filter((slot) => blocker(slot) === undefined)
+    .sort(brokenFirst)
+    .slice(0, most);
   for (const slot of picked) updateSlot(draft, service, slot, policy, context);
 
   const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
@@ -73,7 +78,12 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     return;
   }
   if (done) draft.wakeAt(progress.watchedUntilMs);
-  tell(draft, service, progress.waitingFor, startedAtMs, context);
+  const stuck = progress.waitingFor.find((task) => task.status?.err);
+  const obstacle =
+    stuck === undefined
+      ? dirty.map(blocker).find(Boolean)
+      : `task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
+  tell(draft, service, obstacle, startedAtMs, context);
 }
 
 /** Slots whose task was made by this version of the service. */
@@ -357,18 +367,14 @@ function brokenFirst(a: Slot, b: Slot): number {
 function tell(
   draft: ServiceDraft,
   service: Service,
-  waitingFor: readonly Task[],
+  obstacle: string | undefined,
   startedAtMs: number,
   { nowMs }: ServiceContext,
 ): void {
   const current = service.updateStatus;
   const rollback = current?.state === 'rollback_started';
-  const stuck = waitingFor.find((task) => task.status?.err);
   const basis = rollback ? (current.message.split(WAITING)[0] ?? '') : 'update in progress';
-  const message =
-    stuck === undefined
-      ? basis
-      : `${basis}${WAITING}task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
+  const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
   if (isUpdating(service)) {
     if (current?.message === message && current.startedAtMs === startedAtMs) return;
     const dueMs = (service.meta?.updatedAtMs ?? 0) + TELL_MS;

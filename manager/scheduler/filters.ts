@@ -41,7 +41,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const claim = claimOf(task);
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
-  const filters: Filter[] = [readyFilter];
+  const filters: Filter[] = [readyFilter, diskFilter];
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -69,6 +69,13 @@ const readyFilter: Filter = {
     if (node.status?.state !== NodeState.READY) return 'not ready';
     return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
   },
+};
+
+const diskFilter: Filter = {
+  changes: false,
+  passes: ({ node }) => !node.description?.diskPressure,
+  explain: (count) => `disk pressure on ${nodes(count)}`,
+  detail: ({ node }) => `disk pressure: ${node.description?.diskPressure ?? ''}`,
 };
 
 function resourceFilter(claim: Claim): Filter {

@@ -172,8 +172,10 @@ function serviceFacts({ spec, updateStatus, moves }: Service): Record<string, st
 const AVAILABILITIES = ['active', 'pause', 'drain'];
 const NODE_STATES = ['unknown', 'down', 'ready', 'disconnected'];
 
-function nodeFacts({ spec, status, managerStatus, certificateRole }: Node): Record<string, string> {
+function nodeFacts(node: Node): Record<string, string> {
+  const { spec, status, description, managerStatus, certificateRole } = node;
   return {
+    diskpressure: String(Boolean(description?.diskPressure)),
     state: NODE_STATES[status?.state ?? 0] ?? '',
     availability: AVAILABILITIES[spec?.availability ?? 0] ?? '',
     role: certificateRole === NodeRole.MANAGER ? 'manager' : 'worker',

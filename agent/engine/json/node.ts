@@ -60,6 +60,8 @@ export type ClusterTls = Readonly<{ info: TlsInfo; rootDigest: string; issuerDig
 export function nodeJson(node: Node, tls?: ClusterTls) {
   const manager = node.managerStatus;
   const description = node.description;
+  const pressure = node.status?.state === NodeState.READY ? description?.diskPressure : undefined;
+  const message = node.status?.message || (pressure && `disk pressure: ${pressure}`);
   return {
     ...metaFields(node),
     Spec: nodeSpec.encode(
@@ -71,7 +73,9 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
     },
     Status: {
       State: state.encode(node.status?.state ?? NodeState.UNKNOWN),
-      ...(node.status?.message && { Message: node.status.message }),
+      ...(message && { Message: message }),
+      // Not in Docker's API. The state stays `ready`, because clients compare it with fixed values.
+      ...(pressure && { DiskPressure: true }),
       Addr: node.status?.address ?? '',
     },
     ...(manager && {

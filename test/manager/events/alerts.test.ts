@@ -200,3 +200,17 @@ test('quorumAtRisk() counts voters', (t) => {
     t.is(quorumAtRisk(members).message !== undefined, isAtRisk, JSON.stringify(active));
   }
 });
+
+test('disk pressure is an alert until it ends', async (t) => {
+  const { store, writer, clock, told, end } = await watched();
+  const { id, description } = nodeFixture();
+  const reason = 'the disk of /var/lib/shoal is read-only';
+  const node = nodeFixture({ id, description: { ...description, diskPressure: reason } });
+  await writer.write([createAction('node', node)]);
+  await clock.advance(2_000);
+  await writer.write([updateAction('node', { ...(store.get('node', id) ?? node), description })]);
+  await clock.advance(2_000);
+  const message = `disk-pressure: ${reason}: the node receives no new tasks`;
+  t.deepEqual(told, [`begin ${message}`, `end ${message}`]);
+  await end();
+});

@@ -632,7 +632,11 @@ export interface NodeDescription {
   /** What the host can do for networks of the cluster beyond plain ones: ipv6, encrypted, allow-from. */
   networkFeatures: string[];
   /** Public key of WireGuard, by which other hosts encrypt what they send to this one. */
-  wireguardKey?: string | undefined;
+  wireguardKey?:
+    | string
+    | undefined;
+  /** Why a state disk of the node is under pressure. While it is set, the node receives no new tasks. */
+  diskPressure?: string | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -1003,7 +1007,7 @@ export interface Alert {
   meta:
     | Meta
     | undefined;
-  /** task-pending, crash-loop, node-down, quorum-at-risk, metric-unreadable. */
+  /** task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk, metric-unreadable. */
   kind: string;
   /** Of a service, a node or the cluster. */
   subjectId: string;
@@ -6909,6 +6913,7 @@ function createBaseNodeDescription(): NodeDescription {
     features: [],
     networkFeatures: [],
     wireguardKey: undefined,
+    diskPressure: undefined,
   };
 }
 
@@ -6955,6 +6960,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.wireguardKey !== undefined) {
       writer.uint32(114).string(message.wireguardKey);
+    }
+    if (message.diskPressure !== undefined) {
+      writer.uint32(162).string(message.diskPressure);
     }
     return writer;
   },
@@ -7087,6 +7095,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.wireguardKey = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.diskPressure = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7130,6 +7146,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.features = object.features?.map((e) => e) || [];
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
     message.wireguardKey = object.wireguardKey ?? undefined;
+    message.diskPressure = object.diskPressure ?? undefined;
     return message;
   },
 };
