@@ -226,7 +226,8 @@ export class WalLog implements NodeStorage {
     const quiet = !this.#wroteSinceIdle;
     this.#wroteSinceIdle = false;
     if (this.#spares.full && this.#idles % RETRY_ROOM_IDLES === 0) {
-      this.#spares.prepare(this.#nextSize);
+      // The smallest size, so that a little free space is enough to remove the service that filled the disk.
+      this.#spares.prepare(FIRST_SEGMENT_BYTES);
     }
     const mustReplaceAll = this.#kekChange.idle();
     if (quiet && (!this.#marked || this.#hardStateDirty)) {

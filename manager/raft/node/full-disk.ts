@@ -1,7 +1,7 @@
 import type { FromNode, PlainError, ToNode } from './protocol.ts';
 
 export const NO_ROOM_WORDS =
-  "there is no room left on the disk of this manager's Raft log: make some, or use another manager";
+  "no space left on the disk of this manager's Raft log: free some space, or use another manager";
 const NO_ROOM: PlainError = {
   code: 'resource-exhausted',
   message: NO_ROOM_WORDS,

@@ -6,7 +6,7 @@ import type { Message, RaftId, SnapshotMeta, SnapshotRequest } from '../core/typ
 /** Thrown by `append` before anything was written: the same batch may be tried again later. */
 export class DiskFullError extends ShoalError {
   constructor(path: string, options?: ErrorOptions) {
-    super('resource-exhausted', `there is no room left on the disk of ${path}`, options);
+    super('resource-exhausted', `no space left on the disk of ${path}`, options);
   }
 }
 

@@ -101,7 +101,7 @@ test('a manager whose disk is full says so, and not that there is no leader', as
   const { result } = the.start();
   await the.clock.advance(2_600);
   t.is(result.code, 'unavailable');
-  t.regex(result.message ?? '', /no room left on the disk/);
+  t.regex(result.message ?? '', /no space left on the disk/);
 });
 
 test('a leader that has not begun yet is not asked before it has', async (t) => {

@@ -59,13 +59,14 @@ export class Spares {
   }
 
   #makeNow(size: number): SpareFile | undefined {
-    const spare = this.#create(size);
+    let spare: SpareFile | undefined;
     try {
+      spare = this.#create(size);
       for (let at = 0; at < size; at += CHUNK_BYTES) spare.file.write(zeros(size, at), at);
       spare.file.sync();
       return spare;
     } catch (error) {
-      this.#discard(spare);
+      if (spare !== undefined) this.#discard(spare);
       if (isDiskFull(error)) return undefined;
       throw error;
     }

@@ -528,3 +528,17 @@ function expectedAfter(
   }
   return before;
 }
+
+test('a log is loaded on a disk without free inodes, and waits for space', (t) => {
+  const disk = new SimDisk();
+  begin(disk).append({ hardState: hard(1, 0), entries: range(1, 5) });
+  const after = disk.crash(none);
+  const noInodes = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+  after.fails = (operation) => (operation === 'create' ? noInodes : undefined);
+  const log = openOn(after);
+  t.is(log.load().entries.length, 5);
+  t.throws(() => log.append({ entries: [entry(6)] }), { instanceOf: DiskFullError });
+  after.fails = undefined;
+  log.append({ entries: [entry(6)] });
+  t.is(load(after.crash(none)).entries.length, 6);
+});
