@@ -17,6 +17,7 @@ import { SHOAL_VERSION } from '../shared/version.ts';
 import { identifyBy } from './access/identify.ts';
 import { ManagerAccess } from './access/io/manager-access.ts';
 import { openHostDashboard } from './dashboard/io/of-host.ts';
+import { waitForWritableDisk } from './disk/io/read-only-start.ts';
 import { examineHost } from './doctor/io/examine.ts';
 import { BuildkitDoor } from './engine/buildkit/io/door.ts';
 import { KeptFolders } from './engine/buildkit/io/kept-folders.ts';
@@ -41,6 +42,7 @@ import { publishContainerLives } from './events/container-events.ts';
 import { FileTool } from './file-tool/io/file-tool.ts';
 import { ImageCollector } from './image/collector.ts';
 import { lastUsesFile } from './image/io/last-uses-file.ts';
+import { releaseAbandonedLeases } from './image/io/leases.ts';
 import { useHostRoots } from './image/io/trust.ts';
 import { proxiesOfEnvironment } from './image/proxy.ts';
 import { cpuDemandMs } from './node/io/cpu-demand.ts';
@@ -52,9 +54,11 @@ import {
   CGROUP_PARENT,
   CLUSTER_LINKS,
   CONNECTIONS,
+  CONTAINERD,
   CONTAINERD_NAMESPACE,
   CONTEXTS,
   containerdSocket,
+  DISK,
   EVENTS,
   endLeftManager,
   FILE_TOOL,
@@ -183,6 +187,14 @@ async function main(): Promise<void> {
       flags.cgroupParent || containersParent(textOf(`/proc/${containerdPid()}/cgroup`)),
   });
   const isServed = await accepts(containerdSocket(flags));
+  const disk = container.resolve(DISK);
+  if (!isServed) {
+    await waitForWritableDisk(
+      { disk, socketPath: flags.socket, clock: systemClock, log },
+      stop.signal,
+    );
+  }
+  disk.ensureHeadroom();
   if (!isServed) container.resolve(RUNTIME).beginWithoutContainerd();
   if (flags.containerd === '') {
     const state = join(flags.runDir, 'containerd');
@@ -245,6 +257,11 @@ async function main(): Promise<void> {
       return over;
     });
   };
+  inBackground(disk.run(stop.signal), 'cannot monitor the state disk');
+  inBackground(
+    releaseAbandonedLeases(container.resolve(CONTAINERD)),
+    'cannot release the space of interrupted pulls and loads',
+  );
   inBackground(publishContainerLives({ runtime, events }, stop.signal), 'events of containers end');
   const mounts = container.resolve(MOUNTED_VOLUMES);
   inBackground(mounts.follow(runtime.events(stop.signal)), 'volumes stay mounted');
@@ -332,6 +349,7 @@ async function main(): Promise<void> {
     health: container.resolve(HEALTH),
     contexts,
     events,
+    disk,
     host: await hostFacts({
       hostname: flags.hostname,
       stateDirectory: flags.stateDir,

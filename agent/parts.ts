@@ -22,6 +22,9 @@ import { HealthBook } from './container/health-book.ts';
 import { hostNameFiles } from './container/io/name-files.ts';
 import { VolumeClaims } from './container/volume-claims.ts';
 import { ContainerdClient } from './containerd/io/containerd.ts';
+import { DiskReserve } from './disk/io/reserve.ts';
+import { stateDisks } from './disk/io/usage.ts';
+import { DiskMonitor } from './disk/monitor.ts';
 import { publishHealth } from './events/container-events.ts';
 import { eventedRuntime } from './events/evented-runtime.ts';
 import { type EventBus, LocalEventBus } from './events/events.ts';
@@ -89,7 +92,7 @@ const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // keeps T
 export const FLAGS = token<AgentFlags>('Flags');
 export const LOG = token<Log>('Log');
 export const NODE_STORE = token<NodeStore>('NodeStore');
-const CONTAINERD = token<ContainerdClient>('Containerd');
+export const CONTAINERD = token<ContainerdClient>('Containerd');
 /** Registered by `main`: it depends on the containerd that runs. */
 export const CGROUP_PARENT = token<() => string>('CgroupParent');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
@@ -112,6 +115,7 @@ export const CLUSTER_LINKS = token<ClusterLinks>('ClusterLinks');
 const CONTAINER_NAMES = token<ContainerNames>('ContainerNames');
 export const HOST_NETWORKS = token<ContainerNetworks>('HostNetworks');
 export const EVENTS = token<EventBus>('Events');
+export const DISK = token<DiskMonitor>('Disk');
 export const HEALTH = token<HealthBook>('Health');
 export const STANDALONE = token<StandaloneContainers>('Standalone');
 export const CONNECTIONS = token<HostConnections>('Connections');
@@ -134,6 +138,20 @@ container.register(HEALTH, {
   }),
 });
 container.register(EVENTS, { useFactory: once(() => new LocalEventBus(systemClock)) });
+container.register(DISK, {
+  useFactory: once((c) => {
+    const { stateDir, diskPressure = {}, hostname } = c.resolve(FLAGS);
+    return new DiskMonitor({
+      read: () => stateDisks(stateDir),
+      settings: diskPressure,
+      reserve: new DiskReserve(stateDir, systemClock),
+      events: c.resolve(EVENTS),
+      hostname,
+      clock: systemClock,
+      log: c.resolve(LOG),
+    });
+  }),
+});
 container.register(VOLUME_PLUGINS, {
   useFactory: once((c) => {
     const mounted = join(c.resolve(FLAGS).runDir, 'plugin-volumes');
@@ -521,6 +539,7 @@ function hostParts(): HostParts {
     volumes: container.resolve(VOLUMES),
     volumeClaims: container.resolve(VOLUME_CLAIMS),
     events: container.resolve(EVENTS),
+    disk: container.resolve(DISK),
     health: container.resolve(HEALTH),
     networks: container.resolve(HOST_NETWORKS),
     containerNames: container.resolve(CONTAINER_NAMES),

@@ -8,6 +8,7 @@ import type { Contexts } from '../build/context/types.ts';
 import type { Builder } from '../build/types.ts';
 import type { HealthBook } from '../container/health-book.ts';
 import type { VolumeClaims } from '../container/volume-claims.ts';
+import type { DiskMonitor } from '../disk/monitor.ts';
 import type { HostCheck } from '../doctor/types.ts';
 import type { EventBus } from '../events/events.ts';
 import type { ContainerFiles } from '../files/container-files.ts';
@@ -55,6 +56,7 @@ export type EngineDeps = Readonly<{
   builder?: Builder;
   contexts: Contexts;
   events: EventBus;
+  disk: DiskMonitor;
   host: HostFacts;
   processes: ProcessTable;
   /** What this program itself takes. */

@@ -54,8 +54,8 @@ export type MemberSideDeps = Readonly<{
   guests: Pick<ClusterLinks, 'shown' | 'leave'>;
   images: Readonly<{ findByName: ClusterSide['findImage']; close(): Promise<void> }>;
   publishLogs(change: LogSubscriptionChange): void;
-  /** Tells the managers which drivers of volumes this host has, until the signal aborts. */
-  followDrivers(signal: AbortSignal): Promise<void>;
+  /** Reports changes of this host's volume drivers and disk pressure to the managers, until the signal aborts. */
+  followHost(signal: AbortSignal): Promise<void>;
   /** Measures tasks, and tells who waits for services that have none. */
   signals: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateKeeper, 'told' | 'refused' | 'run'>;
@@ -156,7 +156,7 @@ export class MemberSide implements ClusterSide {
         certificates.run(signal),
         this.#roles.run(signal),
         this.#followUnlockKey(signal),
-        this.#deps.followDrivers(signal),
+        this.#deps.followHost(signal),
       ].map((loop) =>
         loop.catch((error: unknown) => {
           if (!signal.aborted) log.error('a loop of this node broke', { error: messageOf(error) });

@@ -1,4 +1,5 @@
 import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
+import { isDiskFault } from '../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../shared/gen/containerd/tasks.ts';
 import { Limiter } from '../../shared/limiter.ts';
@@ -303,7 +304,7 @@ export class ContainerTable {
           ? entry.life.startedAtMs
           : processStartMs(task.pid, clock.now());
         entry.began(task.pid, startedAtMs, task.status !== TaskStatus.RUNNING);
-        this.#options.folders.noteLife(entry.config.id, entry.life);
+        this.#noteStart(entry);
         return;
       }
       case TaskStatus.STOPPED:
@@ -357,8 +358,21 @@ export class ContainerTable {
   began(entry: Entry, pid: number, startedAtMs: number): void {
     const { config } = entry;
     entry.began(pid, startedAtMs);
-    this.#options.folders.noteLife(config.id, entry.life);
+    this.#noteStart(entry);
     this.#events.emit({ kind: 'start', id: config.id, config });
+  }
+
+  /** The container is running whether or not its record can be written, so a full disk is only logged. */
+  #noteStart({ config: { id }, life }: Entry): void {
+    try {
+      this.#options.folders.noteLife(id, life);
+    } catch (error) {
+      if (!isDiskFault(error)) throw error;
+      this.#options.log.warn('cannot save the start time of a container', {
+        id,
+        error: messageOf(error),
+      });
+    }
   }
 
   /** How it ended is on disk before containerd may forget it, and told before the cleaning up. */

@@ -2,6 +2,7 @@ import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
 import { parseGenericResources } from '../../shared/model/generic-resources.ts';
+import type { PressureSettings } from '../disk/pressure.ts';
 import {
   parseTcpAddress,
   parseTcpHost,
@@ -56,6 +57,7 @@ export type AgentFlags = Readonly<{
   maxUploads: number | undefined;
   /** Undefined: images go by hand alone. */
   imageGarbage: GarbageSettings | undefined;
+  diskPressure: PressureSettings | undefined;
   imagePolicy: ImagePolicy | undefined;
   taskDefaults: TaskDefaults;
   /** Of containers without a service. */
@@ -177,6 +179,7 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
     maxDownloads: settings.maxDownloads,
     maxUploads: settings.maxUploads,
     imageGarbage: settings.imageGarbage,
+    diskPressure: settings.diskPressure,
     imagePolicy: settings.imagePolicy,
     taskDefaults: settings.taskDefaults
       ? { ...NO_TASK_DEFAULTS, ...settings.taskDefaults }

@@ -9,6 +9,7 @@ import { isLogDriver } from '../../shared/model/log-driver.ts';
 import { logNumber } from '../../shared/model/log-number.ts';
 import { isForwardingOption } from '../../shared/model/log-options.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
+import type { PressureSettings, Threshold } from '../disk/pressure.ts';
 import type { TlsFiles } from '../engine/tcp-host.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
@@ -28,6 +29,7 @@ export type HostSettings = Readonly<{
   maxDownloads: number;
   maxUploads: number;
   imageGarbage: GarbageSettings;
+  diskPressure: PressureSettings;
   imagePolicy: ImagePolicy;
   labels: readonly string[];
   genericResources: readonly GenericResource[];
@@ -86,6 +88,18 @@ const COMMON: Readonly<Record<string, Reader>> = {
       throw new Error('expected {"keep-storage": "20g", "unused-for": "168h"}');
     }
     return { imageGarbage: { keepBytes: bytes(keep), unusedForMs } };
+  },
+  'disk-pressure': (value) => {
+    const { 'min-free': space, 'min-free-inodes': inodes, ...others } = object(value);
+    if (Object.keys(others).length > 0) {
+      throw new Error('expected {"min-free": "2g", "min-free-inodes": "5%"}');
+    }
+    return {
+      diskPressure: {
+        ...(space !== undefined && { minFree: threshold(space, bytes) }),
+        ...(inodes !== undefined && { minFreeInodes: threshold(inodes, positive) }),
+      },
+    };
   },
   'image-policy': (value) => ({ imagePolicy: imagePolicy(object(value)) }),
   labels: (value) => ({ labels: texts(value).map(label) }),
@@ -386,6 +400,14 @@ function bytes(value: unknown): number {
   const found = typeof value === 'string' ? logNumber(value) : positive(value);
   if (found !== undefined && found > 0) return found;
   throw new Error('expected a size, for example "64M"');
+}
+
+/** Reads a percentage such as "5%", 0, or an amount. */
+function threshold(value: unknown, amount: (value: unknown) => number): Threshold {
+  if (value === 0 || value === '0') return { amount: 0 };
+  if (typeof value !== 'string' || !value.endsWith('%')) return { amount: amount(value) };
+  if (/^\d{1,2}(\.\d+)?%$/.test(value)) return { percent: Number.parseFloat(value) };
+  throw new Error('expected a percentage below 100, for example "5%"');
 }
 
 function positive(value: unknown): number {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
+import { isDiskFault, isOutOfSpace } from '../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { newHexId } from '../../shared/ids.ts';
 import type { Log } from '../../shared/log.ts';
@@ -60,7 +61,13 @@ export class StandaloneContainers {
 
   /** At start, before anything else: takes away what a former process left half made or half removed. */
   async open(): Promise<void> {
-    for (const left of this.#deps.halfDone.left()) await this.#takeAway(left);
+    for (const left of this.#deps.halfDone.left()) {
+      await this.#takeAway(left).catch((error: unknown) => {
+        if (!isDiskFault(error)) throw error;
+        const fields = { id: left.id, error: messageOf(error) };
+        this.#deps.log.warn('cannot finish the removal of a container', fields);
+      });
+    }
   }
 
   /** Takes away what could not be made when containerd went away, each time that it is back; until the signal aborts. */
@@ -170,7 +177,12 @@ export class StandaloneContainers {
       // Its start may have been under way.
       if (!options.force) this.#refuseWhileUp(await this.#need(id));
       const own = options.volumes ? volumesOfOne(await runtime.list(), id) : [];
-      halfDone.begin({ id, volumes: own });
+      try {
+        halfDone.begin({ id, volumes: own });
+      } catch (error) {
+        // The marker only matters after a crash, and this removal may be the way to free space.
+        if (!isOutOfSpace(error)) throw error;
+      }
       await runtime.remove(id, { force: options.force });
       await volumes.removeAnonymous(own);
       halfDone.end(id);

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
+import { isDiskFault } from '../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
@@ -59,6 +60,7 @@ type Life = {
 };
 
 const KILL_WAIT_MS = 10_000;
+const SAVE_RETRY_MS = 2_000;
 const FAILED_START = { exitCode: 128, ranMs: 0 };
 /** Not given up when a client leaves: half a start or stop helps nobody. */
 const never = new AbortController().signal;
@@ -70,6 +72,8 @@ const never = new AbortController().signal;
 export class Lifecycle {
   readonly #deps: LifecycleDeps;
   readonly #lives = new Map<string, Life>();
+  /** Containers that a user stopped while the disk could not record it, with the timer of the next attempt. */
+  readonly #unsavedStops = new Map<string, Timer>();
   #closed = false;
 
   constructor(deps: LifecycleDeps) {
@@ -87,7 +91,7 @@ export class Lifecycle {
     }
     for (const { config } of running) {
       // Its stop did not come to its end.
-      await this.mark(config.id, { stopped: false });
+      await this.#markStopped(config.id, false);
       this.#settleSoon(config.id);
     }
     const resting = all.filter(({ state }) => state.status === 'exited');
@@ -104,6 +108,7 @@ export class Lifecycle {
 
   close(): void {
     this.#closed = true;
+    for (const timer of this.#unsavedStops.values()) timer.cancel();
     for (const life of this.#lives.values()) {
       life.pause?.cancel();
       life.checks.abort();
@@ -131,7 +136,7 @@ export class Lifecycle {
       await afterStart(life);
       const container = await this.#need(id);
       if (!isUp(container) && life.pause === undefined) return false;
-      await this.mark(id, { stopped: true });
+      await this.#markStopped(id, true);
       await this.#quiet(life);
       await this.#halt(id, options);
       await this.settle(id);
@@ -166,7 +171,7 @@ export class Lifecycle {
       if (!isUp(container)) return false;
       const { config } = container;
       const isLast = signal === SIGKILL || signal === (signalNumber(config.stopSignal) ?? SIGTERM);
-      if (isLast) await this.mark(id, { stopped: true });
+      if (isLast) await this.#markStopped(id, true);
       if (signal === SIGKILL) await this.#killNow(id);
       else await this.#deps.runtime.kill(id, signal);
       return true;
@@ -236,6 +241,7 @@ export class Lifecycle {
     if (isUp(container)) return;
     this.#cancel(life);
     life.lastPauseMs = 0;
+    this.#forgetUnsavedStop(id);
     await this.mark(id, { stopped: false, restartCount: 0 });
     await this.#begin(id, life);
   }
@@ -282,7 +288,7 @@ export class Lifecycle {
     run: Readonly<{ exitCode: number; ranMs: number }>,
   ): void {
     const pauseMs = pauseAfterRun(record, { ...run, lastPauseMs: life.lastPauseMs });
-    if (pauseMs === undefined) return;
+    if (pauseMs === undefined || this.#unsavedStops.has(id)) return;
     life.lastPauseMs = pauseMs;
     this.#againAfter(id, life, pauseMs);
   }
@@ -378,7 +384,7 @@ export class Lifecycle {
     if (standalone.autoRemove) return this.#remove(id);
     if (!startsWithDaemon(standalone, state.exitCode)) return;
     // Its user stopped it, but that counts until now only.
-    await this.mark(id, { stopped: false });
+    await this.#markStopped(id, false);
     this.#againAfter(id, this.#life(id), 0, true);
   }
 
@@ -403,6 +409,34 @@ export class Lifecycle {
   async #quiet(life: Life): Promise<void> {
     this.#cancel(life);
     await life.turn.run(async () => this.#cancel(life));
+  }
+
+  /** Records whether a user stopped the container. A full or read-only disk must not prevent a stop, or the start of shoald. */
+  async #markStopped(id: string, stopped: boolean): Promise<void> {
+    try {
+      await this.mark(id, { stopped });
+    } catch (error) {
+      if (!isDiskFault(error)) throw error;
+      this.#deps.log.warn('cannot save the state of a container', { id, error: messageOf(error) });
+      if (stopped) this.#saveStopLater(id);
+    }
+  }
+
+  #saveStopLater(id: string): void {
+    this.#forgetUnsavedStop(id);
+    if (this.#closed) return;
+    const timer = this.#deps.clock.after(SAVE_RETRY_MS, async () => {
+      const [outcome] = await Promise.allSettled([this.mark(id, { stopped: true })]);
+      if (this.#unsavedStops.get(id) !== timer) return;
+      if (outcome.status === 'rejected') this.#saveStopLater(id);
+      else this.#unsavedStops.delete(id);
+    });
+    this.#unsavedStops.set(id, timer);
+  }
+
+  #forgetUnsavedStop(id: string): void {
+    this.#unsavedStops.get(id)?.cancel();
+    this.#unsavedStops.delete(id);
   }
 
   /** Changes what is kept with the container, by what it is then; nothing for a task's. */

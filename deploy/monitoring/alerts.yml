@@ -26,6 +26,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The {{ $labels.role }} {{ $labels.hostname }} is not ready'
+      - alert: ShoalDiskPressure
+        expr: shoal_disk_pressure == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.path }} on {{ $labels.instance }} is almost full or read-only: the node receives no new tasks'
       - alert: ShoalServiceIncomplete
         expr: >-
           max by (service) (shoal_service_tasks_running{mode=~"replicated|global"})

@@ -2,6 +2,9 @@ import type { Log, LogFields, LogLevel } from '../log.ts';
 
 const RANK: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
+// If stderr is a file on a full disk, lines are dropped. Without a listener, a failed write terminates the process.
+process.stderr.on('error', () => undefined);
+
 /** Writes logfmt lines to stderr: `time level message key=value`. */
 export function consoleLog(minimum: LogLevel = 'info', base: LogFields = {}): Log {
   const write = (level: LogLevel, message: string, fields: LogFields | undefined) => {

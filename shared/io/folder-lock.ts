@@ -1,23 +1,61 @@
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDiskFault } from '../disk-errors.ts';
 import { ShoalError } from '../errors.ts';
 
 /** Name of the file in a folder that is locked. */
 export const FOLDER_LOCK = 'lock';
+const RETRY_MS = 1_000;
 
 /**
  * Locks a folder for this process, and returns how to unlock it. Throws `failed-precondition`
  * with the words of `inUse` while another process has it. The lock names its process by number and start, and the
  * folder by its inode: a process that is gone and a folder that was copied hold none.
+ *
+ * A full or read-only disk must not prevent a start. In that case the function only checks that no other process
+ * holds the lock, and writes the lock file as soon as the disk allows it.
  */
 export function lockFolder(folder: string, inUse: string): () => void {
+  let unlock = lockIfWritable(folder, inUse);
+  if (unlock !== undefined) return unlock;
+  const timer = setInterval(() => {
+    if (isLocked(folder)) return;
+    unlock = lockIfWritable(folder, inUse);
+    if (unlock !== undefined) clearInterval(timer);
+  }, RETRY_MS).unref();
+  return () => {
+    clearInterval(timer);
+    unlock?.();
+  };
+}
+
+function lockIfWritable(folder: string, inUse: string): (() => void) | undefined {
+  try {
+    return takeLock(folder, inUse);
+  } catch (error) {
+    if (!isDiskFault(error)) throw error;
+    if (isLocked(folder)) throw new ShoalError('failed-precondition', inUse);
+    return undefined;
+  }
+}
+
+function removeLock(path: string): void {
+  try {
+    rmSync(path, { force: true });
+  } catch (error) {
+    // The file has no effect after this process has exited.
+    if (!isDiskFault(error)) throw error;
+  }
+}
+
+function takeLock(folder: string, inUse: string): () => void {
   const path = join(folder, FOLDER_LOCK);
   const { ino } = statSync(folder);
   const mine = `${process.pid} ${startOf(process.pid)} ${ino}\n`;
   for (let attempt = 0; attempt < 2; attempt++) {
     try {
       writeFileSync(path, mine, { flag: 'wx', mode: 0o600 });
-      return () => rmSync(path, { force: true });
+      return () => removeLock(path);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     }

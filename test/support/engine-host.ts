@@ -9,6 +9,8 @@ import { join, resolve } from 'node:path';
 import { FetchedContexts } from '../../agent/build/context/io/fetched-contexts.ts';
 import { HealthBook } from '../../agent/container/health-book.ts';
 import { VolumeClaims } from '../../agent/container/volume-claims.ts';
+import { DiskMonitor } from '../../agent/disk/monitor.ts';
+import type { DiskUsage } from '../../agent/disk/pressure.ts';
 import type { HostCheck } from '../../agent/doctor/types.ts';
 import { BuildkitDoor } from '../../agent/engine/buildkit/io/door.ts';
 import { KeptFolders } from '../../agent/engine/buildkit/io/kept-folders.ts';
@@ -91,6 +93,7 @@ import { silentLog } from '../../shared/log.ts';
 import { FEATURES } from '../../shared/model/features.ts';
 import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
 import { containerConfig } from './container-config.ts';
+import { HEALTHY_DISK } from './disk.ts';
 import { fakeHostNetworks } from './fake-bridge-kernel.ts';
 import { FakeBuilder } from './fake-builder.ts';
 import { FakeImages, FakeRuntime, imageFixture } from './fake-host.ts';
@@ -175,6 +178,7 @@ export class EngineHost {
     warnings: [],
     cluster: undefined,
   };
+  diskUsage: DiskUsage = HEALTHY_DISK;
   readonly self: Node;
   /** What the host says of itself; tests replace it to play a worker or a host outside of clusters. */
   standing: NodeStanding;
@@ -301,6 +305,15 @@ export class EngineHost {
       builder: this.builder,
       contexts,
       events: this.events,
+      disk: new DiskMonitor({
+        read: () => [this.diskUsage],
+        settings: {},
+        reserve: { replenish: async () => undefined, ensureHeadroom: () => undefined },
+        events: this.events,
+        hostname: FACTS.hostname,
+        clock: systemClock,
+        log: silentLog,
+      }),
       host: { ...FACTS, warnings: plainHostWarnings(tcpHosts) },
       processes: processTable(),
       cdiDevices: () => ['nvidia.com/gpu=0'],

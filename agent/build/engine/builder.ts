@@ -162,7 +162,7 @@ export class EngineBuilder implements Builder {
   async prune(request: PruneRequest): Promise<readonly CacheRecord[]> {
     await this.#sweep();
     const { cache, snapshots } = this.#deps;
-    await cache.releaseUnneeded();
+    await this.#releaseUnneeded();
     await cache.measure();
     const shared = await this.#shared();
     const cacheBytes = cache.table.all.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
@@ -189,6 +189,11 @@ export class EngineBuilder implements Builder {
         throw error;
       });
     return this.#ready;
+  }
+
+  async #releaseUnneeded(): Promise<void> {
+    await this.#deps.cache.releaseUnneeded();
+    await this.#deps.snapshots.releaseIngests(() => this.#open.size === 0);
   }
 
   #isInUse(result: KeptResult): boolean {
@@ -219,7 +224,7 @@ export class EngineBuilder implements Builder {
     this.#tidying ??= (async () => {
       const { cache, mark, mostBytes, log } = this.#deps;
       try {
-        await cache.releaseUnneeded();
+        await this.#releaseUnneeded();
         if (this.#open.size === 0) mark.clear();
         await cache.measure();
         const isInUse = (result: KeptResult) => this.#isInUse(result);

@@ -15,6 +15,7 @@ import type {
 import type { Definition } from '../../../shared/gen/buildkit/ops.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { BuildEvent, Builder, BuildRequest, Built, Origin } from '../../build/types.ts';
+import type { DiskMonitor } from '../../disk/monitor.ts';
 import { notSupported } from '../http.ts';
 import { Arrivals } from './arrivals.ts';
 import { buildStatus } from './build-status.ts';
@@ -82,6 +83,7 @@ export type BuildsDeps = Readonly<{
     target: ClientTarget,
   ) => Promise<Readonly<Record<string, string>>>;
   history: BuildHistory;
+  disk: Pick<DiskMonitor, 'explained'>;
   /** `sha256:...` */
   digest: (bytes: Uint8Array) => string;
   newId: () => string;
@@ -163,7 +165,8 @@ export class Builds {
       const { told, origins } = await this.#export(build, refsOf(result));
       finish?.({ error: undefined, response: told, origins });
       return told;
-    } catch (error) {
+    } catch (cause) {
+      const error = this.#deps.disk.explained(cause);
       const status = error instanceof ClientFailure ? error.status : buildStatus(error);
       finish?.({ error: status, response: {}, origins: [] });
       throw error;

@@ -1,5 +1,6 @@
 import { buildkitRoutes } from '../buildkit/routes.ts';
 import type { EngineDeps } from '../deps.ts';
+import { withDiskGuard } from '../disk-guard.ts';
 import { ExecTable } from '../exec-table.ts';
 import type { Route } from '../router.ts';
 import { archiveRoutes } from './archive.ts';
@@ -37,7 +38,7 @@ import { volumeRoutes } from './volumes.ts';
 /** The whole API. */
 export function engineRoutes(deps: EngineDeps): Route[] {
   const execs = new ExecTable(deps.random);
-  return [
+  const routes = [
     ...systemRoutes(deps),
     ...metricsRoutes(deps),
     ...doctorRoutes(deps),
@@ -71,4 +72,5 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...volumeRoutes(deps),
     ...unsupportedRoutes,
   ];
+  return withDiskGuard(routes, deps);
 }

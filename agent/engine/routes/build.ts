@@ -19,7 +19,7 @@ import { line, progress } from './progress.ts';
 
 export type BuildDeps = Pick<
   EngineDeps,
-  'builder' | 'contexts' | 'sessions' | 'sessionInputs' | 'events' | 'clock' | 'log'
+  'builder' | 'contexts' | 'sessions' | 'sessionInputs' | 'events' | 'disk' | 'clock' | 'log'
 >;
 
 /** One call of `POST /build`. */
@@ -63,7 +63,7 @@ async function build(
   const job = { builder, query, call, signal: AbortSignal.any([call.signal, stop.signal]) };
   const lines = query.version === 2 ? traced(deps, job, forget) : told(deps, job, forget);
   // Until there is something to tell a failure has a status of its own.
-  return progress(await primed(lines));
+  return progress(await primed(lines), deps.disk);
 }
 
 /** For clients that read text, and look for the id in it. */

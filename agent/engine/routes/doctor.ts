@@ -1,3 +1,4 @@
+import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
 import { findings } from '../../doctor/findings.ts';
 import type { EngineDeps } from '../deps.ts';
 import { json } from '../http.ts';
@@ -7,19 +8,21 @@ import { withDeadline } from './common.ts';
 const WITHIN_MS = 20_000;
 
 /** `shoal doctor`; Docker has nothing like it. */
-export function doctorRoutes({ clock, examine }: EngineDeps): Route[] {
+export function doctorRoutes({ clock, examine, disk }: EngineDeps): Route[] {
   return [
     [
       'GET /doctor',
       async ({ signal }) => {
         const check = await withDeadline(clock, WITHIN_MS, signal, examine);
         return json({
-          Findings: findings(check).map(({ check, level, text, remedy }) => ({
-            Check: check,
-            Level: level,
-            Text: text,
-            Remedy: remedy,
-          })),
+          Findings: [...diskPressureFindings(disk.check()), ...findings(check)].map(
+            ({ check, level, text, remedy }) => ({
+              Check: check,
+              Level: level,
+              Text: text,
+              Remedy: remedy,
+            }),
+          ),
         });
       },
     ],

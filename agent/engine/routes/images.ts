@@ -174,7 +174,7 @@ async function pull(
   const chunks = await primed(lines).catch((error: unknown) => {
     throw pullError(error);
   });
-  return progress(progressLines(chunks));
+  return progress(progressLines(chunks), deps.disk);
 }
 
 /**

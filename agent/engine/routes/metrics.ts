@@ -1,6 +1,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import { metricsText } from '../../../shared/metrics.ts';
+import { diskMetrics } from '../../disk/metrics.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostMetrics } from '../host-metrics.ts';
 import type { Call, Reply } from '../http.ts';
@@ -34,6 +35,7 @@ async function metrics(deps: EngineDeps, call: Call): Promise<Reply> {
   const { contentType, body } = metricsText(
     [
       ...hostMetrics(deps.host, deps.membership.standing(), measured),
+      ...diskMetrics(deps.disk.check()),
       ...deps.ownMetrics(),
       ...ofManager,
     ],
@@ -60,6 +62,8 @@ async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Me
 async function ready(deps: EngineDeps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.standing();
   if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');
+  const [pressure] = deps.disk.warnings();
+  if (pressure !== undefined) return text(503, `not ready: ${pressure}`);
   try {
     await withDeadline(deps.clock, READY_WITHIN_MS, call.signal, async (within) => {
       await deps.images.list();

@@ -1,6 +1,7 @@
 import type { Channel } from '../../../shared/channel.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BuildError } from '../../build/errors.ts';
+import type { DiskMonitor } from '../../disk/monitor.ts';
 import type { ImageProgress } from '../../image/types.ts';
 import type { Reply } from '../http.ts';
 import { progressBar } from '../json/human.ts';
@@ -33,29 +34,33 @@ export async function* progressLines(lines: AsyncIterable<ProgressLine>): AsyncG
 export const line = (value: unknown) => `${JSON.stringify(value)}\r\n`;
 
 /** What goes wrong after the answer has begun is its last line. */
-async function* withLastError(lines: AsyncIterable<string>): AsyncGenerator<string> {
+async function* withLastError(
+  lines: AsyncIterable<string>,
+  disk: DiskMonitor | undefined,
+): AsyncGenerator<string> {
   try {
     yield* lines;
   } catch (error) {
-    yield line(errorLine(error));
+    yield line(errorLine(error, disk));
   }
 }
 
 /** A command of a build that failed is told with its code, by which the docker CLI ends. */
-function errorLine(error: unknown): object {
+function errorLine(error: unknown, disk: DiskMonitor | undefined): object {
   const { exitCode: code, command } = error instanceof BuildError ? error : {};
   const isCommand = code !== undefined && command !== undefined;
   const message = isCommand
     ? `The command '${command}' returned a non-zero code: ${code}`
-    : messageOf(error);
+    : (disk?.explain(messageOf(error)) ?? messageOf(error));
   return { errorDetail: { ...(isCommand && { code }), message }, error: message };
 }
 
-export function progress(lines: AsyncIterable<string>): Reply {
+/** Pass `disk` for operations that write to the state disk, so that their errors name it. */
+export function progress(lines: AsyncIterable<string>, disk?: DiskMonitor): Reply {
   return {
     kind: 'stream',
     status: 200,
     contentType: 'application/json',
-    chunks: withLastError(lines),
+    chunks: withLastError(lines, disk),
   };
 }

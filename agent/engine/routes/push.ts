@@ -45,7 +45,7 @@ export async function push(deps: EngineDeps, call: Call): Promise<Reply> {
     () => lines.close(),
     (error: unknown) => lines.fail(error),
   );
-  return progress(progressLines(lines));
+  return progress(progressLines(lines), deps.disk);
 }
 
 async function pushTags(

@@ -102,7 +102,12 @@ async function infoJson(deps: EngineDeps, call: Call) {
     return [];
   };
   const standing = membership.standing();
-  const found = [...host.warnings, ...standing.warnings, ...networks.warnings];
+  const found = [
+    ...host.warnings,
+    ...standing.warnings,
+    ...networks.warnings,
+    ...deps.disk.warnings(),
+  ];
   warnings.push(...found.map((warning) => `WARNING: ${warning}`));
   const [containers, allImages, swarm] = await Promise.all([
     runtime.list().catch(tolerate),

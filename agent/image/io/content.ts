@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
   ContentService,
@@ -9,11 +9,10 @@ import {
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { type ContainerdClient, containerdError } from '../../containerd/io/containerd.ts';
 import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
+import { withLease } from './leases.ts';
 
 /** containerd takes at most 16 MiB a message; a megabyte keeps what is in flight small. */
 const CHUNK_BYTES = 1 << 20;
-/** As containerd's own client has it: a large image over a narrow link takes hours. */
-const LEASE_MS = 86_400_000;
 /** For somebody else who stores the same blob. */
 const LOCKED_MOST_MS = 600_000;
 const LOCKED_PAUSES_MS = [20, 50, 100, 250, 500] as const;
@@ -37,20 +36,9 @@ export class ContentStore {
     this.#client = client;
   }
 
-  /**
-   * Runs `work` with a lease: what is made under it is safe from the garbage collector until then. A lease
-   * that a crash left behind ends by itself after a day.
-   */
-  async withLease<T>(purpose: string, work: (lease: string) => Promise<T>): Promise<T> {
-    const id = `shoal-${purpose}-${randomUUID()}`;
-    const expiry = new Date(Date.now() + LEASE_MS).toISOString().replace(/\.\d+Z$/, 'Z');
-    const labels = { 'containerd.io/gc.expire': expiry };
-    await this.#client.call(LeasesService.create, { id, labels });
-    try {
-      return await work(id);
-    } finally {
-      await this.#client.call(LeasesService.delete, { id, sync: false }).catch(() => undefined);
-    }
+  /** Runs `work` with a temporary lease. See `leases.ts`. */
+  withLease<T>(purpose: string, work: (lease: string) => Promise<T>): Promise<T> {
+    return withLease(this.#client, purpose, work);
   }
 
   /**

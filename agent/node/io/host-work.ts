@@ -6,6 +6,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { HealthBook } from '../../container/health-book.ts';
 import { hostNameFiles } from '../../container/io/name-files.ts';
 import type { VolumeClaims } from '../../container/volume-claims.ts';
+import type { DiskMonitor } from '../../disk/monitor.ts';
 import { registryAuth } from '../../engine/registry-auth.ts';
 import { eventedRuntime } from '../../events/evented-runtime.ts';
 import type { EventBus } from '../../events/events.ts';
@@ -39,6 +40,7 @@ export type HostParts = Readonly<{
   volumes: LocalVolumes;
   volumeClaims: VolumeClaims;
   events: EventBus;
+  disk: DiskMonitor;
   health: HealthBook;
   /** Of containers that no service made, on networks of the cluster. */
   guests: ClusterLinks;
@@ -100,7 +102,7 @@ export function hostWork(
     newContainerId: () => newHexId(systemRandom),
     registryAuth,
     ...managers,
-    report,
+    report: (taskId, status) => report(taskId, { ...status, err: parts.disk.explain(status.err) }),
     clock: systemClock,
     log: log.with({ part: 'tasks' }),
   });

@@ -1,3 +1,4 @@
+import { aborted } from '../../../shared/abort.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -118,6 +119,7 @@ export async function startSide(
       plugins,
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
+      diskPressure: parts.disk.pressure,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,
       }),
@@ -132,6 +134,13 @@ export async function startSide(
       }
       await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // the loop's condition sees it
     }
+  };
+  const followDisk = async (signal: AbortSignal) => {
+    const describe = () => session.describe(description());
+    const unsubscribe = parts.disk.onChange(describe);
+    describe(); // The pressure may have changed since the session was created.
+    await aborted(signal);
+    unsubscribe();
   };
   const saved = async (fresh: TlsIdentity) => {
     await store.saveIdentity(fresh);
@@ -205,7 +214,9 @@ export async function startSide(
     dataPlane,
     guests: parts.guests,
     images: sharing,
-    followDrivers,
+    followHost: async (signal) => {
+      await Promise.all([followDrivers(signal), followDisk(signal)]);
+    },
     publishLogs: (change) => publisher.handle(change),
     signals,
     renew,

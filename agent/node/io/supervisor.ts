@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Clock, sleep } from '../../../shared/clock.ts';
+import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { replaceFileSync } from '../../../shared/io/replace-file.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -137,7 +138,7 @@ export class Supervisor {
   async #once(ending: AbortSignal): Promise<void> {
     const { argv, env, pidFile, logFile, input } = this.#spec;
     mkdirSync(dirname(pidFile), { recursive: true });
-    const output = logFile === undefined ? 'inherit' : openSync(logFile, 'a', 0o640);
+    const output = logFile === undefined ? 'inherit' : openOutput(logFile);
     let child: ChildProcess;
     try {
       child = spawn(argv[0], argv.slice(1), {
@@ -176,6 +177,16 @@ export class Supervisor {
     if (why === undefined) return;
     this.#lastEnd = why;
     this.#log.warn('exited', { why });
+  }
+}
+
+/** Opens a daemon's log file. If the disk does not allow that, the daemon writes to the output of this process. */
+function openOutput(logFile: string): number | 'inherit' {
+  try {
+    return openSync(logFile, 'a', 0o640);
+  } catch (error) {
+    if (isDiskFault(error)) return 'inherit';
+    throw error;
   }
 }
 

@@ -78,7 +78,8 @@ export function containerdCommand(
     '  level = "warn"',
     '',
   ].join('\n');
-  const config = join(paths.root, 'config.toml');
+  // Not below `root`, because containerd must start when that disk is full.
+  const config = join(paths.state, 'config.toml');
   replaceFileSync(config, text);
   return {
     argv: ['containerd', '--config', config],

@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { closeSync, openSync, readSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  closeSync,
+  lstatSync,
+  openSync,
+  readlinkSync,
+  readSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
 
 /** Names by which `logger/` knows what it is called for, and what lies beside them. */
@@ -78,7 +86,10 @@ function isCapable(path: string, what: string): boolean {
   }
 }
 
+/** Creates or replaces a symbolic link. A correct link is not rewritten, so that shoald starts on a full disk. */
 export function link(target: string, path: string): void {
+  const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink();
+  if (isLink && readlinkSync(path) === target) return;
   rmSync(path, { force: true });
   symlinkSync(target, path);
 }

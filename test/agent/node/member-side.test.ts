@@ -54,7 +54,7 @@ function sideOf(written: Role, certificate: Role) {
       onFault: () => () => undefined,
       close: async () => 0,
     },
-    followDrivers: async () => 0,
+    followHost: async () => 0,
     guests: { shown: () => undefined, leave: () => undefined },
     signals: { refresh: () => undefined, close: async () => 0 },
     certificates: { run: async () => 0 },

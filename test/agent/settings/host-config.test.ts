@@ -258,3 +258,19 @@ test('the keys of networks come together, options of the bridge too', (t) => {
     pools: [{ base: '10.9.0.0/16', size: 24 }],
   });
 });
+
+test('disk-pressure takes sizes, counts, percentages and 0', (t) => {
+  const settings = (value: object) =>
+    agentFlags({}, DEFAULTS, read(JSON.stringify({ 'disk-pressure': value }))).diskPressure;
+  t.deepEqual(settings({ 'min-free': '10g', 'min-free-inodes': '2.5%' }), {
+    minFree: { amount: 10 * 1024 ** 3 },
+    minFreeInodes: { percent: 2.5 },
+  });
+  t.deepEqual(settings({ 'min-free': 0, 'min-free-inodes': 1000 }), {
+    minFree: { amount: 0 },
+    minFreeInodes: { amount: 1000 },
+  });
+  for (const value of [{ 'min-free': '100%' }, { 'min-free': -1 }, { minimum: '1g' }]) {
+    t.throws(() => settings(value), { message: /"disk-pressure": expected / });
+  }
+});

@@ -306,3 +306,31 @@ test('of several changes at a time to what is kept with a container, each sees t
   await Promise.all([count(), count(), count()]);
   t.is(host.get(id).config.standalone?.restartCount, 3);
 });
+
+test('a stop succeeds on a read-only disk, and is saved once the disk is writable', async (t) => {
+  const host = new Host();
+  const id = host.add(ALWAYS);
+  const lifecycle = await host.boot();
+  await lifecycle.start(id);
+  host.failConfigure = new Error('write meta.db: read-only file system');
+  t.true(await lifecycle.stop(id));
+  t.false(lifecycle.isRestarting(id));
+  await host.clock.advance(60_000);
+  host.failConfigure = undefined;
+  await host.clock.advance(60_000);
+  t.is(host.status(id), 'exited');
+  t.true(host.get(id).config.standalone?.stopped);
+});
+
+test('a start discards a stop that could not be saved', async (t) => {
+  const host = new Host();
+  const id = host.add(ALWAYS);
+  const lifecycle = await host.boot();
+  await lifecycle.start(id);
+  host.failConfigure = new Error('write meta.db: no space left on device');
+  await lifecycle.stop(id);
+  host.failConfigure = undefined;
+  await lifecycle.start(id);
+  await host.clock.advance(60_000);
+  t.false(host.get(id).config.standalone?.stopped);
+});

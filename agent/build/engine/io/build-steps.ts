@@ -1,6 +1,5 @@
 import {
   createReadStream,
-  mkdirSync,
   mkdtempSync,
   readdirSync,
   rmSync,
@@ -35,6 +34,7 @@ import {
   NO_FILES,
   type StepWork,
 } from '../types.ts';
+import { emptyDirectory } from './empty-directory.ts';
 import type { ImageLayers } from './image-layers.ts';
 import type { Choice, CopyOptions, LayerFiles, Root } from './layer-files.ts';
 import type { RemoteSources } from './remote-files.ts';
@@ -74,8 +74,7 @@ export class BuildSteps implements Steps {
   constructor(deps: BuildStepsDeps) {
     this.#deps = deps;
     // Of a process that was killed.
-    rmSync(deps.folder, { recursive: true, force: true });
-    mkdirSync(deps.folder, { recursive: true, mode: 0o700 });
+    emptyDirectory(deps.folder);
   }
 
   async key(step: Step, work: Inputs): Promise<StepKey> {

@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { isTemporaryFile, replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import type { KeptResult } from '../cache-table.ts';
 
@@ -26,7 +27,12 @@ export class CacheFiles {
   }
 
   write(result: KeptResult): void {
-    replaceFileSync(this.#path(result.key), JSON.stringify(result));
+    try {
+      replaceFileSync(this.#path(result.key), JSON.stringify(result));
+    } catch (error) {
+      // The record stays in memory, so its files can still be pruned. The next start releases them otherwise.
+      if (!isDiskFault(error)) throw error;
+    }
   }
 
   remove(key: string): void {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { createWriteStream, mkdirSync, mkdtempSync, rmSync, utimesSync } from 'node:fs';
+import { createWriteStream, mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { unescape as decoded } from 'node:querystring';
@@ -13,6 +13,7 @@ import { contextPath } from '../../context/io/context-path.ts';
 import { fetchRepository } from '../../context/io/git.ts';
 import type { CopySource } from '../../plan-types.ts';
 import type { BuildRequest } from '../../types.ts';
+import { emptyDirectory } from './empty-directory.ts';
 
 export type RemoteSource = Extract<CopySource, { kind: 'url' | 'git' }>;
 
@@ -43,8 +44,7 @@ export class RemoteSources {
     this.#folder = folder;
     this.#downloads = downloads;
     this.#proxies = proxies;
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    emptyDirectory(folder);
   }
 
   /** `build`: by which `endOf` finds what is to go. Throws `invalid-argument` for another checksum than was promised. */

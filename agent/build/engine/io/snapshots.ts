@@ -72,8 +72,8 @@ export class BuildSnapshots {
       await this.#client.call(SnapshotsService.commit, request, { lease: LEASE });
       this.#know(name, draft.folders);
     } catch (error) {
-      if (!isShoalError(error, 'already-exists')) throw error;
       await this.#discard(draft.key);
+      if (!isShoalError(error, 'already-exists')) throw error;
     }
     return name;
   }
@@ -109,6 +109,15 @@ export class BuildSnapshots {
   /** The same for a blob. */
   releaseBlob(digest: string): Promise<void> {
     return this.#drop({ type: 'content', id: digest });
+  }
+
+  /** Releases the partial layers of builds that failed or were cancelled. Stops as soon as `isIdle` returns false. */
+  async releaseIngests(isIdle: () => boolean): Promise<void> {
+    await this.#ensureLease();
+    const { resources } = await this.#client.call(LeasesService.listResources, { id: LEASE });
+    for (const resource of resources) {
+      if (resource.type === 'ingests' && isIdle()) await this.#drop(resource);
+    }
   }
 
   /** Waits until what was released is gone from the disk. */

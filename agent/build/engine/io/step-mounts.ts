@@ -8,6 +8,7 @@ import { orMissing } from '../../errors.ts';
 import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
 import type { StepWork } from '../types.ts';
 import type { CacheFolders } from './cache-folders.ts';
+import { emptyDirectory } from './empty-directory.ts';
 import type { LayerFiles, Root } from './layer-files.ts';
 import { toolMount, viewOf } from './snapshots.ts';
 import type { StepMounts } from './step-runtime.ts';
@@ -29,8 +30,7 @@ export class StepMountMaker {
     this.#caches = caches;
     this.#files = files;
     this.#folder = folder;
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    emptyDirectory(folder);
   }
 
   async use<T>(

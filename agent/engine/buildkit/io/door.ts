@@ -25,6 +25,7 @@ export type BuildkitDoorOptions = Readonly<{
   deps: Pick<
     EngineDeps,
     | 'builder'
+    | 'disk'
     | 'events'
     | 'sessionInputs'
     | 'images'
@@ -93,6 +94,7 @@ export class BuildkitDoor implements Http2Door {
     const history = this.#history;
     const builds = new Builds({
       history,
+      disk: deps.disk,
       builder,
       sessions,
       inputs: sessionInputs.open,
