@@ -53,6 +53,7 @@ if [ "${1:-}" = --test ]; then
   need iptables iptables
   need mkfs.ext4 e2fsprogs
   need dnsmasq dnsmasq-base
+  need musl-gcc musl-tools
   need wg wireguard-tools
   need wireguard-go wireguard-go
   need protoc protobuf-compiler

@@ -1,47 +1,87 @@
 import { withoutPrefix } from '../../shared/model/cidr.ts';
 import { HOST_GATEWAY } from '../../shared/model/host-gateway.ts';
+import { BRIDGE_ID } from '../network/bridge/definitions.ts';
+import { CONTAINER_NAMESERVER, EGRESS_NETWORK } from '../network/names.ts';
 import type { Wiring } from '../network/types.ts';
+import {
+  formatResolvConf,
+  isLoopbackServer,
+  parseResolvConf,
+  type ResolvConf,
+} from './resolv-conf.ts';
 
-/** What the host itself resolves names by: the texts of its /etc/resolv.conf and /etc/hosts. */
-export type HostNameFiles = Readonly<{ resolvConf: string; hosts: string }>;
+/** The contents of the host's /etc/resolv.conf and /etc/hosts. */
+export type HostNameFiles = Readonly<{
+  resolvConf: string;
+  hosts: string;
+  /** If /etc/resolv.conf names only the stub of systemd-resolved: the file that lists the servers behind the stub. */
+  upstreamResolvConf?: string;
+}>;
 
 /** What a container itself asks for; what is empty is as the host has it. */
 export type NameOptions = Readonly<{
   nameservers?: readonly string[];
   search?: readonly string[];
   options?: readonly string[];
+  /** The container has `--link` aliases, which only the embedded DNS server resolves. */
+  hasLinks?: boolean;
 }>;
 
 /** How many dots make a name complete. Docker's: service names have none, and shall not be tried with suffixes first. */
 const NDOTS = 'ndots:0';
 
 /**
- * As Docker's: on a network of its own a container asks the built-in name server alone, so that no resolver gets past it;
- * suffixes and options are its own, else the host's. Elsewhere it asks what the host asks. `direct`: servers that only the
- * container can ask.
+ * Returns a container's resolv.conf. The container's own settings replace those of the host. As in Docker, the file lists the real
+ * servers on the default bridge and in the host's network, and the embedded DNS server on all other networks.
  */
 export function resolvConf(
-  { nameservers = [], search = [], options = [] }: NameOptions,
+  own: NameOptions,
   wiring: Wiring | undefined,
   host: HostNameFiles,
-  direct: readonly string[] = [],
 ): string {
-  const isPlain = nameservers.length + search.length + options.length === 0;
-  if (wiring === undefined && isPlain) return host.resolvConf;
-  const ofHost = readResolvConf(host.resolvConf);
-  const [servers, required] =
-    wiring === undefined
-      ? [nameservers.length > 0 ? nameservers : ofHost.nameservers, []]
-      : [[...wiring.nameservers, ...direct], [NDOTS]];
-  const suffixes = (search.length > 0 ? search : ofHost.search).filter((suffix) => suffix !== '.');
-  const chosen = options.length > 0 ? options : ofHost.options;
-  const missing = required.filter(() => !chosen.some((option) => option.startsWith('ndots:')));
-  const all = [...chosen, ...missing];
-  return lines([
-    ...servers.map((server) => `nameserver ${server}`),
-    ...(suffixes.length > 0 ? [`search ${suffixes.join(' ')}`] : []),
-    ...(all.length > 0 ? [`options ${all.join(' ')}`] : []),
-  ]);
+  const { nameservers = [], search = [], options = [], hasLinks = false } = own;
+  const merged = (inherited: ResolvConf): ResolvConf => ({
+    nameservers: nameservers.length > 0 ? nameservers : inherited.nameservers,
+    search: (search.length > 0 ? search : inherited.search).filter((suffix) => suffix !== '.'),
+    options: options.length > 0 ? options : inherited.options,
+  });
+  const ofHost = parseResolvConf(host.resolvConf);
+  if (wiring === undefined) {
+    const isPlain = nameservers.length + search.length + options.length === 0;
+    return isPlain ? host.resolvConf : formatResolvConf(merged(ofHost));
+  }
+  if (isOnlyOnDefaultBridge(wiring) && !hasLinks) {
+    const upstream = host.upstreamResolvConf ? parseResolvConf(host.upstreamResolvConf) : ofHost;
+    const direct = merged(reachableFrom(wiring, upstream));
+    // If no server is left, Docker falls back to Google's. The embedded server can reach the host's own.
+    if (direct.nameservers.length > 0) return formatResolvConf(direct);
+  }
+  return formatEmbedded({ ...merged(ofHost), nameservers: wiring.nameservers });
+}
+
+/** Returns the resolv.conf of a running container after it has joined a user-defined network. */
+export function withEmbeddedServer(current: string): string {
+  const parsed = parseResolvConf(current);
+  if (parsed.nameservers[0] === CONTAINER_NAMESERVER) return current;
+  return formatEmbedded({ ...parsed, nameservers: [CONTAINER_NAMESERVER] });
+}
+
+function formatEmbedded(file: ResolvConf): string {
+  const hasNdots = file.options.some((option) => option.startsWith('ndots:'));
+  return formatResolvConf(hasNdots ? file : { ...file, options: [...file.options, NDOTS] });
+}
+
+function isOnlyOnDefaultBridge({ interfaces }: Wiring): boolean {
+  const isDefault = ({ networkId = '' }) => networkId === BRIDGE_ID || networkId === EGRESS_NETWORK;
+  return interfaces.length > 0 && interfaces.every(isDefault);
+}
+
+/** Removes the host's servers that a container cannot reach. A zone names an interface of the host. */
+function reachableFrom({ interfaces }: Wiring, file: ResolvConf): ResolvConf {
+  const hasIpv6 = interfaces.some(({ address6 }) => address6);
+  const isReachable = (server: string) =>
+    !isLoopbackServer(server) && !server.includes('%') && (hasIpv6 || !server.includes(':'));
+  return { ...file, nameservers: file.nameservers.filter(isReachable) };
 }
 
 /**
@@ -76,22 +116,6 @@ export function hostsFile(
       .flatMap(({ address, address6 }) => (address6 ? [address, address6] : [address]))
       .map((address) => `${withoutPrefix(address)}\t${hostname}`),
   ]);
-}
-
-/** A resolv.conf by its keywords; the last `search` or `domain` counts, as in the C libraries. */
-function readResolvConf(text: string) {
-  const [nameservers, options]: [string[], string[]] = [[], []];
-  let search: string[] = [];
-  for (const line of text.split('\n')) {
-    const [keyword, ...words] = line
-      .replace(/[#;].*/, '')
-      .trim()
-      .split(/\s+/);
-    if (keyword === 'nameserver') nameservers.push(...words.slice(0, 1));
-    else if (keyword === 'options') options.push(...words);
-    else if (keyword === 'search' || keyword === 'domain') search = words;
-  }
-  return { nameservers, search, options };
 }
 
 function lines(texts: readonly string[]): string {

@@ -144,7 +144,7 @@ function exitOf(taskId: string, address: string, name: string, mtu: number): Int
  * and `rule add` then say "File exists". `hostNamespace` is a name or a process id.
  */
 export function containerCommands(
-  { interfaces, gateway, gateway6, isGuest }: ContainerPlan,
+  { interfaces, gateway, gateway6 }: ContainerPlan,
   hostNamespace: string,
 ): string[] {
   const lines = ['link set lo up'];
@@ -175,15 +175,6 @@ export function containerCommands(
       );
     }
   }
-  // Names are asked for by a network of the cluster where there is one: its namespace knows the name server, too.
-  const isExit = gateway?.networkId === EGRESS_NETWORK;
-  const resolver = isGuest ? undefined : isExit ? interfaces[0] : (gateway ?? interfaces[0]);
-  if (resolver !== undefined) {
-    // More specific than 127.0.0.0/8 on lo: the query leaves for the network's namespace.
-    lines.push(
-      `route replace ${CONTAINER_NAMESERVER} via ${CONTAINER_GATEWAY} dev ${resolver.name} onlink table local src ${resolver.address}`,
-    );
-  }
   return lines;
 }
 
@@ -209,7 +200,7 @@ export function wiringOf(
   return {
     netnsPath,
     nameservers: reachable ? [CONTAINER_NAMESERVER] : [],
-    sysctls: reachable ? { 'net.ipv4.conf.all.route_localnet': '1' } : {},
+    sysctls: {},
     hostPorts,
     interfaces: plan.interfaces.map(({ networkId, cidr, cidr6, mac, name, isIngress }, index) => ({
       networkId,

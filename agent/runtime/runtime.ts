@@ -486,8 +486,9 @@ export class ContainerdRuntime implements Runtime {
 
   #change(entry: Entry, change: ContainerChange): void {
     const config = { ...entry.config, ...change };
-    if (change.hosts !== undefined || change.resolvConf !== undefined) {
-      this.#folders.writeNames(config);
+    if (change.hosts !== undefined) this.#folders.writeNames(config);
+    else if (change.resolvConf !== undefined) {
+      this.#folders.replaceResolvConf(entry.config, change.resolvConf);
     }
     entry.isSpecified = false;
     entry.config = config;

@@ -24,7 +24,6 @@ import type { ContainerConfig, ContainerFile, ContainerMount } from '../runtime/
 import { expand } from '../template/expand.ts';
 import type { Fields } from '../template/values.ts';
 import { interfaceNames, interfaceSysctls } from './interfaces.ts';
-import { ownNameservers } from './name-files.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
 import { type FileContent, type HostFacts, templateData } from './template.ts';
@@ -45,7 +44,7 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
     taskId: task.id,
     serviceId: task.serviceId,
     hostname: hostnameOf(task, host, containerId),
-    nameservers: ownNameservers(task).viaHost,
+    nameservers: ownNameservers(task),
     attachments: task.networks.flatMap(({ networkId, addresses }) => {
       const [address, address6] = addresses;
       if (address === undefined) return [];
@@ -55,6 +54,12 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
     ...(isBridgedToo(task.spec?.networks) && { isBridged: true }),
     ...(names && { interfaceNames: names }),
   };
+}
+
+/** Returns the DNS servers of the task's service, or undefined if the task uses the host's. */
+function ownNameservers(task: Task): readonly string[] | undefined {
+  const nameservers = task.spec?.container?.dns?.nameservers ?? [];
+  return nameservers.length > 0 ? nameservers : undefined;
 }
 
 export type VolumeRequest = Readonly<{
@@ -135,7 +140,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       `no command specified: the image ${spec.image} has none either`,
     );
   }
-  const { viaHost, direct } = ownNameservers(task);
+  const nameservers = ownNameservers(task);
   const namesInterfaces = interfaceNames(task) !== undefined;
   const limits = task.spec?.resources?.limits;
   const reservations = task.spec?.resources?.reservations;
@@ -176,7 +181,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
         : {
             mode: 'netns',
             path: wiring.netnsPath,
-            ...(viaHost && { nameservers: viaHost }),
+            ...(nameservers && { nameservers }),
             endpoints: wiring.interfaces.map((link) => ({
               networkId: link.networkId,
               networkName: inputs.networkName(link.networkId),
@@ -195,7 +200,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       target: targetPort,
       published: publishedPort,
     })),
-    resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names, direct),
+    resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names),
     hosts: hostsFile(
       spec.hosts,
       hostname,

@@ -122,6 +122,7 @@ export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | 
     hostname,
     attachments,
     hostPorts: [],
+    ...(network.nameservers && { nameservers: network.nameservers }),
     ...(isBridged && { isBridged }),
     ...(names.length > 0 && { interfaceNames: Object.fromEntries(names) }),
   };

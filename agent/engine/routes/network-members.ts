@@ -1,7 +1,9 @@
 import { flag, struct, text } from '../../../shared/codec.ts';
+import { withEmbeddedServer } from '../../container/name-files.ts';
+import { BRIDGE_ID } from '../../network/bridge/definitions.ts';
 import { isOnParent } from '../../network/bridge/options.ts';
 import type { StandaloneRecord } from '../../runtime/standalone-record.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import type { Container, ContainerConfig } from '../../runtime/types.ts';
 import {
   attachmentOf,
   type EndpointConfig,
@@ -44,6 +46,7 @@ async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
   const request = endpointRequest(network.id, settings);
   if (record === undefined) {
     await connectTask(deps, found, network, request, call.signal);
+    await useEmbeddedDns(deps, found, network);
     return empty(200);
   }
   checkNetworkMode(record);
@@ -56,9 +59,29 @@ async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
     }
   } else {
     await deps.networks.connect(config.id, request);
+    await useEmbeddedDns(deps, found, network);
   }
   await keep(deps, config, network, settings);
   return empty(200);
+}
+
+/**
+ * Points the resolv.conf of a running container at the embedded DNS server, so that it resolves the names on its new network.
+ * Containers that share its network namespace have copies of the file.
+ */
+async function useEmbeddedDns(
+  { runtime }: EngineDeps,
+  { config, state }: Container,
+  network: Joinable,
+): Promise<void> {
+  if (network.id === BRIDGE_ID && config.resolvConf.includes('nameserver')) return;
+  const resolvConf = withEmbeddedServer(config.resolvConf);
+  if (resolvConf === config.resolvConf) return;
+  const path = `/proc/${state.pid}/ns/net`;
+  const sharers = (await runtime.list())
+    .map((other) => other.config)
+    .filter(({ network }) => network.mode === 'netns' && network.path === path);
+  for (const { id } of [config, ...sharers]) await runtime.configure(id, { resolvConf });
 }
 
 async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {

@@ -1,4 +1,4 @@
-import { type Answer, type NameSource, reverseAddress } from '../dns/directory.ts';
+import { type Answer, externalAnswer, type NameSource, reverseAddress } from '../dns/directory.ts';
 
 /** Containers restart with other addresses. */
 const TTL_SECONDS = 3;
@@ -44,8 +44,8 @@ type ClusterNames = (
 ) => Answer | undefined;
 
 /**
- * The names on the networks of this host, then those of the cluster's. Who asks is told by the source address: it sees
- * its own networks' names.
+ * The names on the networks of this host, then those of the cluster's. A container sees only the names of the
+ * networks that it is on.
  */
 export class ContainerNames implements NameSource {
   readonly #clusterNames: ClusterNames;
@@ -60,38 +60,33 @@ export class ContainerNames implements NameSource {
 
   update(containers: readonly NamedContainer[]): void {
     this.#containers = containers;
-    this.#askers = new Map(
-      containers.flatMap((container) =>
-        container.endpoints.flatMap(({ addresses }) =>
-          addresses.map((address) => [address, container] as const),
-        ),
-      ),
-    );
+    this.#askers = new Map(containers.map((each) => [each.containerId, each]));
     this.#sharers = new Map(containers.map((each) => [each.sharedNamespace, each]));
     this.#zones.clear();
   }
 
-  knows(source: string): boolean {
-    return this.#askers.has(source);
+  knows(containerId: string): boolean {
+    return this.#askers.has(containerId);
   }
 
-  lookup(source: string, question: Readonly<{ name: string; type: string }>): Answer {
-    const asker = this.#askers.get(source);
+  lookup(containerId: string, question: Readonly<{ name: string; type: string }>): Answer {
+    const asker = this.#askers.get(containerId);
     if (asker === undefined) return { kind: 'forward' };
     return (
       this.#lookupHere(asker, question) ??
       this.#clusterNames(asker.containerId, question) ??
-      forwardFor(asker)
+      externalAnswer(asker.nameservers, asker.isInside)
     );
   }
 
-  /** Answers a task from the networks of this host that it is attached to. Returns undefined for other names. */
+  /** Answers a task from the networks of this host that it is attached to. See `LocalNames`. */
   lookupShared(
     namespace: string,
     question: Readonly<{ name: string; type: string }>,
   ): Answer | undefined {
     const asker = this.#sharers.get(namespace);
-    return asker && this.#lookupHere(asker, question);
+    if (asker === undefined) return undefined;
+    return this.#lookupHere(asker, question) ?? (asker.isInside ? undefined : { kind: 'forward' });
   }
 
   #lookupHere(
@@ -153,11 +148,6 @@ export class ContainerNames implements NameSource {
     this.#zones.set(networkId, zone);
     return zone;
   }
-}
-
-function forwardFor({ isInside, nameservers }: NamedContainer): Answer {
-  if (isInside) return { kind: 'no-name' };
-  return nameservers === undefined ? { kind: 'forward' } : { kind: 'forward', nameservers };
 }
 
 /** By itself, or qualified by the network's name: `db` and `db.back`. */

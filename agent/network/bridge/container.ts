@@ -6,7 +6,7 @@ import { CONTAINER_NAMESERVER } from '../names.ts';
 import type { HeldPort } from '../ports.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';
 import type { NamedContainer } from './container-names.ts';
-import { BRIDGE_ID, EXIT_NETWORK, isHidden, NAMES_NETWORK } from './definitions.ts';
+import { BRIDGE_ID, EXIT_NETWORK, isHidden } from './definitions.ts';
 import { aliasOf, type BridgePlan, type InterfacePlan, type LinkPlan } from './links.ts';
 import { bridgeOf, hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
@@ -125,18 +125,13 @@ export function gatewayOf(places: readonly Place[], family: 4 | 6 = 4): Place | 
     .sort((a, b) => priority(b) - priority(a) || (a.network.name < b.network.name ? -1 : 1))[0];
 }
 
-/**
- * The hidden network that a container needs beside those it is on: for questions for names, or for the way out that its
- * networks of the cluster promise.
- */
+/** Returns the hidden network that provides egress, if the container's cluster networks allow egress and no other network provides it. */
 export function hiddenFor(
   places: readonly Place[],
   cluster: HostAttachment['cluster'],
 ): HostNetwork | undefined {
   const shown = places.filter(({ network }) => !isHidden(network));
-  if (cluster === 'open' && gatewayOf(shown) === undefined) return EXIT_NETWORK;
-  const isAlone = shown.length === 0 && cluster === undefined;
-  return isAlone || !shown.every(isDirect) ? undefined : NAMES_NETWORK;
+  return cluster === 'open' && gatewayOf(shown) === undefined ? EXIT_NETWORK : undefined;
 }
 
 /** Where published ports lead to: on macvlan and ipvlan networks the container itself is what others see. */
@@ -150,7 +145,6 @@ export function interfacesOf({ attachment, places }: Attached): InterfacePlan[] 
   return places.map((place) => ({
     name: place.endpoint.interfaceName,
     alias: isDirect(place) ? aliasOf(linkPlan(attachment.containerId, place)) : '',
-    answersNames: !isDirect(place),
     isInternal: place.network.internal,
     macAddress: place.endpoint.macAddress,
     address: place.endpoint.address,
@@ -220,15 +214,12 @@ export function refuseLateSysctls({ sysctls = {} }: EndpointRequest): void {
 }
 
 export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
-  const reachable = places.length > 0;
+  const reachable = places.length > 0 || attachment.cluster !== undefined;
   const shown = places.filter(({ network }) => !isHidden(network));
   return {
     netnsPath: `/run/netns/${namespaceOf(attachment)}`,
     nameservers: reachable ? [CONTAINER_NAMESERVER] : [],
-    sysctls: {
-      ...(reachable && { 'net.ipv4.conf.all.route_localnet': '1' }),
-      ...Object.assign({}, ...shown.map(sysctlsOf)),
-    },
+    sysctls: Object.assign({}, ...shown.map(sysctlsOf)),
     hostPorts: ports.map(({ protocol, target, published }) =>
       PortConfig.fromPartial({
         protocol,

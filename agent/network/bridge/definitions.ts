@@ -88,10 +88,7 @@ function subnetOf(address: string): string {
   return cidr === undefined ? '' : formatCidr(cidr);
 }
 
-/**
- * Containers on macvlan and ipvlan networks only do not reach their host, which answers their questions for names: they get a link
- * to it by this network, and reach nothing else there. Nobody sees it.
- */
+/** Earlier versions reached the DNS server through this hidden network. Containers that they started keep the link until they stop. */
 export const NAMES_NETWORK: HostNetwork = {
   id: 'b4'.repeat(32),
   name: '',

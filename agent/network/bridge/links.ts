@@ -1,5 +1,5 @@
 import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/cidr.ts';
-import { CONTAINER_NAMESERVER, gatewayMac } from '../names.ts';
+import { gatewayMac } from '../names.ts';
 import type { TableState } from '../state.ts';
 
 // Each link of ours says in its alias what it is for. So nothing has to be remembered on disk: after a crash the kernel
@@ -181,12 +181,11 @@ export type InterfacePlan = Readonly<{
   /** Empty where the other end has one. */
   alias: string;
   /**
-   * The network's gateways: on a bridge the host, which answers questions for names, on internal networks too. Empty
+   * The network's gateways: on a bridge the host, on internal networks too. Empty
    * where the link itself leads everywhere.
    */
   host: string;
   host6: string;
-  answersNames: boolean;
   isInternal: boolean;
   /** Whether all else is reached by it, with IPv4 and with IPv6. */
   isGateway: boolean;
@@ -232,9 +231,6 @@ function sideRoutes(link: InterfacePlan, index: number): string[] {
 export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
   const gateway = interfaces.find(({ isGateway }) => isGateway);
   const gateway6 = interfaces.find(({ isGateway6 }) => isGateway6);
-  const resolver = gateway?.answersNames
-    ? gateway
-    : interfaces.find(({ answersNames }) => answersNames);
   const lines: string[] = [];
   if (gateway !== undefined) {
     lines.push(`route replace default${viaOf(gateway.host)} dev ${gateway.name}`);
@@ -242,12 +238,6 @@ export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
   if (gateway6 !== undefined) {
     const family = gateway6.host6 === '' ? '-6 ' : '';
     lines.push(`${family}route replace default${viaOf(gateway6.host6)} dev ${gateway6.name}`);
-  }
-  if (resolver !== undefined) {
-    // More specific than 127.0.0.0/8 on lo: the query leaves for the host, which translates it.
-    lines.push(
-      `route replace ${CONTAINER_NAMESERVER} via ${resolver.host} dev ${resolver.name} table local src ${withoutPrefix(resolver.address)}`,
-    );
   }
   return lines;
 }

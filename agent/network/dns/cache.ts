@@ -6,6 +6,8 @@ const MAX_TTL_SECONDS = 60;
 /** Of answers "no such name" and "no data" that do not say it themselves. */
 const NEGATIVE_TTL_SECONDS = 5;
 const MAX_ENTRIES = 2_000;
+/** Maximum size of a key plus its response. */
+const MAX_ENTRY_BYTES = 4096;
 
 export type CachedMessage = Readonly<{ bytes: Uint8Array; facts: MessageFacts }>;
 
@@ -32,7 +34,8 @@ export class MessageCache {
 
   /** Keeps answers and "no such name"; failures and cut answers are asked for again. */
   put(key: string, message: CachedMessage): void {
-    const { facts } = message;
+    const { bytes, facts } = message;
+    if (key.length + bytes.length > MAX_ENTRY_BYTES) return;
     if (facts.truncated || (facts.code !== 0 && facts.code !== 3)) return;
     const ttl = Math.min(facts.ttlSeconds ?? NEGATIVE_TTL_SECONDS, MAX_TTL_SECONDS);
     if (ttl <= 0) return;

@@ -1,7 +1,7 @@
 import { cidrContains, formatIp, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
 import { type AttachedTask, subnetsOf } from '../facts.ts';
 import { type Addressed, addressIn, IPV4, IPV6 } from '../family.ts';
-import type { NetworkView } from '../types.ts';
+import type { LocalTask, NetworkView } from '../types.ts';
 import { type NetworkSlice, sameSlice, sliceView } from '../view.ts';
 
 /** A virtual address stays with its service for life. */
@@ -17,18 +17,24 @@ export type Answer =
   | Readonly<{ kind: 'no-data' }>
   /** It is ours, and does not exist. */
   | Readonly<{ kind: 'no-name' }>
-  /** Not ours: the name servers given with the service know, else the host's own. */
-  | Readonly<{ kind: 'forward'; nameservers?: readonly string[] }>;
+  /**
+   * The query goes to `nameservers`, or to the host's servers if the container has none of its own. `isInternal` is set for a
+   * container that is only on internal networks.
+   */
+  | Readonly<{ kind: 'forward'; nameservers?: readonly string[]; isInternal?: boolean }>;
 
-/** Who knows the answers for a name server; sources are addresses. */
+/** The names that containers can resolve. A client is the id of a task or a container. */
 export interface NameSource {
-  /** Whether packets from this address are a container's: others get no answer at all. */
-  knows(source: string): boolean;
+  /** Reports whether the client's networks are known. */
+  knows(client: string): boolean;
   /** `type` is A, AAAA, PTR, …; the name may end in a dot. */
-  lookup(source: string, question: Readonly<{ name: string; type: string }>): Answer;
+  lookup(client: string, question: Readonly<{ name: string; type: string }>): Answer;
 }
 
-/** Answers a task from the networks of its host. Returns undefined for other names. */
+/**
+ * Answers a task from the networks of its host. For other names, it returns `forward` if one of these networks gives the task outbound
+ * access, and otherwise undefined.
+ */
 export type LocalNames = (
   taskId: string,
   question: Readonly<{ name: string; type: string }>,
@@ -44,8 +50,8 @@ type Zone = Readonly<{
 }>;
 
 /**
- * The names of a host's containers. Who asks is told by the source address: a task sees the names of the
- * networks it is on and no others. Zones are made when first asked for after a change.
+ * The names of a host's containers. A task sees only the names of the networks that it is
+ * on. Zones are made when first asked for after a change.
  */
 export class Directory implements NameSource {
   #slices: ReadonlyMap<string, NetworkSlice> = new Map();
@@ -76,29 +82,40 @@ export class Directory implements NameSource {
     }
     this.#slices = slices;
     this.#tasks = tasks;
-    this.#askers = new Map(
-      tasks.flatMap((task) => task.addresses.map(({ address }) => [address, task])),
-    );
+    this.#askers = new Map(tasks.map((each) => [each.task.taskId, each]));
   }
 
-  knows(source: string): boolean {
-    return this.#askers.has(source);
+  knows(taskId: string): boolean {
+    return this.#askers.has(taskId);
   }
 
-  lookup(source: string, question: Readonly<{ name: string; type: string }>): Answer {
-    const asker = this.#askers.get(source);
+  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): Answer {
+    const asker = this.#askers.get(taskId);
     if (asker === undefined) return { kind: 'forward' };
     const zones = asker.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const reverse = reverseAddress(name);
-    const elsewhere = () =>
-      this.#localNames(asker.task.taskId, question) ?? forwardTo(asker.task.nameservers);
+    const elsewhere = () => this.#lookupElsewhere(asker.task, question);
     if (reverse !== undefined) return lookupReverse(zones, reverse, question.type) ?? elsewhere();
     const found = find(zones, name);
     if (found === undefined) return elsewhere();
     const addresses = found.addresses.filter((address) => isOfType(address, question.type));
     if (addresses.length === 0) return { kind: 'no-data' };
     return { kind: 'addresses', addresses, ttlSeconds: found.ttlSeconds };
+  }
+
+  #lookupElsewhere(task: LocalTask, question: Readonly<{ name: string; type: string }>): Answer {
+    const { taskId, nameservers, attachments, isBridged, guest } = task;
+    // The networks of the host decide where the other queries of a standalone container go.
+    if (guest !== undefined) return { kind: 'forward' };
+    const local = this.#localNames(taskId, question);
+    if (local !== undefined && local.kind !== 'forward') return local;
+    const hasEgress =
+      local !== undefined ||
+      isBridged ||
+      attachments.length === 0 ||
+      attachments.some(({ networkId }) => !this.#slices.get(networkId)?.network.spec?.internal);
+    return externalAnswer(nameservers, !hasEgress);
   }
 
   #zone(networkId: string): Zone | undefined {
@@ -199,8 +216,16 @@ function find(zones: readonly Zone[], name: string) {
   return undefined;
 }
 
-function forwardTo(nameservers: readonly string[] | undefined): Answer {
-  return nameservers === undefined ? { kind: 'forward' } : { kind: 'forward', nameservers };
+/**
+ * Returns the answer for a name that is not on a container's networks. A container that is only on internal networks must not reach
+ * the outside through the host's servers. Its own servers are queried from its namespace, so they need no such restriction.
+ */
+export function externalAnswer(
+  nameservers: readonly string[] | undefined,
+  isInternal: boolean,
+): Answer {
+  if (nameservers === undefined) return { kind: isInternal ? 'no-name' : 'forward' };
+  return { kind: 'forward', nameservers, ...(isInternal && { isInternal }) };
 }
 
 /** Undefined for an address that is on none of the networks. */

@@ -8,6 +8,8 @@ const OPT = 41;
 const SOA = 6;
 const TRUNCATED = 0x02;
 
+export const RCODE = { noError: 0, formatError: 1, serverFailure: 2, nameError: 3, refused: 5 };
+
 export type MessageFacts = Readonly<{
   /** Low four bits of the flags. */
   code: number;
@@ -20,6 +22,10 @@ export type MessageFacts = Readonly<{
   question: string;
   answers: number;
 }>;
+
+export function isResponse(bytes: Uint8Array): boolean {
+  return ((bytes[2] ?? 0) & 0x80) !== 0;
+}
 
 /** Undefined when the message is malformed. */
 export function readMessage(bytes: Uint8Array): MessageFacts | undefined {

@@ -25,8 +25,8 @@ export interface ClusterPlane {
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>;
   detachNetwork(request: DetachNetworkRequest): Promise<void>;
   dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
-  /** What a container with this address is told. */
-  lookup(address: string, question: Question): Answer;
+  /** Resolves a name on the network of an attachment. */
+  lookup(endpointId: string, question: Question): Answer;
 }
 
 /** Who asks: a container of this host. */
@@ -242,7 +242,7 @@ export class ClusterLinks {
   lookup(containerId: string, question: Question): Answer | undefined {
     for (const link of this.of(containerId)) {
       const name = this.#linked(link, question.name) ?? question.name;
-      const answer = this.#plane?.lookup(withoutPrefix(link.endpoint.address), {
+      const answer = this.#plane?.lookup(link.endpoint.endpointId, {
         ...question,
         name,
       });

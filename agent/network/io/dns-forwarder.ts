@@ -1,178 +1,156 @@
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
-import { readFile } from 'node:fs/promises';
-import { connect } from 'node:net';
+import { connect, Socket } from 'node:net';
 import type { Clock } from '../../../shared/clock.ts';
+import { textOf } from '../../runtime/io/processes.ts';
 import { MessageCache } from '../dns/cache.ts';
-import { forwardersOf } from '../dns/resolv-conf.ts';
-import { errorMessage, readMessage, reissue } from '../dns/wire.ts';
+import { hostUpstreams, type Upstream } from '../dns/upstreams.ts';
+import { errorMessage, RCODE, readMessage, reissue } from '../dns/wire.ts';
+import { FrameReader, frame } from './dns-frames.ts';
+import { openSockets } from './namespace-sockets.ts';
 
-/** glibc and musl wait 5 s for an answer: two servers must have had their turn by then. */
-const ATTEMPT_MS = 2_000;
-const MAX_IN_FLIGHT = 256;
-/** How long the host's resolv.conf is believed. */
-const SERVERS_MS = 10_000;
-const SERVFAIL = 2;
+/** Docker's timeout for each server. Over TCP it applies once to connecting and once to the response. */
+const TIMEOUT_MS = 4_000;
+/** Interval at which the host's resolv.conf is read again. */
+const RELOAD_MS = 10_000;
 
 export type ForwarderOptions = Readonly<{
   clock: Clock;
-  /** Instead of those in the host's /etc/resolv.conf. */
+  /** Replaces the servers in the host's /etc/resolv.conf. */
   servers?: readonly string[] | undefined;
-  /** Never asked: ourselves. */
-  own: readonly string[];
+  /** Replaces port 53, for tests. */
   port?: number | undefined;
 }>;
 
-/** Questions that are not ours go to the host's name servers, one after the other. */
+export type ForwardRequest = Readonly<{
+  query: Uint8Array;
+  transport: 'udp' | 'tcp';
+  /** The container's own servers. If undefined, the host's servers are used. */
+  upstreams: readonly Upstream[] | undefined;
+  /** Aborting closes the request's socket. */
+  signal: AbortSignal;
+}>;
+
+/** Receives a message, or undefined if the exchange has failed. */
+type OnResponse = (response: Uint8Array | undefined) => void;
+
+/** Forwards the queries of containers to upstream DNS servers, trying one server after another. */
 export class DnsForwarder {
   readonly #options: ForwarderOptions;
   readonly #cache: MessageCache;
-  #servers: { list: readonly string[]; untilMs: number } | undefined;
-  #inFlight = 0;
+  #host: { upstreams: readonly Upstream[]; untilMs: number } | undefined;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
     this.#cache = new MessageCache(options.clock);
   }
 
-  /**
-   * An answer always: SERVFAIL when no server gave one. Undefined when the query is no message. `nameservers`: those of
-   * the asker; else the host's.
-   */
-  async ask(
-    query: Uint8Array,
-    transport: 'udp' | 'tcp',
-    nameservers?: readonly string[],
-  ): Promise<Uint8Array | undefined> {
+  /** Returns the first usable response, or SERVFAIL. Returns undefined if the query has no DNS header. */
+  async forward(request: ForwardRequest): Promise<Uint8Array | undefined> {
+    const { query, transport, signal } = request;
     const facts = readMessage(query);
-    if (facts === undefined) return errorMessage(query, 1);
+    if (facts === undefined) return errorMessage(query, RCODE.formatError);
     const id = ((query[0] ?? 0) << 8) | (query[1] ?? 0);
-    // All that makes an answer another one: who is asked, question, flags, and extensions with their payload size.
-    const key = `${nameservers?.join() ?? ''} ${transport} ${Buffer.from(query.subarray(2)).toString('latin1').toLowerCase()}`;
-    const known = this.#cache.get(key);
-    if (known !== undefined) return reissue(known.bytes, known.facts, id, known.ageSeconds);
-    if (this.#inFlight >= MAX_IN_FLIGHT) return errorMessage(query, SERVFAIL);
-    this.#inFlight += 1;
-    try {
-      for (const server of nameservers ?? (await this.#known())) {
-        const bytes = await this.#exchange(server, query, transport);
-        const answer = bytes === undefined ? undefined : readMessage(bytes);
-        if (bytes === undefined || answer?.question !== facts.question) continue;
-        // Another server may know more than one that fails or refuses.
-        if (answer.code === SERVFAIL || answer.code === 5) continue;
-        this.#cache.put(key, { bytes, facts: answer });
-        return reissue(bytes, answer, id, 0);
-      }
-      return errorMessage(query, SERVFAIL);
-    } finally {
-      this.#inFlight -= 1;
+    const upstreams = request.upstreams ?? this.#hostUpstreams();
+    // The same address can be a different server in each container, so only responses from the host's servers are cached.
+    const key =
+      request.upstreams === undefined
+        ? `${upstreams.map(({ address }) => address).join()} ${transport} ${Buffer.from(query.subarray(2)).toString('latin1')}`
+        : undefined;
+    const cached = key === undefined ? undefined : this.#cache.get(key);
+    if (cached !== undefined) return reissue(cached.bytes, cached.facts, id, cached.ageSeconds);
+    for (const upstream of upstreams) {
+      if (signal.aborted) break;
+      // An error means that no socket could be created, for example because the container has no route to the server.
+      const bytes = await this.#exchange(upstream, request).catch(() => undefined);
+      const response = bytes === undefined ? undefined : readMessage(bytes);
+      if (bytes === undefined || response?.question !== facts.question) continue;
+      if (response.code === RCODE.serverFailure || response.code === RCODE.refused) continue;
+      if (key !== undefined) this.#cache.put(key, { bytes, facts: response });
+      return reissue(bytes, response, id, 0);
     }
+    return errorMessage(query, RCODE.serverFailure);
   }
 
-  async #known(): Promise<readonly string[]> {
-    const { clock, servers, own } = this.#options;
-    if (servers !== undefined) return servers;
+  #hostUpstreams(): readonly Upstream[] {
+    const { clock, servers } = this.#options;
+    if (servers !== undefined) return servers.map((address) => ({ address }));
     const nowMs = clock.monotonicMs();
-    if (this.#servers === undefined || nowMs >= this.#servers.untilMs) {
-      const text = await readFile('/etc/resolv.conf', 'utf8').catch(() => '');
-      this.#servers = { list: forwardersOf(text, own), untilMs: nowMs + SERVERS_MS };
+    if (this.#host === undefined || nowMs >= this.#host.untilMs) {
+      const upstreams = hostUpstreams(textOf('/etc/resolv.conf'));
+      this.#host = { upstreams, untilMs: nowMs + RELOAD_MS };
     }
-    return this.#servers.list;
+    return this.#host.upstreams;
   }
 
-  #exchange(
-    server: string,
-    query: Uint8Array,
-    transport: 'udp' | 'tcp',
+  async #exchange(
+    upstream: Upstream,
+    { query, transport, signal }: ForwardRequest,
   ): Promise<Uint8Array | undefined> {
-    // An id and a source port of its own for each, so that answers are hard to forge.
-    const asked = Uint8Array.from(query);
-    const id = randomInt(0x10000);
-    asked[0] = id >> 8;
-    asked[1] = id & 0xff;
-    const mine = (bytes: Uint8Array) => bytes[0] === asked[0] && bytes[1] === asked[1];
-    const port = this.#options.port ?? 53;
-    return transport === 'udp'
-      ? this.#overUdp(server, port, asked, mine)
-      : this.#overTcp(server, port, asked, mine);
-  }
-
-  #overUdp(
-    server: string,
-    port: number,
-    query: Uint8Array,
-    mine: (bytes: Uint8Array) => boolean,
-  ): Promise<Uint8Array | undefined> {
-    return new Promise((resolve) => {
-      const socket = createSocket(server.includes(':') ? 'udp6' : 'udp4');
-      const timer = this.#options.clock.after(ATTEMPT_MS, () => end(undefined));
-      let ended = false;
-      const end = (answer: Uint8Array | undefined) => {
-        if (ended) return;
-        ended = true;
-        timer.cancel();
-        socket.close();
-        resolve(answer);
-      };
-      socket.on('error', () => end(undefined));
-      socket.on('message', (bytes) => {
-        if (mine(bytes)) end(bytes);
-      });
-      socket.connect(port, server, (error?: Error) => {
-        if (error !== undefined && error !== null) end(undefined);
-        else socket.send(query, (failed) => (failed === null ? undefined : end(undefined)));
-      });
-    });
-  }
-
-  #overTcp(
-    server: string,
-    port: number,
-    query: Uint8Array,
-    mine: (bytes: Uint8Array) => boolean,
-  ): Promise<Uint8Array | undefined> {
-    return new Promise((resolve) => {
-      const socket = connect({ host: server, port, noDelay: true });
-      const timer = this.#options.clock.after(ATTEMPT_MS, () => end(undefined));
-      const end = (answer: Uint8Array | undefined) => {
-        timer.cancel();
-        socket.destroy();
-        resolve(answer);
-      };
-      const frames = new FrameReader();
-      socket.on('error', () => end(undefined));
-      socket.on('close', () => end(undefined));
-      socket.on('data', (chunk: Buffer) => {
-        const [first] = frames.push(chunk);
-        if (first !== undefined) end(mine(first) ? first : undefined);
-      });
-      socket.on('connect', () => socket.write(frame(query)));
-    });
+    const { clock, port = 53 } = this.#options;
+    // A random id and a new source port for each query make responses hard to forge.
+    const sent = Buffer.from(query);
+    sent.writeUInt16BE(randomInt(0x10000));
+    const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>();
+    const fail = () => resolve(undefined);
+    const onResponse: OnResponse = (bytes) => {
+      if (bytes === undefined || (bytes[0] === sent[0] && bytes[1] === sent[1])) resolve(bytes);
+    };
+    const close =
+      transport === 'udp'
+        ? sendUdp(upstream, port, sent, onResponse)
+        : sendTcp(upstream, port, sent, onResponse, () => {
+            timer.cancel();
+            timer = clock.after(TIMEOUT_MS, fail);
+          });
+    let timer = clock.after(TIMEOUT_MS, fail);
+    signal.addEventListener('abort', fail);
+    try {
+      return await promise;
+    } finally {
+      signal.removeEventListener('abort', fail);
+      timer.cancel();
+      close();
+    }
   }
 }
 
-/** A message with its length in front, as DNS over TCP has it. */
-export function frame(message: Uint8Array): Uint8Array {
-  const framed = new Uint8Array(message.length + 2);
-  framed[0] = message.length >> 8;
-  framed[1] = message.length & 0xff;
-  framed.set(message, 2);
-  return framed;
+/** Returns a function that closes the socket. */
+function sendUdp(
+  { address, netnsPath }: Upstream,
+  port: number,
+  query: Uint8Array,
+  onResponse: OnResponse,
+): () => void {
+  const [fd] = netnsPath ? openSockets(netnsPath, ['udp-client'], { address, port }) : [];
+  const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
+  socket.on('error', () => onResponse(undefined));
+  socket.on('message', onResponse);
+  if (fd !== undefined) socket.bind({ fd });
+  socket.connect(port, address, (error?: Error) => {
+    if (error) onResponse(undefined);
+    else socket.send(query, (failure) => failure && onResponse(undefined));
+  });
+  return () => socket.close();
 }
 
-/** Cuts a stream into messages; holds 64 KiB at most, the largest there can be. */
-export class FrameReader {
-  #rest: Buffer = Buffer.alloc(0);
-
-  push(chunk: Buffer): Uint8Array[] {
-    this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    const messages: Uint8Array[] = [];
-    while (this.#rest.length >= 2) {
-      const length = this.#rest.readUInt16BE(0);
-      if (this.#rest.length < length + 2) break;
-      messages.push(this.#rest.subarray(2, length + 2));
-      this.#rest = this.#rest.subarray(length + 2);
-    }
-    return messages;
-  }
+/** Returns a function that closes the socket. */
+function sendTcp(
+  { address, netnsPath }: Upstream,
+  port: number,
+  query: Uint8Array,
+  onResponse: OnResponse,
+  onSent: () => void,
+): () => void {
+  const [fd] = netnsPath ? openSockets(netnsPath, ['tcp-client'], { address, port }) : [];
+  const socket =
+    fd === undefined ? connect(port, address) : new Socket({ fd, readable: true, writable: true });
+  const frames = new FrameReader();
+  socket.on('error', () => onResponse(undefined));
+  socket.on('close', () => onResponse(undefined));
+  socket.on('data', (chunk: Buffer) => {
+    for (const response of frames.push(chunk)) onResponse(response);
+  });
+  socket.write(frame(query), () => socket.destroyed || onSent());
+  return () => socket.destroy();
 }

@@ -1,220 +1,170 @@
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { createServer, type Server, type Socket } from 'node:net';
-import {
-  AUTHORITATIVE_ANSWER,
-  decode,
-  encode,
-  encodingLength,
-  type OptAnswer,
-  type Packet,
-  RECURSION_AVAILABLE,
-  RECURSION_DESIRED,
-  type Answer as Record,
-  TRUNCATED_RESPONSE,
-} from 'dns-packet';
+import { createSocket } from 'node:dgram';
+import { once, setMaxListeners } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { decode, type OptAnswer, type Packet } from 'dns-packet';
+import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
-import { randomInt } from '../../../shared/random.ts';
 import type { Answer, NameSource } from '../dns/directory.ts';
-import { errorMessage } from '../dns/wire.ts';
-import { type DnsForwarder, FrameReader, frame } from './dns-forwarder.ts';
+import type { ListenerPorts } from '../dns/redirect.ts';
+import { encodeResponse } from '../dns/response.ts';
+import type { Upstream } from '../dns/upstreams.ts';
+import { errorMessage, isResponse, RCODE } from '../dns/wire.ts';
+import type { DnsForwarder, ForwardRequest } from './dns-forwarder.ts';
+import { FrameReader, frame } from './dns-frames.ts';
 
-const FORMAT_ERROR = 1;
-const NAME_ERROR = 3;
-const REFUSED = 5;
-/** What a client without EDNS takes by UDP, and the most we send to one with it (DNS flag day 2020). */
-const UDP_BYTES = { least: 512, most: 1232 };
-const TCP_BYTES = 65_535;
+// All limits apply to each container separately.
+/** Docker's limit on concurrently forwarded queries, and the time that a further query waits before it is refused. */
+const MAX_FORWARDED = 1024;
+const QUEUE_TIMEOUT_MS = 4_000;
+const MAX_QUEUED = 1024;
+/** Real queries are far smaller. The limit bounds the memory of pending ones. */
+const MAX_QUERY_BYTES = 4096;
+const MAX_TCP_CONNECTIONS = 1024;
 const TCP_IDLE_MS = 10_000;
-const TCP_CONNECTIONS = 512;
 
 export type DnsServerDeps = Readonly<{
-  address: string;
-  port: number;
-  directory: NameSource;
-  forwarder: DnsForwarder;
+  /** The container's id in `names`. */
+  client: string;
+  names: NameSource;
+  forwarder: Pick<DnsForwarder, 'forward'>;
+  upstreamsOf: (answer: Extract<Answer, { kind: 'forward' }>) => readonly Upstream[] | undefined;
+  clock: Clock;
   random: Random;
   log: Log;
 }>;
 
-/** The containers' name server, by UDP and TCP, one for all networks: the source address tells who asks. */
+/** A bound socket, or an address to bind. */
+type Listener = Readonly<{ fd: number } | { host: string; port: number }>;
+
+/** The DNS server of one container, over UDP and TCP. */
 export class DnsServer {
   readonly #deps: DnsServerDeps;
-  #udp: UdpSocket | undefined;
-  #tcp: Server | undefined;
+  readonly #udp = createSocket('udp4');
+  readonly #tcp = createServer({ noDelay: true, allowHalfOpen: true });
   readonly #connections = new Set<Socket>();
+  readonly #closing = new AbortController();
+  readonly #forwarding = new Limiter(MAX_FORWARDED);
+  #pendingCount = 0;
 
   constructor(deps: DnsServerDeps) {
     this.#deps = deps;
-  }
-
-  /** Binds both sockets unless they are bound. Throws when the address or port cannot be had. */
-  async start(): Promise<void> {
-    if (this.#udp !== undefined) return;
-    const udp = createSocket({ type: 'udp4', recvBufferSize: 1 << 20 });
-    const tcp = createServer({ noDelay: true }, (socket) => this.#serve(socket));
-    tcp.maxConnections = TCP_CONNECTIONS;
-    const { address, port, log } = this.#deps;
-    try {
-      await new Promise<void>((resolve, reject) => {
-        udp.once('error', reject);
-        udp.bind(port, address, resolve);
-      });
-      await new Promise<void>((resolve, reject) => {
-        tcp.once('error', reject);
-        tcp.listen(port, address, resolve);
-      });
-    } catch (error) {
-      udp.close();
-      tcp.close();
-      throw error;
+    setMaxListeners(MAX_FORWARDED + 1, this.#closing.signal);
+    this.#tcp.maxConnections = MAX_TCP_CONNECTIONS;
+    for (const listener of [this.#udp, this.#tcp]) {
+      listener.on('error', (error) => this.#warn(error));
     }
-    udp.on('error', (error) => log.warn('name server: UDP', { error: messageOf(error) }));
-    tcp.on('error', (error) => log.warn('name server: TCP', { error: messageOf(error) }));
-    udp.on('message', (query, { address: source, port: sourcePort }) => {
-      void this.#answer(query, source, 'udp').then((answer) => {
-        // A client that has gone by now is no concern of ours.
-        if (answer !== undefined) udp.send(answer, sourcePort, source, () => undefined);
-      });
+    this.#tcp.on('connection', (socket) => void this.#serve(socket));
+    this.#udp.on('message', async (query, { address, port }) => {
+      const response = await this.#respond(query, 'udp');
+      // Port 0 can only come from a forged packet, and `send` would throw.
+      if (response === undefined || port === 0 || this.#closing.signal.aborted) return;
+      // A send error only means that the client gets no response, as with any lost datagram.
+      this.#udp.send(response, port, address, () => undefined);
     });
-    this.#udp = udp;
-    this.#tcp = tcp;
   }
 
-  async close(): Promise<void> {
-    const [udp, tcp] = [this.#udp, this.#tcp];
-    this.#udp = undefined;
-    this.#tcp = undefined;
+  /** Starts serving, and returns the ports of the sockets. */
+  async listen(udp: Listener, tcp: Listener): Promise<ListenerPorts> {
+    const listening = [this.#udp, this.#tcp].map((listener) => once(listener, 'listening'));
+    this.#udp.bind('fd' in udp ? udp : { address: udp.host, port: udp.port });
+    this.#tcp.listen(tcp);
+    await Promise.all(listening);
+    return { udp: this.#udp.address().port, tcp: (this.#tcp.address() as AddressInfo).port };
+  }
+
+  /** Closes all sockets, including those of forwarded queries. */
+  close(): void {
+    this.#closing.abort();
     for (const socket of this.#connections) socket.destroy();
-    await Promise.all([
-      new Promise<void>((resolve) => (udp === undefined ? resolve() : udp.close(resolve))),
-      new Promise<void>((resolve) => (tcp === undefined ? resolve() : tcp.close(() => resolve()))),
-    ]);
+    this.#udp.close();
+    this.#tcp.close();
   }
 
-  #serve(socket: Socket): void {
+  /** Handles one query at a time, and reads the next only after the response has been written. */
+  async #serve(socket: Socket): Promise<void> {
     const frames = new FrameReader();
+    const closeWhenIdle = () => this.#deps.clock.after(TCP_IDLE_MS, () => socket.destroy());
+    let idle = closeWhenIdle();
     this.#connections.add(socket);
-    socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());
-    socket.on('error', () => socket.destroy());
-    socket.on('close', () => this.#connections.delete(socket));
-    // One question after the other: a client cannot have many in work by one connection.
-    let last: Promise<unknown> = Promise.resolve();
-    socket.on('data', (chunk: Buffer) => {
-      for (const query of frames.push(chunk)) {
-        socket.pause();
-        last = last
-          .then(() => this.#answer(query, socket.remoteAddress ?? '', 'tcp'))
-          .then((answer) => {
-            if (answer !== undefined && !socket.destroyed) socket.write(frame(answer));
-            socket.resume();
-          });
-      }
-    });
-  }
-
-  async #answer(
-    query: Uint8Array,
-    source: string,
-    transport: 'udp' | 'tcp',
-  ): Promise<Uint8Array | undefined> {
-    const { directory, forwarder, log } = this.#deps;
     try {
-      const packet = decodeQuery(query);
-      const question = packet?.questions?.[0];
-      if (packet === undefined || question === undefined) return errorMessage(query, FORMAT_ERROR);
-      if (!directory.knows(source)) return errorMessage(query, REFUSED);
-      const answer = directory.lookup(source, question);
-      if (answer.kind === 'forward')
-        return await forwarder.ask(query, transport, answer.nameservers);
-      return this.#encode(packet, answer, transport);
+      for await (const chunk of socket) {
+        for (const query of frames.push(chunk)) {
+          idle.cancel();
+          const response = await this.#respond(query, 'tcp');
+          idle = closeWhenIdle();
+          if (response === undefined || socket.destroyed) return;
+          await new Promise((written) => socket.write(frame(response), written));
+          // Without this, a client that pipelines queries would delay the rest of the daemon.
+          await new Promise(setImmediate);
+        }
+      }
     } catch (error) {
-      log.warn('name server: a question was not answered', { source, error: messageOf(error) });
-      return errorMessage(query, 2);
+      this.#deps.log.debug('a DNS connection failed', { error: messageOf(error) });
+    } finally {
+      idle.cancel();
+      socket.destroy();
+      this.#connections.delete(socket);
     }
   }
 
-  #encode(query: Packet, answer: Answer, transport: 'udp' | 'tcp'): Uint8Array {
-    const question = query.questions?.[0];
-    const name = question?.name ?? '';
-    const opt = query.additionals?.find((record): record is OptAnswer => record.type === 'OPT');
-    const base: Packet = {
-      type: 'response',
-      id: query.id ?? 0,
-      flags:
-        AUTHORITATIVE_ANSWER |
-        RECURSION_AVAILABLE |
-        ((query.flags ?? 0) & RECURSION_DESIRED) |
-        (answer.kind === 'no-name' ? NAME_ERROR : 0),
-      questions: query.questions ?? [],
-      additionals: opt === undefined ? [] : [ownOpt()],
-    };
-    const answers = this.#records(name, answer);
-    const whole = { ...base, answers };
-    const limit = transport === 'tcp' ? TCP_BYTES : udpLimit(opt);
-    const bytes = encodingLength(whole);
-    const [first] = answers;
-    if (bytes <= limit || first === undefined) return encode(whole);
-    // All records are of one size. Old resolvers use what is there and do not ask again by TCP.
-    const each = (bytes - encodingLength({ ...base, answers: [] })) / answers.length;
-    const fitting = Math.max(0, answers.length - Math.ceil((bytes - limit) / each));
-    return encode({
-      ...base,
-      flags: (base.flags ?? 0) | TRUNCATED_RESPONSE,
-      answers: answers.slice(0, fitting),
-    });
-  }
-
-  #records(name: string, answer: Answer): Record[] {
-    switch (answer.kind) {
-      case 'addresses':
-        return this.#shuffled(answer.addresses).map((data) => ({
-          type: data.includes(':') ? 'AAAA' : 'A',
-          name,
-          ttl: answer.ttlSeconds,
-          data,
-        }));
-      case 'name':
-        return [{ type: 'PTR', name, ttl: answer.ttlSeconds, data: answer.name }];
-      default:
-        return [];
+  async #respond(query: Uint8Array, transport: 'udp' | 'tcp'): Promise<Uint8Array | undefined> {
+    const { client, names, upstreamsOf, random } = this.#deps;
+    // Answering a response could start an endless exchange.
+    if (isResponse(query)) return undefined;
+    try {
+      const packet = query.length > MAX_QUERY_BYTES ? undefined : decodeQuery(query);
+      const [question, ...others] = packet?.questions ?? [];
+      if (question === undefined || others.length > 0) {
+        return errorMessage(query, RCODE.formatError);
+      }
+      if (!names.knows(client)) return errorMessage(query, RCODE.refused);
+      const answer = names.lookup(client, question);
+      if (answer.kind === 'forward') {
+        const { signal } = this.#closing;
+        return await this.#forward({ query, transport, upstreams: upstreamsOf(answer), signal });
+      }
+      const opt = packet?.additionals?.find((each): each is OptAnswer => each.type === 'OPT');
+      return encodeResponse(query, answer, { transport, ednsBytes: opt?.udpPayloadSize }, random);
+    } catch (error) {
+      this.#warn(error);
+      return errorMessage(query, RCODE.serverFailure);
     }
   }
 
-  /** Clients take the first address: each answer has another first. */
-  #shuffled(addresses: readonly string[]): string[] {
-    const shuffled = [...addresses];
-    for (let i = shuffled.length - 1; i > 0; i--) {
-      const j = randomInt(this.#deps.random, 0, i + 1);
-      [shuffled[i], shuffled[j]] = [shuffled[j] ?? '', shuffled[i] ?? ''];
+  async #forward(request: ForwardRequest): Promise<Uint8Array | undefined> {
+    const { forwarder, clock } = this.#deps;
+    const refusal = () => errorMessage(request.query, RCODE.refused);
+    if (this.#pendingCount >= MAX_FORWARDED + MAX_QUEUED) return refusal();
+    const late = this.#forwarding.isFull ? new AbortController() : undefined;
+    const timer = late && clock.after(QUEUE_TIMEOUT_MS, () => late.abort());
+    this.#pendingCount += 1;
+    try {
+      return await this.#forwarding.run(() => {
+        timer?.cancel();
+        return forwarder.forward(request);
+      }, late?.signal);
+    } catch (error) {
+      if (late?.signal.aborted) return refusal();
+      throw error;
+    } finally {
+      this.#pendingCount -= 1;
     }
-    return shuffled;
+  }
+
+  #warn(error: unknown): void {
+    const { client, log } = this.#deps;
+    log.warn('the DNS server of a container failed', { client, error: messageOf(error) });
   }
 }
 
+/** Returns undefined for a malformed message. */
 function decodeQuery(bytes: Uint8Array): Packet | undefined {
   try {
-    const packet = decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength));
-    return packet.type === 'query' ? packet : undefined;
+    return decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength));
   } catch {
-    return undefined; // answered as malformed
+    return undefined;
   }
-}
-
-function udpLimit(opt: OptAnswer | undefined): number {
-  return Math.min(UDP_BYTES.most, Math.max(UDP_BYTES.least, opt?.udpPayloadSize ?? 0));
-}
-
-function ownOpt(): OptAnswer {
-  return {
-    type: 'OPT',
-    name: '.',
-    udpPayloadSize: UDP_BYTES.most,
-    extendedRcode: 0,
-    ednsVersion: 0,
-    flags: 0,
-    flag_do: false,
-    options: [],
-  };
 }

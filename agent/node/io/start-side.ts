@@ -177,7 +177,7 @@ export async function startSide(
     attachNetwork: (request) => session.attachNetwork(request),
     detachNetwork: (request) => session.detachNetwork(request),
     dataPlane,
-    lookup: (address, question) => dataPlane.lookup(address, question),
+    lookup: (endpointId, question) => dataPlane.lookup(endpointId, question),
   });
   const signals = new Signals({
     measured: () => tasks.measured(),

@@ -92,6 +92,15 @@ export class ContainerFolders {
     writeFileSync(resolvConf, config.resolvConf);
   }
 
+  /** Rewrites resolv.conf in place, unless the container has modified it. */
+  replaceResolvConf(config: ContainerConfig, text: string): void {
+    const path = this.paths(config).resolvConf;
+    // The container decides how large the file is, so its size is checked before it is read.
+    const size = statSync(path, { throwIfNoEntry: false })?.size;
+    if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
+    writeFileSync(path, text);
+  }
+
   async remove(id: string): Promise<void> {
     for (const folder of [join(this.#stateDir, id), join(this.#runDir, id)]) {
       // Ten small files go sooner than the thread pool is asked; a large log would hold everything up.

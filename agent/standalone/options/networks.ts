@@ -217,13 +217,15 @@ const LOCALHOST = '127.0.0.1';
 
 /** The container's /etc/resolv.conf and /etc/hosts. `wiring`: undefined where it has no network of its own. */
 export function nameFilesOf(
-  { config, hostConfig }: Pick<Asked, 'config' | 'hostConfig'>,
+  { config, hostConfig, networking }: Asked,
   hostname: string,
   wiring: HostWiring | undefined,
   host: HostNameFiles & Readonly<{ gateway: string }>,
 ): HostNameFiles {
   const { dns, dnsSearch, dnsOptions, extraHosts, networkMode } = hostConfig;
-  const asked = { nameservers: dns, search: dnsSearch, options: dnsOptions };
+  const endpoints = Object.values(networking.endpoints);
+  const hasLinks = [hostConfig, ...endpoints].some(({ links }) => links.length > 0);
+  const asked = { nameservers: dns, search: dnsSearch, options: dnsOptions, hasLinks };
   const [short = '', ...domain] = hostname.split('.');
   const full = config.domainname === '' ? hostname : `${hostname}.${config.domainname}`;
   const names = domain.length > 0 || full !== hostname ? `${full} ${short}` : hostname;

@@ -1,9 +1,6 @@
 import test from 'ava';
-import { hostsFile, resolvConf } from '../../../agent/container/name-files.ts';
+import { hostsFile, resolvConf, withEmbeddedServer } from '../../../agent/container/name-files.ts';
 import type { Wiring } from '../../../agent/network/types.ts';
-import { ownNameservers } from '../../../agent/task/name-files.ts';
-import { DnsConfig } from '../../../shared/gen/shoal/v1/objects.ts';
-import { taskFixture } from '../../support/objects.ts';
 
 const HOST = {
   resolvConf: '# by dhcp\ndomain old\nnameserver 10.0.0.1\nsearch corp.example\noptions edns0\n',
@@ -24,11 +21,6 @@ const wiring = (...interfaces: Wiring['interfaces'][number][]): Wiring => ({
   hostPorts: [],
   interfaces,
 });
-const task = (dns: Partial<DnsConfig> = {}) =>
-  taskFixture({
-    spec: { container: { image: 'web:1', dns: DnsConfig.fromPartial(dns) } },
-    networks: [{ networkId: 'n', addresses: ['10.80.1.11/24'] }],
-  });
 
 for (const [title, dns, hasWiring, text] of [
   [
@@ -44,10 +36,10 @@ for (const [title, dns, hasWiring, text] of [
     'nameserver 127.0.0.11\nsearch a.example b.example\noptions ndots:2\n',
   ],
   [
-    'also a server on its own network, which the host cannot ask',
+    'no search domain, where the service sets the root domain',
     { nameservers: ['10.80.1.53'], search: ['.'] },
     true,
-    'nameserver 127.0.0.11\nnameserver 10.80.1.53\noptions edns0 ndots:0\n',
+    'nameserver 127.0.0.11\noptions edns0 ndots:0\n',
   ],
   ['the file of the host, in its network', {}, false, HOST.resolvConf],
   [
@@ -58,20 +50,69 @@ for (const [title, dns, hasWiring, text] of [
   ],
 ] as const) {
   test(`a container has in resolv.conf ${title}`, (t) => {
-    const own = task({ ...dns } as Partial<DnsConfig>);
-    const { direct } = ownNameservers(own);
-    const asked = own.spec?.container?.dns ?? {};
-    t.is(resolvConf(asked, hasWiring ? wiring() : undefined, HOST, direct), text);
+    t.is(resolvConf(dns, hasWiring ? wiring() : undefined, HOST), text);
   });
 }
 
-test('servers of a service are asked by the host, but for those on its own networks', (t) => {
-  const nameservers = ['10.80.1.53', '10.89.0.2', 'fd00::1'];
-  t.deepEqual(ownNameservers(task({ nameservers })), {
-    viaHost: ['10.89.0.2', 'fd00::1'],
-    direct: ['10.80.1.53'],
+const BRIDGE = { ...link('172.17.0.2/16'), networkId: 'bridge' };
+const EMBEDDED = 'nameserver 127.0.0.11\noptions ndots:0\n';
+const servers = (...addresses: string[]) => addresses.map((one) => `nameserver ${one}\n`).join('');
+const MIXED = servers('127.0.0.1', '::1', 'fe80::1%eth0', 'fd00::53', '10.0.0.2');
+
+for (const [title, own, interfaces, files, text] of [
+  ['the reachable servers of the host', {}, [BRIDGE], { resolvConf: MIXED }, servers('10.0.0.2')],
+  [
+    'IPv6 servers if the bridge has IPv6',
+    {},
+    [{ ...BRIDGE, address6: 'fd01::2/64' }],
+    { resolvConf: MIXED },
+    servers('fd00::53', '10.0.0.2'),
+  ],
+  [
+    'the servers of --dns, unfiltered',
+    { nameservers: ['192.0.2.53', '127.0.0.1'] },
+    [BRIDGE],
+    { resolvConf: MIXED },
+    servers('192.0.2.53', '127.0.0.1'),
+  ],
+  [
+    'the servers behind systemd-resolved',
+    {},
+    [BRIDGE],
+    { resolvConf: servers('127.0.0.53'), upstreamResolvConf: servers('10.0.0.3') },
+    servers('10.0.0.3'),
+  ],
+  [
+    'the embedded server if no other is reachable',
+    {},
+    [BRIDGE],
+    { resolvConf: servers('127.0.0.1') },
+    EMBEDDED,
+  ],
+  [
+    'the embedded server with --link',
+    { hasLinks: true },
+    [BRIDGE],
+    { resolvConf: MIXED },
+    EMBEDDED,
+  ],
+  [
+    'the embedded server with a second network',
+    {},
+    [BRIDGE, link('10.1.0.2/24')],
+    { resolvConf: MIXED },
+    EMBEDDED,
+  ],
+] as const) {
+  test(`on the default bridge, resolv.conf lists ${title}`, (t) => {
+    t.is(resolvConf(own, wiring(...interfaces), { hosts: '', ...files }), text);
   });
-  t.is(ownNameservers(task()).viaHost, undefined);
+}
+
+test('withEmbeddedServer() replaces the servers and keeps the other settings', (t) => {
+  const embedded = resolvConf({}, wiring(), HOST);
+  t.is(withEmbeddedServer(resolvConf({}, wiring(BRIDGE), HOST)), embedded);
+  t.is(withEmbeddedServer(embedded), embedded);
 });
 
 test('a host name stands for the addresses that peers can reach', (t) => {

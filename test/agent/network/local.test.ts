@@ -78,9 +78,6 @@ for (const [on, gateway] of [
     t.is(plan.gateway?.networkId, gateway);
     const last = plan.interfaces.at(-1);
     t.like(last, { name: `eth${on.length}`, address: '172.26.0.2', networkId: 'bridge' });
-    // Names are those of its networks, so it asks by one of them.
-    const [resolver] = containerCommands(plan, '1').filter((line) => line.includes('127.0.0.11'));
-    t.regex(resolver ?? '', gateway === 'ingress' ? /dev eth1 / : /dev eth0 /);
     const links = wiringOf(plan, '/run/netns/x', []).interfaces;
     t.true(links.at(-1)?.isIngress, 'peers cannot reach it there');
   });
@@ -133,7 +130,6 @@ test('the commands of a container on one network are these', (t) => {
     'link set eth0 up',
     'neigh replace 169.254.1.1 lladdr ee:ee:ee:ee:ee:ee dev eth0 nud permanent',
     'route replace default via 169.254.1.1 dev eth0 onlink src 10.0.1.5',
-    'route replace 127.0.0.11 via 169.254.1.1 dev eth0 onlink table local src 10.0.1.5',
   ]);
 });
 
@@ -144,7 +140,7 @@ test('a container without networks is linked to the host, by an address of its p
   t.is(portAddresses(plan).address, '172.26.0.2');
   const wiring = wiringOf(plan, '/run/netns/x', []);
   t.deepEqual(wiring.nameservers, ['127.0.0.11']);
-  t.deepEqual(wiring.sysctls, { 'net.ipv4.conf.all.route_localnet': '1' });
+  t.deepEqual(wiring.sysctls, {});
   t.is(wiring.interfaces[0]?.networkId, 'bridge');
 });
 

@@ -224,9 +224,9 @@ test('a node-local network comes with its first task, and goes with its last', a
   await networks.remove('conf');
   t.is(networks.list().length, 3);
   t.deepEqual(
-    kernel.commands.filter((line) => /^netns |^route replace 127/.test(line)),
+    kernel.commands.filter((line) => line.startsWith('netns ')),
     [],
-    "namespace and resolver are the data plane's",
+    'the data plane owns the namespace',
   );
   await networks.close();
 });

@@ -150,7 +150,7 @@ test.serial('containers of a macvlan network are on the host’s own, with names
   const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7002, last: 7002 }];
   const one = await serve('mac1', { ...on('lan'), ports });
   const two = await serve('mac2', on('lan'));
-  t.is(one.wiring.endpoints.length, 1, 'its link to the name server is not shown');
+  t.is(one.wiring.endpoints.length, 1);
   t.deepEqual(one.wiring.ports, []);
   const address = `${UNDERLAY}.192`;
   t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);

@@ -89,48 +89,43 @@ const addresses = (list: string[], ttlSeconds: number) => ({
 const NO_DATA = { kind: 'no-data' };
 const FORWARD = { kind: 'forward' };
 
-for (const [source, name, type, answer] of [
-  ['10.0.1.11', 'web', 'A', addresses([WEB], 30)],
-  ['10.0.1.11', 'WEB.', 'A', addresses([WEB], 30)],
-  ['10.0.1.11', 'www', 'A', addresses([WEB], 30)],
-  ['10.0.1.11', 'web.front', 'A', addresses([WEB], 30)],
-  ['10.0.1.11', 'web.back', 'A', FORWARD],
-  ['10.0.1.11', 'web', 'AAAA', NO_DATA],
-  ['10.0.1.11', 'web', 'MX', NO_DATA],
-  ['10.0.1.11', 'tasks.web', 'A', addresses(['10.0.1.11', '10.0.1.12'], 3)],
-  ['10.0.1.11', 'tasks.www', 'A', addresses(['10.0.1.11', '10.0.1.12'], 3)],
-  ['10.0.1.11', 'rr', 'A', addresses(['10.0.1.21', '10.0.1.22'], 3)],
-  ['10.0.1.11', 'idle', 'A', NO_DATA],
-  ['10.0.1.11', 'none', 'A', addresses(['10.0.1.4'], 30)],
-  ['10.0.1.11', 'tasks.peers', 'A', addresses(['10.0.1.31'], 3)],
-  ['10.0.1.11', 'tasks.none', 'A', NO_DATA],
-  ['10.0.1.11', 'web.3.t3', 'A', addresses(['10.0.1.13'], 3)],
-  ['10.0.1.11', 'box1', 'A', addresses(['10.0.1.11'], 3)],
-  ['10.0.1.11', 'broker-2', 'A', addresses(['10.0.1.12'], 3)],
-  ['10.0.1.11', 'c0ffee123456.front', 'A', addresses(['10.0.1.12'], 3)],
-  ['10.0.2.30', 'corp.example', 'A', { kind: 'forward', nameservers: ['10.89.0.2'] }],
-  ['10.0.2.30', '8.8.8.8.in-addr.arpa', 'PTR', { kind: 'forward', nameservers: ['10.89.0.2'] }],
-  ['10.0.1.11', 'both', 'A', addresses(['10.0.1.30'], 3)],
-  ['10.0.1.11', 'db', 'A', FORWARD],
-  ['10.0.1.11', 'pub', 'A', FORWARD], // on the ingress network with it: no reason to know its name
-  ['10.0.1.11', 'example.com', 'A', FORWARD],
-  ['10.0.1.30', 'db', 'A', addresses(['10.0.2.2'], 30)],
-  ['10.0.2.30', 'web', 'A', addresses([WEB], 30)],
-  ['172.26.0.2', 'web', 'A', FORWARD],
-  [
-    '10.0.1.11',
-    '12.1.0.10.in-addr.arpa',
-    'PTR',
-    { kind: 'name', name: 'web.2.t2.Front', ttlSeconds: 3 },
-  ],
-  ['10.0.1.11', '2.1.0.10.in-addr.arpa', 'PTR', { kind: 'name', name: 'web.Front', ttlSeconds: 3 }],
-  ['10.0.1.11', '200.1.0.10.in-addr.arpa', 'PTR', { kind: 'no-name' }],
-  ['10.0.1.11', '11.2.0.10.in-addr.arpa', 'PTR', FORWARD],
-  ['10.0.1.11', '8.8.8.8.in-addr.arpa', 'PTR', FORWARD],
-  ['10.0.1.11', '12.1.0.10.in-addr.arpa', 'A', NO_DATA],
+for (const [client, name, type, answer] of [
+  ['t1', 'web', 'A', addresses([WEB], 30)],
+  ['t1', 'WEB.', 'A', addresses([WEB], 30)],
+  ['t1', 'www', 'A', addresses([WEB], 30)],
+  ['t1', 'web.front', 'A', addresses([WEB], 30)],
+  ['t1', 'web.back', 'A', FORWARD],
+  ['t1', 'web', 'AAAA', NO_DATA],
+  ['t1', 'web', 'MX', NO_DATA],
+  ['t1', 'tasks.web', 'A', addresses(['10.0.1.11', '10.0.1.12'], 3)],
+  ['t1', 'tasks.www', 'A', addresses(['10.0.1.11', '10.0.1.12'], 3)],
+  ['t1', 'rr', 'A', addresses(['10.0.1.21', '10.0.1.22'], 3)],
+  ['t1', 'idle', 'A', NO_DATA],
+  ['t1', 'none', 'A', addresses(['10.0.1.4'], 30)],
+  ['t1', 'tasks.peers', 'A', addresses(['10.0.1.31'], 3)],
+  ['t1', 'tasks.none', 'A', NO_DATA],
+  ['t1', 'web.3.t3', 'A', addresses(['10.0.1.13'], 3)],
+  ['t1', 'box1', 'A', addresses(['10.0.1.11'], 3)],
+  ['t1', 'broker-2', 'A', addresses(['10.0.1.12'], 3)],
+  ['t1', 'c0ffee123456.front', 'A', addresses(['10.0.1.12'], 3)],
+  ['both', 'corp.example', 'A', { kind: 'forward', nameservers: ['10.89.0.2'] }],
+  ['both', '8.8.8.8.in-addr.arpa', 'PTR', { kind: 'forward', nameservers: ['10.89.0.2'] }],
+  ['t1', 'both', 'A', addresses(['10.0.1.30'], 3)],
+  ['t1', 'db', 'A', FORWARD],
+  ['t1', 'pub', 'A', FORWARD], // on the ingress network with it: no reason to know its name
+  ['t1', 'example.com', 'A', FORWARD],
+  ['both', 'db', 'A', addresses(['10.0.2.2'], 30)],
+  ['both', 'web', 'A', addresses([WEB], 30)],
+  ['alone', 'web', 'A', FORWARD],
+  ['t1', '12.1.0.10.in-addr.arpa', 'PTR', { kind: 'name', name: 'web.2.t2.Front', ttlSeconds: 3 }],
+  ['t1', '2.1.0.10.in-addr.arpa', 'PTR', { kind: 'name', name: 'web.Front', ttlSeconds: 3 }],
+  ['t1', '200.1.0.10.in-addr.arpa', 'PTR', { kind: 'no-name' }],
+  ['t1', '11.2.0.10.in-addr.arpa', 'PTR', FORWARD],
+  ['t1', '8.8.8.8.in-addr.arpa', 'PTR', FORWARD],
+  ['t1', '12.1.0.10.in-addr.arpa', 'A', NO_DATA],
 ] as const) {
-  test(`${source} asks for ${type} of ${name}`, (t) => {
-    t.deepEqual(directory.lookup(source, { name, type }) as unknown, answer);
+  test(`${client} asks for ${type} of ${name}`, (t) => {
+    t.deepEqual(directory.lookup(client, { name, type }) as unknown, answer);
   });
 }
 
@@ -149,7 +144,7 @@ test('names have addresses of both families, each asked for by its type', (t) =>
   ];
   const dual = new Directory();
   dual.update(decodeView(view, 'n1'), TASKS);
-  const asked = (name: string, type: string) => dual.lookup('10.0.1.11', { name, type }) as unknown;
+  const asked = (name: string, type: string) => dual.lookup('t1', { name, type }) as unknown;
   t.deepEqual(asked('web', 'A'), addresses([WEB], 30));
   t.deepEqual(asked('web', 'AAAA'), addresses(['fd01::2'], 30));
   t.deepEqual(asked('tasks.web', 'AAAA'), addresses(['fd01::10', 'fd01::11'], 3));
@@ -158,33 +153,53 @@ test('names have addresses of both families, each asked for by its type', (t) =>
   t.deepEqual(asked(name, 'PTR'), { kind: 'name', name: 'web.Front', ttlSeconds: 3 });
 });
 
-test('only addresses of tasks are known', (t) => {
-  t.true(directory.knows('10.0.1.11'));
-  t.true(directory.knows('172.26.0.2'));
-  t.false(directory.knows('10.0.1.12')); // a task of another host asks that host
-  t.false(directory.knows('192.0.2.7'));
+test('only the tasks of this host are known', (t) => {
+  t.true(directory.knows('t1'));
+  t.true(directory.knows('alone'));
+  t.false(directory.knows('t2')); // a task of another host asks that host
 });
 
 test('update() is seen by the next question', (t) => {
   const changing = new Directory();
   const first = plain();
   changing.update(decodeView(first, 'n1'), TASKS);
-  t.is(changing.lookup('10.0.1.11', { name: 'tasks.web', type: 'A' }).kind, 'addresses');
+  t.is(changing.lookup('t1', { name: 'tasks.web', type: 'A' }).kind, 'addresses');
   for (const service of first.services) service.tasks = [];
   changing.update(decodeView(first, 'n1'), TASKS);
-  t.is(changing.lookup('10.0.1.11', { name: 'tasks.web', type: 'A' }).kind, 'no-data');
-  t.is(changing.lookup('10.0.1.30', { name: 'box1', type: 'A' }).kind, 'addresses');
+  t.is(changing.lookup('t1', { name: 'tasks.web', type: 'A' }).kind, 'no-data');
+  t.is(changing.lookup('both', { name: 'box1', type: 'A' }).kind, 'addresses');
   changing.update(decodeView(first, 'n1'), TASKS.slice(1));
-  t.is(changing.lookup('10.0.1.30', { name: 'box1', type: 'A' }).kind, 'forward');
+  t.is(changing.lookup('both', { name: 'box1', type: 'A' }).kind, 'forward');
   changing.update(undefined, []);
-  t.false(changing.knows('10.0.1.11'));
+  t.false(changing.knows('t1'));
 });
 
 test('a service name goes before the host name of somebody’s container', (t) => {
   const other = new Directory();
   other.update(decodeView(plain(), 'n1'), [attached('evil', 'web', ['front', '10.0.1.66'])]);
-  t.deepEqual(
-    other.lookup('10.0.1.66', { name: 'web', type: 'A' }) as unknown,
-    addresses([WEB], 30),
-  );
+  t.deepEqual(other.lookup('evil', { name: 'web', type: 'A' }) as unknown, addresses([WEB], 30));
+});
+
+test('a task that is only on internal networks does not use the servers of the host', (t) => {
+  const view = plain();
+  view.networks = view.networks.map((network) => ({ ...network, internal: true }));
+  const external = (taskId: string, hasLocalEgress = false) => {
+    const isolated = new Directory(() => (hasLocalEgress ? { kind: 'forward' } : undefined));
+    isolated.update(decodeView(view, 'n1'), TASKS);
+    return isolated.lookup(taskId, { name: 'example.com', type: 'A' });
+  };
+  t.deepEqual(external('t6'), { kind: 'no-name' });
+  t.deepEqual(external('t6', true), { kind: 'forward' });
+  t.deepEqual(external('both'), { kind: 'forward', nameservers: ['10.89.0.2'], isInternal: true });
+});
+
+test('tasks with the same address on different networks see their own names', (t) => {
+  const twins = new Directory();
+  const tasks = [
+    attached('a', 'a', ['front', '10.0.9.9']),
+    attached('b', 'b', ['back', '10.0.9.9']),
+  ];
+  twins.update(decodeView(plain(), 'n1'), tasks);
+  t.is(twins.lookup('a', { name: 'db', type: 'A' }).kind, 'forward');
+  t.is(twins.lookup('b', { name: 'db', type: 'A' }).kind, 'addresses');
 });

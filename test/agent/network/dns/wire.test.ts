@@ -1,7 +1,7 @@
 import test from 'ava';
 import { encode } from 'dns-packet';
 import { MessageCache } from '../../../../agent/network/dns/cache.ts';
-import { forwardersOf } from '../../../../agent/network/dns/resolv-conf.ts';
+import { containerUpstreams, hostUpstreams } from '../../../../agent/network/dns/upstreams.ts';
 import { errorMessage, readMessage, reissue } from '../../../../agent/network/dns/wire.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import fc from '../../../support/properties.ts';
@@ -128,17 +128,28 @@ test('MessageCache forgets the oldest when it is full', (t) => {
   t.truthy(cache.get('k2000'));
 });
 
-test('forwardersOf() reads name servers, without ourselves, three at most', (t) => {
+test('hostUpstreams() returns the first three distinct servers', (t) => {
   const text = `# nameserver 9.9.9.9
 search example.com
 nameserver 10.0.0.1
-  nameserver 127.0.0.11
 nameserver fe80::1%eth0
 nameserver 10.0.0.1
 nameserver not-an-address
 nameserver 10.0.0.2
 nameserver 10.0.0.3
 `;
-  t.deepEqual(forwardersOf(text, ['127.0.0.11']), ['10.0.0.1', 'fe80::1%eth0', '10.0.0.2']);
-  t.deepEqual(forwardersOf('', []), []);
+  const addresses = hostUpstreams(text).map(({ address }) => address);
+  t.deepEqual(addresses, ['10.0.0.1', 'fe80::1%eth0', '10.0.0.2']);
+  t.deepEqual(hostUpstreams(''), []);
+});
+
+test('containerUpstreams() uses the host only for loopback servers of a legacy container', (t) => {
+  const answer = { kind: 'forward', nameservers: ['127.0.0.11', '127.0.0.1', '10.0.0.2'] } as const;
+  const paths = (isLegacy: boolean, more = {}) =>
+    containerUpstreams({ ...answer, ...more }, { netnsPath: 'own', isLegacy })?.map(
+      ({ netnsPath = 'host' }) => netnsPath,
+    );
+  t.deepEqual(paths(false), ['own', 'own']);
+  t.deepEqual(paths(true), ['host', 'own']);
+  t.deepEqual(paths(true, { isInternal: true }), ['own', 'own']);
 });

@@ -59,9 +59,9 @@ class Managers {
     },
   };
 
-  lookup(address: string, { name }: { name: string }) {
+  lookup(endpointId: string, { name }: { name: string }) {
     return name === 'db'
-      ? ({ kind: 'addresses', addresses: [`of ${address}`], ttlSeconds: 3 } as const)
+      ? ({ kind: 'addresses', addresses: [`of ${endpointId}`], ttlSeconds: 3 } as const)
       : ({ kind: 'forward' } as const);
   }
 
@@ -171,7 +171,7 @@ test('a container has networks of its host and of its cluster, each by one inter
   t.deepEqual([asked?.containerName, asked?.aliases], ['api', ['web000000000', 'web']]);
   t.deepEqual(links.lookup(web.containerId, { name: 'db', type: 'A' }), {
     kind: 'addresses',
-    addresses: ['of 10.0.1.3'],
+    addresses: [`of ${asked?.id}`],
     ttlSeconds: 3,
   });
   t.is(links.lookup(web.containerId, { name: 'else', type: 'A' }), undefined);

@@ -1,17 +1,21 @@
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import test from 'ava';
 import { decode, encode, type Packet } from 'dns-packet';
 import { Directory } from '../../../../agent/network/dns/directory.ts';
-import { DnsForwarder, FrameReader, frame } from '../../../../agent/network/io/dns-forwarder.ts';
-import { DnsServer } from '../../../../agent/network/io/dns-server.ts';
+import { DnsForwarder } from '../../../../agent/network/io/dns-forwarder.ts';
+import { FrameReader, frame } from '../../../../agent/network/io/dns-frames.ts';
+import { DnsServer, type DnsServerDeps } from '../../../../agent/network/io/dns-server.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
 import { freePort } from '../../../support/ports.ts';
+import fc from '../../../support/properties.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { decodeView } from '../support/views.ts';
 
-// On loopback addresses: 127.0.0.1 is the only task, on one network with a service of many tasks.
+// The task `me` is on one network with a service of 200 tasks.
 const directory = new Directory();
 directory.update(
   decodeView(
@@ -49,7 +53,7 @@ directory.update(
   ],
 );
 
-/** A name server outside: answers A with 192.0.2.1, "gone.example" with NXDOMAIN, "slow.example" never. */
+/** A name server outside: answers A with 192.0.2.1, "gone.example" with NXDOMAIN, "slow.example" only when a test does. */
 const outside = createSocket('udp4');
 const asked: string[] = [];
 const reply = (query: Buffer): Buffer | undefined => {
@@ -80,33 +84,36 @@ const outsideTcp = createServer((socket) => {
   });
 });
 
-let server: DnsServer;
-let port = 0;
-test.before(async () => {
-  await new Promise<void>((done) => outside.bind(0, '127.0.0.2', done));
-  const forwardPort = outside.address().port;
-  await new Promise<void>((done) => outsideTcp.listen(forwardPort, '127.0.0.2', done));
-  // 127.0.0.3 has nobody listening: refused at once, so the next one is asked.
-  const forwarder = new DnsForwarder({
+const servers: DnsServer[] = [];
+let forwardPort = 0;
+let ports = { udp: 0, tcp: 0 };
+
+function startServer(deps: Partial<DnsServerDeps> = {}) {
+  // Nothing listens on 127.0.0.3, so the forwarder continues with the next server at once.
+  const upstreams = ['127.0.0.3', '127.0.0.2'];
+  const server = new DnsServer({
+    client: 'me',
+    names: directory,
+    forwarder: new DnsForwarder({ clock: systemClock, servers: upstreams, port: forwardPort }),
+    upstreamsOf: () => undefined,
     clock: systemClock,
-    servers: ['127.0.0.3', '127.0.0.2'],
-    own: [],
-    port: forwardPort,
-  });
-  port = await freePort(); // below the range that UDP sockets are given ports of, too
-  server = new DnsServer({
-    address: '127.0.0.1',
-    port,
-    directory,
-    forwarder,
     random: new SeededRandom(1),
     log: silentLog,
+    ...deps,
   });
-  await server.start();
-  await server.start(); // binding twice is no error
+  servers.push(server);
+  const anyPort = { host: '127.0.0.1', port: 0 };
+  return server.listen(anyPort, anyPort);
+}
+
+test.before(async () => {
+  forwardPort = await freePort();
+  await new Promise<void>((done) => outside.bind(forwardPort, '127.0.0.2', done));
+  await new Promise<void>((done) => outsideTcp.listen(forwardPort, '127.0.0.2', done));
+  ports = await startServer();
 });
-test.after.always(async () => {
-  await server.close();
+test.after.always(() => {
+  for (const server of servers) server.close();
   outside.close();
   outsideTcp.close();
 });
@@ -139,7 +146,7 @@ const isCut = (packet: Packet) => ((packet.flags ?? 0) & 0x200) !== 0;
 const data = (packet: Packet) =>
   (packet.answers ?? []).map((answer) => ('data' in answer ? String(answer.data) : ''));
 
-function udp(bytes: Uint8Array, from = '127.0.0.1'): Promise<{ packet: Packet; length: number }> {
+function udp(bytes: Uint8Array, port = ports.udp): Promise<{ packet: Packet; length: number }> {
   return new Promise((resolve, reject) => {
     const socket = createSocket('udp4');
     socket.on('error', reject);
@@ -147,13 +154,13 @@ function udp(bytes: Uint8Array, from = '127.0.0.1'): Promise<{ packet: Packet; l
       socket.close();
       resolve({ packet: decode(answer), length: answer.length });
     });
-    socket.bind(0, from, () => socket.send(bytes, port, '127.0.0.1'));
+    socket.send(bytes, port, '127.0.0.1');
   });
 }
 
 function tcp(...queries: Uint8Array[]): Promise<Packet[]> {
   return new Promise((resolve, reject) => {
-    const socket = connect(port, '127.0.0.1');
+    const socket = connect(ports.tcp, '127.0.0.1');
     const frames = new FrameReader();
     const packets: Packet[] = [];
     socket.on('error', reject);
@@ -166,7 +173,7 @@ function tcp(...queries: Uint8Array[]): Promise<Packet[]> {
     // In odd pieces, as a network may deliver them.
     const stream = Buffer.concat(queries.map((bytes) => frame(bytes)));
     socket.write(stream.subarray(0, 3));
-    setTimeout(() => socket.write(stream.subarray(3)), 20);
+    setTimeout(() => socket.end(stream.subarray(3)), 20);
   });
 }
 
@@ -187,14 +194,16 @@ test('an answer that is too long is cut to what the client takes, and whole by T
   for (const [edns, limit] of [
     [0, 512],
     [1000, 1000],
-    [4096, 1232],
+    [1232, 1232],
   ] as const) {
     const { packet, length } = await udp(query('tasks.web', 'A', edns));
     t.true(isCut(packet));
     t.true(length <= limit);
-    t.true(length > limit - 60, 'as many as fit');
+    t.true(length > limit - 16, 'as many as fit');
+    t.true(data(packet).length >= 30, 'names are compressed');
     t.is(packet.additionals?.length, edns === 0 ? 0 : 1);
   }
+  t.is(data((await udp(query('tasks.web', 'A', 4096))).packet).length, 200);
   const [packet] = await tcp(query('tasks.web'));
   t.is(data(packet ?? {}).length, 200);
   t.false(isCut(packet ?? {}));
@@ -221,17 +230,105 @@ test('other names are asked for outside, once, and handed on with the right id',
   t.is(codeOf((await udp(query('gone.example'))).packet), 'NXDOMAIN');
 });
 
-test('a name server that does not answer makes SERVFAIL within the time a client waits', async (t) => {
-  t.is(codeOf((await udp(query('slow.example'))).packet), 'SERVFAIL');
+const forward = (forwarder: DnsForwarder, name: string, upstreams?: { address: string }[]) =>
+  forwarder
+    .forward({
+      query: query(name),
+      transport: 'udp',
+      upstreams,
+      signal: new AbortController().signal,
+    })
+    .then((response) => decode(Buffer.from(response ?? [])));
+
+test.serial('an upstream server has 4 seconds to respond', async (t) => {
+  const clock = new ManualClock();
+  const forwarder = new DnsForwarder({ clock, servers: ['127.0.0.2'], port: forwardPort });
+  const late = forward(forwarder, 'slow.example');
+  const [received, from] = await once(outside, 'message');
+  await clock.advance(3_999);
+  outside.send(
+    encode({ ...decode(received), type: 'response', flags: 3 }),
+    from.port,
+    from.address,
+  );
+  t.is(codeOf(await late), 'NXDOMAIN');
+  const never = forward(forwarder, 'slow.example', [{ address: '127.0.0.2' }]);
+  await once(outside, 'message');
+  await clock.advance(4_000);
+  t.is(codeOf(await never), 'SERVFAIL');
 });
 
-test('strangers are refused, and what is no query is an error', async (t) => {
-  t.is(codeOf((await udp(query('web'), '127.0.0.9')).packet), 'REFUSED');
+test('responses from the servers of one container are not cached', async (t) => {
+  const forwarder = new DnsForwarder({ clock: systemClock, servers: [], port: forwardPort });
+  for (let i = 0; i < 2; i++) {
+    t.is(codeOf(await forward(forwarder, 'own.example', [{ address: '127.0.0.2' }])), 'NOERROR');
+  }
+  t.is(asked.filter((name) => name === 'own.example').length, 2);
+  t.is(codeOf(await forward(forwarder, 'own.example')), 'SERVFAIL');
+});
+
+test('a container can have 1024 pending queries, and does not use up those of others', async (t) => {
+  const clock = new ManualClock();
+  let pending = 0;
+  const forwarder: DnsServerDeps['forwarder'] = {
+    forward: async (request) => {
+      if (decode(Buffer.from(request.query)).questions?.[0]?.name !== 'slow.example') {
+        return encode({ type: 'response' });
+      }
+      pending += 1;
+      await once(request.signal, 'abort');
+      return undefined;
+    },
+  };
+  const [flooded, other] = [
+    await startServer({ forwarder, clock }),
+    await startServer({ forwarder }),
+  ];
+  const socket = createSocket('udp4');
+  t.teardown(() => socket.close());
+  // The response to a local name shows that the server has read the queries before it.
+  const send = async (count: number) => {
+    for (let i = 0; i < count; i++) socket.send(query('slow.example'), flooded.udp, '127.0.0.1');
+    socket.send(query('web'), flooded.udp, '127.0.0.1');
+    await once(socket, 'message');
+  };
+  for (let i = 0; i < 16; i++) await send(64);
+  await send(1);
+  t.is(pending, 1024);
+  t.is(codeOf((await udp(query('fast.example'), other.udp)).packet), 'NOERROR');
+  const refused = once(socket, 'message');
+  await clock.advance(4_000);
+  t.is(codeOf(decode((await refused)[0])), 'REFUSED');
+});
+
+test('a container whose networks are not known yet is refused', async (t) => {
+  const { udp: port } = await startServer({ client: 'stranger' });
+  t.is(codeOf((await udp(query('web'), port)).packet), 'REFUSED');
+});
+
+test('a malformed query gets FORMERR, and a response is ignored', async (t) => {
   t.is(codeOf((await udp(query('web').subarray(0, 15))).packet), 'FORMERR');
+  const socket = createSocket('udp4');
+  t.teardown(() => socket.close());
+  socket.send(encode({ type: 'response', id: 1 }), ports.udp, '127.0.0.1');
+  socket.send(query('web'), ports.udp, '127.0.0.1');
+  t.is(decode((await once(socket, 'message'))[0]).id, 4711);
 });
 
-test('without name servers other names fail at once', async (t) => {
-  const alone = new DnsForwarder({ clock: systemClock, servers: [], own: [] });
-  const answer = await alone.ask(query('example.com'), 'udp');
-  t.is(codeOf(decode(Buffer.from(answer ?? []))), 'SERVFAIL');
+test('every damaged query with a header gets a response with its id', async (t) => {
+  const forwarder = new DnsForwarder({ clock: systemClock, servers: [] });
+  const { udp: port } = await startServer({ forwarder });
+  const valid = query('tasks.web', 'A', 1232);
+  const damage = fc.tuple(fc.integer({ min: 3, max: valid.length - 1 }), fc.nat(255));
+  const socket = createSocket('udp4');
+  t.teardown(() => socket.close());
+  await fc.assert(
+    fc.asyncProperty(fc.array(damage, { maxLength: 4 }), async (changes) => {
+      const bytes = Buffer.from(valid);
+      for (const [at, value] of changes) bytes[at] = value;
+      socket.send(bytes, port, '127.0.0.1');
+      const [response] = await once(socket, 'message');
+      t.is(response.readUInt16BE(0), 4711);
+    }),
+  );
 });

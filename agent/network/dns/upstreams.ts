@@ -1,0 +1,32 @@
+import { isLoopbackServer, parseResolvConf } from '../../container/resolv-conf.ts';
+import { CONTAINER_NAMESERVER } from '../names.ts';
+import type { Answer } from './directory.ts';
+
+/** A DNS server, and the network namespace to query it from. Without `netnsPath`, it is queried from the host's namespace. */
+export type Upstream = Readonly<{ address: string; netnsPath?: string }>;
+
+/** Docker and the C libraries use at most this many servers. */
+const MAX_SERVERS = 3;
+
+/** Returns the servers in the host's resolv.conf. As in Docker 28, they are queried from the host's namespace. */
+export function hostUpstreams(resolvConf: string): Upstream[] {
+  const servers = new Set(parseResolvConf(resolvConf).nameservers);
+  return [...servers].slice(0, MAX_SERVERS).map((address) => ({ address }));
+}
+
+/**
+ * Returns the servers that a container was given with `--dns`, or undefined if it uses the host's. They are queried from the
+ * container's namespace. `isLegacy` is set for a container that an earlier version started. That version queried all servers from the
+ * host, so a loopback address keeps referring to the host until the container restarts.
+ */
+export function containerUpstreams(
+  { nameservers, isInternal = false }: Extract<Answer, { kind: 'forward' }>,
+  { netnsPath, isLegacy }: Readonly<{ netnsPath: string; isLegacy: boolean }>,
+): Upstream[] | undefined {
+  return nameservers
+    ?.filter((address) => address !== CONTAINER_NAMESERVER)
+    .slice(0, MAX_SERVERS)
+    .map((address) =>
+      isLegacy && !isInternal && isLoopbackServer(address) ? { address } : { address, netnsPath },
+    );
+}
