@@ -1,7 +1,7 @@
 // A single manager whose state disk runs out of blocks or inodes, or becomes read-only.
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdir, mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, statfs, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -101,6 +101,24 @@ test.serial('an import that does not fit names the disk and releases its space',
 });
 
 test.serial(
+  'a build whose layer does not fit names the disk and leaves no partial layer',
+  async (t) => {
+    const before = await freeBytes();
+    // The files fit on the disk once, but not a second time as a layer.
+    const step = `RUN head -c ${Math.floor(before * 0.7)} /dev/zero >/large`;
+    const context = await mkdtemp(join(scratch, 'context-'));
+    await writeFile(join(context, 'Dockerfile'), `FROM ${IMAGE}\n${step}\n`);
+    t.regex((await cluster.docker(cluster.host(1), 'build -q', context)).stderr, REMEDY);
+    t.deepEqual(
+      await readdir(join(STATE, 'containerd/io.containerd.content.v1.content/ingest')),
+      [],
+    );
+    await docker('builder prune -af');
+    await until('the space of the build', async () => (await freeBytes()) > before - 5 * MIB);
+  },
+);
+
+test.serial(
   'everything can be stopped and removed while a container keeps the disk full',
   async (t) => {
     const context = join(scratch, 'context');
@@ -137,8 +155,12 @@ test.serial(
     await docker('rm -f hog');
     await rm(FILLER);
     await readiness(200);
-    const events = await docker('events --since 1h --until 0s -f type=daemon --format {{.Action}}');
-    t.deepEqual(events.split('\n').slice(-2), ['disk-pressure', 'disk-pressure-end']);
+    await until('the events of the pressure', async () => {
+      const events = await docker(
+        'events --since 1h --until 0s -f type=daemon --format {{.Action}}',
+      );
+      return events.endsWith('disk-pressure\ndisk-pressure-end');
+    });
     await until('the reserve', () => run('test', ['-s', join(STATE, 'reserve', 'space')]));
   },
 );

@@ -203,6 +203,11 @@ export class ContentStore {
 
   async #abort(ref: string, upload: Upload): Promise<void> {
     upload.close();
+    await this.discard(ref);
+  }
+
+  /** Deletes the data of an unfinished upload. If that fails, the data stays until its lease releases it. */
+  async discard(ref: string): Promise<void> {
     // containerd lets go of the upload a moment after its stream ended.
     for (let tries = 0; tries < 20; tries += 1) {
       const aborted = await this.#client.call(ContentService.abort, { ref }).then(

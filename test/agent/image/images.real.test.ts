@@ -1,4 +1,5 @@
 // Load, import, save, tag and remove on a private containerd.
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { extract, pack } from 'tar-stream';
 import type { ContainerdImages } from '../../../agent/image/images.ts';
 import { ContentStore } from '../../../agent/image/io/content.ts';
 import { ImageStore } from '../../../agent/image/io/image-store.ts';
+import { releaseAbandonedLeases } from '../../../agent/image/io/leases.ts';
 import { type Manifest, OCI_LAYER } from '../../../agent/image/manifest.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
@@ -426,6 +428,19 @@ test.serial(
     t.is((await fresh.ensure(name, undefined, soon())).chainId, pulled.chainId);
   },
 );
+
+test.serial('abandoned leases are released, but not those in use or of other owners', async (t) => {
+  const client = daemon.client();
+  const abandoned = 'shoal-pull-0a1b2c3d-0000-4000-8000-0123456789ab';
+  for (const id of [abandoned, 'other-owner'])
+    await client.call(LeasesService.create, { id, labels: {} });
+  await new ContentStore(client).withLease('load', async (inUse) => {
+    await releaseAbandonedLeases(client);
+    const { leases } = await client.call(LeasesService.list, { filters: [] });
+    t.deepEqual(leases.map(({ id }) => id).sort(), ['other-owner', inUse]);
+  });
+  await client.call(LeasesService.delete, { id: 'other-owner', sync: false });
+});
 
 test.serial('what another load left is held by the load that relies on it', async (t) => {
   const client = daemon.client();

@@ -84,11 +84,22 @@ export class ImageLayers {
 
   async #packed(folder: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
     const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
-    const { digest, sizeBytes } = await this.#content.write(upload, async () => ({
+    const writing = this.#content.write(upload, async () => ({
       from: 0,
       data: this.#files.layer(folder, signal, latestMs),
     }));
+    const { digest, sizeBytes } = await this.#discardOnFailure(upload.ref, writing);
     return plainLayer(digest, sizeBytes);
+  }
+
+  /** The builder's lease never expires, so it would keep a partial layer on the disk. */
+  async #discardOnFailure<T>(ref: string, writing: Promise<T>): Promise<T> {
+    try {
+      return await writing;
+    } catch (error) {
+      await this.#content.discard(ref);
+      throw error;
+    }
   }
 
   /** One layer with all that the snapshot `top` has changed of `below`. Both are read as a whole. */
@@ -110,7 +121,10 @@ export class ImageLayers {
     const ref = `build-layer-${randomUUID()}`;
     const request = { left, right, mediaType: OCI_LAYER, ref, labels: {} };
     const call = { lease: this.#snapshots.lease, signal, deadlineMs: DIFF_DEADLINE_MS };
-    const { diff } = await this.#client.call(DiffService.diff, request, call);
+    const { diff } = await this.#discardOnFailure(
+      ref,
+      this.#client.call(DiffService.diff, request, call),
+    );
     if (diff === undefined) throw new ShoalError('internal', 'containerd made no layer');
     return { mediaType: OCI_LAYER, digest: diff.digest, size: diff.size };
   }
