@@ -54,7 +54,7 @@ export type MemberSideDeps = Readonly<{
   guests: Pick<ClusterLinks, 'shown' | 'leave'>;
   images: Readonly<{ findByName: ClusterSide['findImage']; close(): Promise<void> }>;
   publishLogs(change: LogSubscriptionChange): void;
-  /** Reports changes of this host's volume drivers and disk pressure to the managers, until the signal aborts. */
+  /** Reports changes of this host's volume drivers, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
   /** Measures tasks, and tells who waits for services that have none. */
   signals: { refresh(): void; close(): Promise<void> };

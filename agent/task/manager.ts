@@ -4,6 +4,7 @@ import type { Assignments } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../shared/log.ts';
 import { isAttachment } from '../../shared/model/attachment.ts';
+import { portKey } from '../../shared/model/port-key.ts';
 import { isTerminal } from '../../shared/model/task-state.ts';
 import { removeWithVolumes } from '../container/remove-container.ts';
 import type { Container } from '../runtime/types.ts';
@@ -169,6 +170,12 @@ export class TaskManager {
   /** Of all tasks that are here, as their services name them. */
   images(): string[] {
     return [...this.#runners.values()].flatMap(({ task }) => task.spec?.container?.image ?? []);
+  }
+
+  /** Returns the host-mode ports that tasks on this node publish, as `tcp/80`. */
+  hostPorts(): string[] {
+    const ports = [...this.#runners.values()].flatMap(({ task }) => task.ports);
+    return ports.filter(({ publishMode }) => publishMode === 'host').map(portKey);
   }
 
   /** Tasks here whose service is to be measured, with their containers where these are made. */

@@ -165,11 +165,20 @@ export class Control {
     }
   }
 
-  update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
-    return this.#surely(() => this.#update(request, signal), signal);
+  /** With `confinesLogin`, a service loses its stored registry login if its image moves to another repository. */
+  update(
+    request: UpdateRequest,
+    signal?: AbortSignal,
+    confinesLogin = false,
+  ): Promise<StoreObject> {
+    return this.#surely(() => this.#update(request, confinesLogin, signal), signal);
   }
 
-  async #update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
+  async #update(
+    request: UpdateRequest,
+    confinesLogin: boolean,
+    signal?: AbortSignal,
+  ): Promise<StoreObject> {
     const kind = request.object?.kind;
     const { id, version, rollback, registryAuthFrom, removeAutoscale = false } = request;
     if (kind === undefined) throw invalid('the object to update is missing');
@@ -178,7 +187,7 @@ export class Control {
         if (request.serviceAction !== undefined) {
           return this.#answer('service', await this.#act(request, request.serviceAction, signal));
         }
-        const options = { version, rollback, registryAuthFrom, removeAutoscale };
+        const options = { version, rollback, registryAuthFrom, removeAutoscale, confinesLogin };
         const update = () => updateService(this.#deps, id, kind.value.spec, options, signal);
         // What a rollback leads to is known only once it is its turn.
         const updated =
@@ -319,10 +328,9 @@ export class Control {
     const { sinceMs, afterIndex } = request;
     const { store } = this.#deps;
     const kinds = new Set<string>(request.kinds.map(parseWatchedKind));
-    const isSeen = ({ table, object, previous }: Change) =>
-      sees === undefined ||
-      sees(toStoreObject(table, object)) ||
-      (previous !== undefined && sees(toStoreObject(table, previous)));
+    // The scope is evaluated against the current labels, also for past changes.
+    const isSeen = ({ table, object }: Change) =>
+      sees === undefined || sees(toStoreObject(table, store.get(table, object.id) ?? object));
     const wanted = (change: Change) => isWanted(change, kinds) && isSeen(change);
     if (afterIndex > 0) return this.#resumed(afterIndex, wanted, signal);
     const past = sinceMs > 0 ? this.#recent.since(sinceMs) : [];

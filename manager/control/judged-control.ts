@@ -1,6 +1,6 @@
 import type { Caller } from '../../shared/access/caller.ts';
-import { type Action, can, missingRight } from '../../shared/access/can.ts';
-import { isShoalError, ShoalError } from '../../shared/errors.ts';
+import { type Action, can } from '../../shared/access/can.ts';
+import { isShoalError } from '../../shared/errors.ts';
 import type {
   ClusterInfo,
   CreateRequest,
@@ -20,28 +20,31 @@ import type {
   WatchRequest,
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
-import type { ServiceSpec, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
-import { PROVIDER_LABEL } from '../access/provider.ts';
+import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
-import { SINK_LABEL } from '../events/settings.ts';
+import { resolveSelector } from '../logs/select.ts';
 import { find, parseKind } from '../model/find.ts';
+import { outOfSequence } from '../model/refuse.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { toStoreObject } from '../store/tables.ts';
-import type { ReadView } from '../store/types.ts';
+import type { WatchableStore } from '../store/types.ts';
 import type { Control } from './control.ts';
-import { reachOf } from './reach.ts';
+import { authorizeFields } from './permissions/authorize.ts';
+import type { NodeListeners } from './permissions/rules.ts';
 import { checkRight, nameless, subjectOf } from './rights.ts';
+import { claimsPorts } from './services.ts';
 
 export type JudgedControlDeps = Readonly<{
   control: Control;
-  store: ReadView;
+  store: WatchableStore;
   consensus: Pick<Consensus, 'readBarrier'>;
   audit: AuditTrail;
+  /** Reads the listening ports of this manager's node. */
+  readListeners?: () => Promise<NodeListeners>;
 }>;
 
-/** Labels by which a config speaks for the whole cluster. */
-const CLUSTER_LABELS = [SINK_LABEL, PROVIDER_LABEL];
+/** Errors that a replica can return because it lags. */
+const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
 
 /**
  * `Control` as one caller may use it. What is refused throws ShoalError `permission-denied` with the missing right, and has no
@@ -71,25 +74,27 @@ export class JudgedControl {
     return this.#deps.control.watch(request, signal, this.#sees());
   }
 
-  create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
+  async create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
     const { object } = request;
-    return this.#change(
+    const listeners = await this.#listeners(request);
+    return await this.#change(
       'create',
       object,
       signal,
-      () => this.#judgeCreate(object),
+      () => this.#judgeCreate(object, listeners),
       () => this.#deps.control.create(request, signal),
     );
   }
 
-  update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
+  async update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
+    const listeners = await this.#listeners(request);
     const stored = () => this.#stored(request.object?.kind?.$case ?? '', request.id);
-    return this.#change(
+    return await this.#change(
       'update',
       stored,
       signal,
-      () => this.#judgeUpdate(request),
-      () => this.#deps.control.update(request, signal),
+      () => this.#judgeUpdate(request, listeners),
+      () => this.#deps.control.update(request, signal, !this.#usesHosts()),
     );
   }
 
@@ -99,7 +104,7 @@ export class JudgedControl {
       'remove',
       stored,
       signal,
-      () => this.#judgeChanged(stored()),
+      () => this.#judge(stored(), undefined),
       () => this.#deps.control.remove(request, signal),
     );
   }
@@ -142,8 +147,9 @@ export class JudgedControl {
     const { change } = request;
     if (this.#caller.way !== 'socket') {
       await this.#deps.consensus.readBarrier(signal);
-      if (change?.$case === 'create') this.#judgeCreate(change.value.object);
-      else if (change?.$case === 'update') this.#judgeUpdate(change.value);
+      const listeners = change && (await this.#listeners(change.value));
+      if (change?.$case === 'create') this.#judgeCreate(change.value.object, listeners);
+      else if (change?.$case === 'update') this.#judgeUpdate(change.value, listeners);
     }
     const planned = await this.#deps.control.planService(request, signal);
     const sees = this.#sees();
@@ -166,7 +172,43 @@ export class JudgedControl {
     return { services: response.services.filter(sees) };
   }
 
-  /** Throws ShoalError `permission-denied` when one of the services or tasks is not the caller's to see. */
+  /**
+   * Yields the logs that `subscribe` returns. Throws ShoalError `permission-denied` if a service or task is outside the caller's
+   * scope, or as soon as a change of labels moves it out.
+   */
+  async *logs<T>(
+    request: LogSubscription,
+    signal: AbortSignal,
+    subscribe: (request: LogSubscription, signal: AbortSignal) => AsyncIterable<T>,
+  ): AsyncGenerator<T> {
+    const { store } = this.#deps;
+    const selector = resolveSelector(store, request.selector);
+    const resolved = { ...request, selector };
+    this.checkLogs(resolved);
+    const serviceIds = new Set([
+      ...selector.serviceIds,
+      ...selector.taskIds.map((id) => store.get('task', id)?.serviceId),
+    ]);
+    const revoked = new AbortController();
+    const unsubscribe = store.onCommit(({ changes }) => {
+      for (const { table, object } of changes) {
+        if (table !== 'service' || !serviceIds.has(object.id)) continue;
+        try {
+          this.#check('read', toStoreObject(table, object));
+        } catch (error) {
+          revoked.abort(error);
+        }
+      }
+    });
+    try {
+      yield* subscribe(resolved, AbortSignal.any([signal, revoked.signal]));
+      revoked.signal.throwIfAborted();
+    } finally {
+      unsubscribe();
+    }
+  }
+
+  /** Throws ShoalError `permission-denied` if one of the services or tasks, given by id, is outside the caller's scope. */
   checkLogs({ selector }: LogSubscription): void {
     const { store } = this.#deps;
     for (const id of selector?.serviceIds ?? []) {
@@ -194,56 +236,52 @@ export class JudgedControl {
     return toStoreObject(kind, find(this.#deps.store, kind, id));
   }
 
-  #judgeCreate(object: StoreObject | undefined): void {
-    if (object === undefined) return; // `control` says what is wrong
-    this.#judgeChanged(object);
-    if (object.kind?.$case === 'service') this.#judgeReach(object.kind.value.spec, undefined);
-    const network = object.kind?.$case === 'network' ? object.kind.value.spec : undefined;
-    // A node-local network leads onto links of the hosts.
-    if (network?.ingress || isNodeLocal(network))
-      checkRight(this.#caller, 'change', nameless('cluster'));
+  #usesHosts(): boolean {
+    return can(this.#caller, 'use', nameless('host'));
   }
 
-  /** Both as it is and as it shall be: nothing gets into a scope by its new labels, or out of one. */
-  #judgeUpdate({ id, object, rollback }: UpdateRequest): void {
+  /** Reads this node's listening ports if the request can publish a port that the caller needs a permission for. */
+  async #listeners(request: CreateRequest | UpdateRequest): Promise<NodeListeners | undefined> {
+    const kind = request.object?.kind;
+    if (kind?.$case !== 'service' || this.#caller.role !== 'operator' || this.#usesHosts()) {
+      return undefined;
+    }
+    const isRollback = 'rollback' in request && request.rollback;
+    return isRollback || claimsPorts(kind.value.spec) ? this.#deps.readListeners?.() : undefined;
+  }
+
+  #judgeCreate(object: StoreObject | undefined, listeners: NodeListeners | undefined): void {
+    if (object !== undefined) this.#judge(undefined, object, listeners); // Otherwise `control` rejects the request.
+  }
+
+  /** A rollback is authorized like an update to the previous spec. */
+  #judgeUpdate(
+    { id, version, object, rollback }: UpdateRequest,
+    listeners: NodeListeners | undefined,
+  ): void {
     const kind = object?.kind;
     if (object === undefined || kind === undefined) return;
     const stored = this.#stored(kind.$case, id);
-    this.#judgeChanged(stored);
     if (kind.$case !== 'service' || stored.kind?.$case !== 'service') {
-      this.#judgeChanged(object);
+      this.#judge(stored, object);
       return;
     }
-    const { spec: before, previousSpec } = stored.kind.value;
-    const spec = rollback ? previousSpec : kind.value.spec;
-    if (spec === undefined) return;
-    this.#judgeChanged({ kind: { $case: 'service', value: { ...stored.kind.value, spec } } });
-    this.#judgeReach(spec, before);
+    const service = stored.kind.value;
+    // Otherwise the update could be applied to a later version than the one that it is compared with here.
+    if (version > (service.meta?.version ?? 0)) throw outOfSequence();
+    // Actions such as pause and rebalance have no spec.
+    const spec = (rollback ? service.previousSpec : kind.value.spec) ?? service.spec;
+    this.#judge(stored, toStoreObject('service', { ...service, spec }), listeners);
   }
 
-  #judgeChanged(object: StoreObject): void {
-    this.#check('change', object);
-    // Its name and labels choose what the plugin reads, whatever the caller's scope is.
-    if (object.kind?.$case === 'secret' && object.kind.value.spec?.driver) {
-      checkRight(this.#caller, 'use', nameless('host'));
-    }
-    if (object.kind?.$case !== 'config') return;
-    const labels = object.kind.value.spec?.labels ?? {};
-    if (CLUSTER_LABELS.some((label) => labels[label] !== undefined)) {
-      checkRight(this.#caller, 'change', nameless('cluster'));
-    }
-  }
-
-  #judgeReach(spec: ServiceSpec | undefined, before: ServiceSpec | undefined): void {
-    if (spec === undefined || this.#caller.role === 'admin') return;
-    for (const { object, why } of reachOf(this.#deps.store, spec, before)) {
-      const missing = missingRight(this.#caller, 'use', object);
-      if (missing === undefined) continue;
-      throw new ShoalError(
-        'permission-denied',
-        why === '' ? missing : `${missing}. Service ${spec.name} asks for ${why}`,
-      );
-    }
+  /** Both versions must be in the scope, so that a change of labels cannot move an object into it or out of it. */
+  #judge(
+    before: StoreObject | undefined,
+    after: StoreObject | undefined,
+    listeners?: NodeListeners,
+  ): void {
+    for (const object of [before, after]) if (object !== undefined) this.#check('change', object);
+    authorizeFields({ view: this.#deps.store, caller: this.#caller, listeners }, before, after);
   }
 
   /** A refusal stands once this replica has caught up: it may not know yet what the caller has just made. */
@@ -265,9 +303,7 @@ export class JudgedControl {
           try {
             judge();
           } catch (error) {
-            if (!isShoalError(error, 'permission-denied') && !isShoalError(error, 'not-found')) {
-              throw error;
-            }
+            if (!STALE_ERRORS.some((code) => isShoalError(error, code))) throw error;
             const { index } = store;
             await consensus.readBarrier(signal);
             if (store.index === index) throw error;

@@ -95,8 +95,9 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
       return { kind: kind.$case, name: spec?.name ?? '', labels: spec?.labels ?? {} };
     }
     case 'task': {
-      const { serviceName, serviceLabels } = kind.value;
-      return { kind: 'task', name: serviceName, labels: serviceLabels };
+      // The task's own copy of the labels dates from its creation.
+      const labels = view.get('service', kind.value.serviceId)?.spec?.labels ?? {};
+      return { kind: 'task', name: kind.value.serviceName, labels };
     }
     case 'node': {
       const name = displayName('node', kind.value);

@@ -19,6 +19,7 @@ import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
+import { inheritedLogin } from './registry-login.ts';
 import { checkRoomForUpdate } from './room-for-update.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { checkServiceSpec, completeServiceSpec } from './validation/service-spec.ts';
@@ -31,6 +32,8 @@ export type ServiceUpdateOptions = Readonly<{
   registryAuthFrom: string;
   /** A spec without `autoscale` takes it away; else it keeps what is stored. */
   removeAutoscale: boolean;
+  /** The stored registry login is not carried over to another repository. */
+  confinesLogin?: boolean;
 }>;
 
 /**
@@ -156,7 +159,7 @@ function checkUnchangeable(stored: ServiceSpec | undefined, spec: ServiceSpec): 
 function withRegistryAuth(
   spec: ServiceSpec,
   stored: Service,
-  { registryAuthFrom, rollback }: ServiceUpdateOptions,
+  { registryAuthFrom, rollback, confinesLogin = false }: ServiceUpdateOptions,
 ): ServiceSpec {
   const { task } = spec;
   if (task?.container === undefined || task.container.registryAuth !== '') return spec;
@@ -170,7 +173,7 @@ function withRegistryAuth(
   if (source === undefined && !rollback) {
     throw precondition(`service ${stored.id} does not have a previous spec`);
   }
-  const registryAuth = source?.task?.container?.registryAuth ?? '';
+  const registryAuth = inheritedLogin(source?.task?.container, task.container.image, confinesLogin);
   if (registryAuth === '') return spec;
   return { ...spec, task: { ...task, container: { ...task.container, registryAuth } } };
 }

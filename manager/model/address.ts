@@ -44,6 +44,11 @@ export function addressOf(url: URL): Address {
   return { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port };
 }
 
+/** Reports whether a host has the form `STACK_SERVICE`. Names of machines do not contain underscores. */
+export function isStackServiceName(host: string): boolean {
+  return host.includes('_') && !/[.:]/.test(host);
+}
+
 /** One of those that a source may be reached at. */
 export type Server = Address & Readonly<{ tls: boolean }>;
 

@@ -60,7 +60,7 @@ function read(
 /** Stored objects are never changed, and each is asked about once a second: read once, remembered as long as it lives. */
 const remembered = new WeakMap<Labels, AutoscaleSpec | undefined>();
 
-function specInLabels(labels: Labels): AutoscaleSpec | undefined {
+export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
   if (remembered.has(labels)) return remembered.get(labels);
   const result = parseAutoscaleLabels(labels);
   const spec = result?.ok === true ? result.spec : undefined;

@@ -70,6 +70,7 @@ const WORDS = {
     otherwise: false,
   } satisfies Words<boolean>,
 };
+export type CronLabel = `${typeof CRON_PREFIX}${'schedule' | keyof typeof WORDS}`;
 const KEYS = ['schedule', ...Object.keys(WORDS)];
 
 /** When the labels say that a job runs; undefined: they say nothing of it. */

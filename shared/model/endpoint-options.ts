@@ -8,7 +8,7 @@ type Sysctls = Readonly<Record<string, string>>;
 const DOCKERS_OPTIONS = 'com.docker.network.';
 export const INTERFACE_OPTION = `${DOCKERS_OPTIONS}endpoint.ifname`;
 /** `net.ipv4.conf.IFNAME.log_martians=1,…`; the docker CLI sends all of it in small letters. */
-const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
+export const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
 const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
 
 /** Throws ShoalError `invalid-argument`, or `unimplemented` for an option of Docker's that is missing here. */

@@ -109,16 +109,6 @@ export function withScheme(endpoint: string): string {
   return endpoint.includes('://') ? endpoint : `https://${endpoint}`;
 }
 
-/** Options that choose who gets credentials of the host, or which ones are used. */
-export function credentialOptions(options: Options): string[] {
-  const ofSplunk = ['splunk-url', 'splunk-insecureskipverify', 'splunk-caname'];
-  return [
-    'awslogs-endpoint',
-    'awslogs-credentials-endpoint',
-    ...(options['splunk-token'] ? [] : ofSplunk),
-  ].filter((name) => name in options);
-}
-
 function isOrigin(text: string): boolean {
   return /^https?:\/\/[^\s/\\@?#]+\/?$/.test(text) && URL.canParse(text);
 }

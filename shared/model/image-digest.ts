@@ -16,3 +16,13 @@ export function isSameImageName(a: string, b: string): boolean {
       .replace(/^library\/(?=[^/]*$)/, '');
   return short(a) === short(b);
 }
+
+/** Returns the registry and the path of an image's name, for example `docker.io/library/web` for `web:1`. */
+export function repositoryOf(image: string): string {
+  const name = image.replace(/@.*/, '').replace(/:[^:/]*$/, '');
+  const hasRegistry = name.includes('/') && /[.:A-Z]|^localhost$/.test(name.split('/', 1)[0] ?? '');
+  const full = hasRegistry
+    ? name.replace(/^index\.docker\.io\//, 'docker.io/')
+    : `docker.io/${name}`;
+  return full.replace(/^docker\.io\/(?=[^/]*$)/, 'docker.io/library/');
+}

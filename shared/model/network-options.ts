@@ -1,7 +1,7 @@
 import { nearest } from '../nearest.ts';
 
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
-const ENCRYPTED_OPTION = 'encrypted';
+export const ENCRYPTED_OPTION = 'encrypted';
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
 const MOST_VXLAN = 2 ** 24 - 1;
 

@@ -38,6 +38,7 @@ const WORDS = {
   },
 } as const;
 type Word = keyof typeof WORDS;
+export type RebalanceLabel = `${typeof PREFIX}${Word}`;
 
 /** What is wrong with these labels; each text names its label. */
 export function rebalanceErrors(labels: Labels): string[] {

@@ -35,6 +35,7 @@ const WORDS = {
   },
 } as const;
 type Word = keyof typeof WORDS;
+export type RolloutLabel = `${typeof PREFIX}${Word}`;
 
 /** What is wrong with these labels; each text names its label. */
 export function rolloutErrors(labels: Labels): string[] {

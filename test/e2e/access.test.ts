@@ -1,5 +1,6 @@
 // People and programs with rights of their own, by the docker client and certificates.
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { type Host, IMAGE, type Output, TestCluster, until } from './support/cluster.ts';
@@ -7,6 +8,8 @@ import { type Host, IMAGE, type Output, TestCluster, until } from './support/clu
 const cluster = new TestCluster('e2e-acc');
 const FOLDER = `${process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local'}/${cluster.name}`;
 const PEOPLE = ['ops', 'olga', 'vic', 'eve'];
+/** Only the worker listens on this port. */
+const WORKER_PORT = 12_376;
 
 /** An authority, a certificate for all hosts, and one for each person. */
 function makeCertificates(): void {
@@ -45,6 +48,8 @@ test.before(async () => {
   };
   const lines = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
   writeFileSync(`${FOLDER}/shoald.args`, `${['--tlsverify', ...lines].join('\n')}\n`);
+  mkdirSync(`${FOLDER}/h2`);
+  writeFileSync(`${FOLDER}/h2/shoald.args`, `--host\ntcp://0.0.0.0:${WORKER_PORT}\n`);
   await cluster.up(2, 1);
 });
 test.after.always(() => cluster.down());
@@ -59,10 +64,12 @@ function docker(args: readonly string[]): Promise<Output> {
 
 test('users have their rights by their certificates, on managers and workers', async (t) => {
   const [h1, h2] = [cluster.host(1), cluster.host(2)];
-  const as = (name: string, host: Host, command: string) => {
+  const argumentsOf = (name: string, host: Host, command: string) => {
     const keys = `--tls --tlscacert ${FOLDER}/ca.pem --tlscert ${FOLDER}/${name}.pem --tlskey ${FOLDER}/${name}.key`;
-    return docker(`${keys} -H tcp://${host.address}:2376 ${command}`.split(/\s+/));
+    return `${keys} -H tcp://${host.address}:2376 ${command}`.split(/\s+/);
   };
+  const as = (name: string, host: Host, command: string) =>
+    docker(argumentsOf(name, host, command));
   const allowed = async (answer: Promise<Output>) =>
     t.is((await answer).code, 0, (await answer).stderr);
   const refused = async (answer: Promise<Output>, words: RegExp) => {
@@ -118,4 +125,21 @@ test('users have their rights by their certificates, on managers and workers', a
       'root remove shop_web done',
     ],
   );
+
+  // A worker reports the ports that its host listens on.
+  const publish = `service create --no-resolve-image -d --name shop_port --replicas 0 -p ${WORKER_PORT}:80 ${IMAGE}`;
+  await until('the port of the worker to be protected', async () => {
+    const { code, stderr } = await as('olga', h1, publish);
+    if (code === 0) await cluster.ok(h1, 'service rm shop_port');
+    return /a process on node \S+ listens on/.test(stderr);
+  });
+
+  // The worker closes a stream that never reaches a manager when its user is removed.
+  const events = spawn('docker', argumentsOf('ops', h2, 'events --since 0'));
+  t.teardown(() => void events.kill());
+  const closed = once(events, 'close');
+  await cluster.ok(h2, 'volume create seen');
+  await once(events.stdout, 'data');
+  t.is((await cluster.api(h1, 'DELETE', '/users/ops')).status, 204);
+  await closed;
 });

@@ -2,6 +2,7 @@ import { aborted } from '../../../shared/abort.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
+import { listeningPorts } from '../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
 import { CONTROL_PORT, type ManagerMode } from '../../../shared/manager-start.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -9,6 +10,7 @@ import { joinHostPort } from '../../../shared/model/host-port.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../shared/pki/io/x509.ts';
+import { reportListeners } from '../../access/listener-report.ts';
 import type { PeerSignature } from '../../image/peers/types.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
 import { cgroupMounts } from '../../runtime/io/cgroup-files.ts';
@@ -113,10 +115,12 @@ export async function startSide(
   await sharing.listen(listening.host, flags.imagePort);
   const host = describeBy(flags, record.dataPathAddress);
   let plugins = host.plugins;
+  let listeners: string[] = [];
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
       plugins,
+      listeningPorts: listeners,
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       diskPressure: parts.disk.pressure,
@@ -142,6 +146,21 @@ export async function startSide(
     await aborted(signal);
     unsubscribe();
   };
+  const followListeners = (signal: AbortSignal) =>
+    reportListeners(
+      {
+        hasUsers: () => (store.hostUsers?.users.length ?? 0) > 0,
+        read: listeningPorts,
+        taskPorts: () => tasks.hostPorts(),
+        report(ports) {
+          listeners = ports;
+          session.describe(description());
+        },
+        clock,
+        log,
+      },
+      signal,
+    );
   const saved = async (fresh: TlsIdentity) => {
     await store.saveIdentity(fresh);
     return fresh;
@@ -215,7 +234,7 @@ export async function startSide(
     guests: parts.guests,
     images: sharing,
     followHost: async (signal) => {
-      await Promise.all([followDrivers(signal), followDisk(signal)]);
+      await Promise.all([followDrivers(signal), followDisk(signal), followListeners(signal)]);
     },
     publishLogs: (change) => publisher.handle(change),
     signals,

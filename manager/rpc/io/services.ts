@@ -5,6 +5,7 @@ import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts'
 import { ControlService } from '../../../shared/gen/shoal/v1/control.ts';
 import { DispatcherService } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { PeerService } from '../../../shared/gen/shoal/v1/peer.ts';
+import { listeningPorts } from '../../../shared/io/listening-ports.ts';
 import { processMetrics } from '../../../shared/io/process-metrics.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
@@ -161,8 +162,12 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     provider: new ProviderSignIn(store, oidcClient),
   });
   const hostOf = (id: string) => store.get('node', id)?.description?.hostname || id;
+  const readListeners = async () => ({ nodeId, ports: await listeningPorts() });
   const judged = ({ user, nodeId: host }: Admitted) =>
-    new JudgedControl({ control, store, consensus, audit: audit.by(hostOf(host)) }, user);
+    new JudgedControl(
+      { control, store, consensus, audit: audit.by(hostOf(host)), readListeners },
+      user,
+    );
   const guard = new Guard({ store, consensus, clusterId, clock });
   const methods = new Methods({ nodeId, guard, channels, consensus, clock, stop: stop.signal });
 
@@ -318,8 +323,8 @@ function controlHandlers(
     serviceLogs: handleServerStream(
       methods.stream(path.serviceLogs, async function* (request, signal, by) {
         await deps.consensus.readBarrier(signal);
-        judged(by).checkLogs(request);
-        yield* toMessages(logs.subscribe(request, signal), request.batched);
+        const batches = judged(by).logs(request, signal, (...args) => logs.subscribe(...args));
+        yield* toMessages(batches, request.batched);
       }),
     ),
     backup: handleServerStream(

@@ -6,6 +6,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type Dial,
+  isStackServiceName,
   parseRedisAddresses,
   REDIS_PORT,
   SENTINEL_PORT,
@@ -72,7 +73,9 @@ export function redisSource(
           return await readAt(server, known, signal);
         } catch (error) {
           const elsewhere = movedTo(messageOf(error));
-          if (elsewhere === undefined) throw error;
+          // An operator controls the responses of its own service, and must not direct a manager to another address.
+          if (elsewhere === undefined || (!isSentinel && isStackServiceName(declared.host)))
+            throw error;
           const { port } = elsewhere;
           found = { ...server, host: elsewhere.host || server.host, port };
           server = found;

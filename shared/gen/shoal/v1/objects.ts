@@ -636,7 +636,11 @@ export interface NodeDescription {
     | string
     | undefined;
   /** Why a state disk of the node is under pressure. While it is set, the node receives no new tasks. */
-  diskPressure?: string | undefined;
+  diskPressure?:
+    | string
+    | undefined;
+  /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
+  listeningPorts: string[];
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -6914,6 +6918,7 @@ function createBaseNodeDescription(): NodeDescription {
     networkFeatures: [],
     wireguardKey: undefined,
     diskPressure: undefined,
+    listeningPorts: [],
   };
 }
 
@@ -6963,6 +6968,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.diskPressure !== undefined) {
       writer.uint32(162).string(message.diskPressure);
+    }
+    for (const v of message.listeningPorts) {
+      writer.uint32(242).string(v!);
     }
     return writer;
   },
@@ -7103,6 +7111,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.diskPressure = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.listeningPorts.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7147,6 +7163,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
     message.wireguardKey = object.wireguardKey ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
+    message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     return message;
   },
 };

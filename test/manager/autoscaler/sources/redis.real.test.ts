@@ -329,6 +329,8 @@ test('in a cluster the node that has the key is asked, whichever is named', asyn
   t.is(await read(source), 3);
   t.is(await read(at(`127.0.0.1:${two.port}`)), 3);
   t.is(connections.size, 1, 'the node that has the key is known after the first time');
+  store.publish('shop_redis', 6379, one.port);
+  t.regex(await failure(at('shop_redis')), /MOVED/, "a stack's service cannot redirect a manager");
   await two.kill();
   t.regex(await failure(source), /the connection was lost|ECONNREFUSED/);
   await two.start();

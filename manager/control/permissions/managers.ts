@@ -1,0 +1,203 @@
+// Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
+import { isShoalError } from '../../../shared/errors.ts';
+import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { specInLabels } from '../../../shared/model/autoscale-labels.ts';
+import { PROVIDER_LABEL, parseProvider } from '../../access/provider.ts';
+import { resolveAddress, type ServiceLookup } from '../../autoscaler/sources/resolve.ts';
+import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
+import {
+  type Address,
+  addressOf,
+  isStackServiceName,
+  parseHttpUrl,
+  parseNatsUrls,
+  parseRedisAddresses,
+} from '../../model/address.ts';
+import type { ReadView } from '../../store/types.ts';
+import { hasScopePrefix } from './other-teams.ts';
+import { type Context, ownsService, type Restriction, setting } from './rules.ts';
+
+type Source = Extract<NonNullable<AutoscaleMetric['kind']>['value'], { target: unknown }>;
+type ServiceContext = Context<ServiceSpec>;
+
+/**
+ * Managers connect from the host's network, so a source must be one of the caller's own services, under its full name in a
+ * stack. Any other name falls back to DNS as soon as no such service publishes the port.
+ */
+export function metricSource(_: string, context: ServiceContext, source: Source): Restriction[] {
+  const { view, spec } = context;
+  const isOwnService = ({ host }: Address) =>
+    isStackServiceName(host) &&
+    (host === spec.name ||
+      ownsService(context, view.byName('service', host)?.spec ?? { name: host, labels: {} }));
+  const addresses = addressesOf(source);
+  // A Sentinel can name any address as its master.
+  const isDirect = !('sentinel' in source) || source.sentinel === '';
+  if (isDirect && addresses.length > 0 && addresses.every(isOwnService)) return [];
+  const where =
+    addresses.map(({ host, port }) => `${host}:${port}`).join(', ') || 'an invalid address';
+  const reason = `a connection from the managers to ${where}, which is not the full name of a service in the scope, such as shop_redis`;
+  return [setting('hosts', reason, requestOf(source))];
+}
+
+/** The secret is bound to the request that it was set up for. */
+export function sourceSecret(
+  name: string,
+  context: ServiceContext,
+  auth: SourceAuth,
+): Restriction[] {
+  const source = sourcesOf(context.spec).find((each) => each.auth === auth);
+  return secretRestrictions(
+    name,
+    context,
+    `the secret ${name} for a metric`,
+    source && requestOf(source),
+  );
+}
+
+/** Managers resolve host names to services first, so a new service can take over a connection that is configured elsewhere. */
+export function capturedConnections(context: ServiceContext): Restriction[] {
+  const { view, spec } = context;
+  const captured = (askedBy: string, addresses: readonly Address[]) =>
+    addresses.filter((address) => changesResolution(view, spec, askedBy, address));
+  const reason = ({ host, port }: Address) => `the managers' connections to ${host}:${port}`;
+  const restrictions = captured('', clusterAddresses(view)).map((address) =>
+    setting('admin', reason(address)),
+  );
+  for (const { id, spec: other } of view.all('service')) {
+    for (const source of other === undefined ? [] : sourcesOf(other)) {
+      for (const address of captured(id, addressesOf(source))) {
+        const isNamed = isStackServiceName(address.host) && hasScopePrefix(context, address.host);
+        if (!isNamed && !ownsService(context, other)) {
+          restrictions.push(setting('unscoped', reason(address)));
+        }
+        for (const name of secretsIn(source.auth)) {
+          restrictions.push(...secretRestrictions(name, context, reason(address), name));
+        }
+      }
+    }
+  }
+  return restrictions;
+}
+
+/** Returns one reason for each use that the cluster itself makes of a secret. */
+export function clusterSecret(name: string, { view }: Context): string[] {
+  const uses: string[] = [];
+  const backups = view.cluster()?.spec?.backupSchedule;
+  if ([backups?.passphraseSecret, backups?.credentialsSecret, backups?.caSecret].includes(name)) {
+    uses.push('backups');
+  }
+  for (const { auth, target } of sinksOf(view)) {
+    const signature = target.kind === 'webhook' ? [target.signatureSecret] : [];
+    if ([...secretsIn(auth), ...signature].includes(name)) uses.push('an event sink');
+  }
+  for (const { spec } of view.all('config')) {
+    if (spec?.labels[PROVIDER_LABEL] === undefined) continue;
+    if (ifValid(() => [parseProvider(spec.data).clientSecret]).includes(name)) uses.push('sign-in');
+  }
+  return name === ''
+    ? []
+    : uses.map((use) => `the secret ${name}, which the cluster uses for ${use}`);
+}
+
+function secretRestrictions(
+  name: string,
+  context: Context,
+  reason: string,
+  details: unknown,
+): Restriction[] {
+  const labels = context.view.byName('secret', name)?.spec?.labels ?? {};
+  return [
+    setting({ action: 'use', object: { kind: 'secret', name, labels } }, reason, details),
+    ...clusterSecret(name, context).map((use) => setting('admin', use, details)),
+  ];
+}
+
+/** Reports whether an address resolves differently in a cluster with the service than in one without it. */
+function changesResolution(
+  view: ReadView,
+  spec: ServiceSpec,
+  askedBy: string,
+  address: Address,
+): boolean {
+  if (spec.name !== address.host && !spec.name.endsWith(`_${address.host}`)) return false;
+  // The allocator may not have assigned the published ports yet.
+  const ports = (spec.endpoint?.ports ?? []).map((port) => ({
+    ...port,
+    protocol: port.protocol || 'tcp',
+    publishedPort: port.publishedPort || 1,
+  }));
+  const others = [...view.all('service')].filter((each) => each.spec?.name !== spec.name);
+  const resolve = (services: readonly Service[]) => {
+    const lookup: ServiceLookup = {
+      byId: (id) => view.get('service', id),
+      byName: (name) => services.find((each) => each.spec?.name === name),
+      all: () => services,
+    };
+    const resolution = resolveAddress(lookup, askedBy, address);
+    return resolution.kind === 'published' ? resolution.service : undefined;
+  };
+  return (
+    resolve(others) !== resolve([...others, Service.fromPartial({ spec, endpoint: { ports } })])
+  );
+}
+
+function clusterAddresses(view: ReadView): Address[] {
+  const endpoint = view.cluster()?.spec?.backupSchedule?.endpoint ?? '';
+  const urls = sinksOf(view).map(({ target }) => ({
+    isRedis: target.kind === 'redis',
+    url: target.url,
+  }));
+  return [{ isRedis: false, url: endpoint }, ...urls].flatMap(({ isRedis, url }) =>
+    url === '' ? [] : parseAddresses(url, isRedis),
+  );
+}
+
+function sinksOf(view: ReadView): SinkSettings[] {
+  return [...view.all('config')]
+    .filter(isSink)
+    .flatMap(({ spec }) => ifValid(() => [parseSink(spec?.data ?? new Uint8Array())]));
+}
+
+function sourcesOf(spec: ServiceSpec): Source[] {
+  const metrics = [spec.autoscale, specInLabels(spec.labels)].flatMap(
+    (each) => each?.metrics ?? [],
+  );
+  return metrics.flatMap(({ kind }) =>
+    kind !== undefined && 'target' in kind.value ? [kind.value] : [],
+  );
+}
+
+function addressesOf(source: Source): Address[] {
+  return 'address' in source
+    ? parseAddresses(source.address, true)
+    : parseAddresses(source.url, false);
+}
+
+function parseAddresses(text: string, isRedis: boolean): Address[] {
+  return ifValid((): Address[] => {
+    if (isRedis) return parseRedisAddresses(text);
+    return /^\s*https?:/i.test(text) ? [addressOf(parseHttpUrl(text))] : parseNatsUrls(text);
+  });
+}
+
+/** Returns everything that determines what a manager sends and reads. */
+function requestOf(source: Source): unknown {
+  return { ...source, target: undefined };
+}
+
+function secretsIn(auth: SourceAuth | undefined): string[] {
+  const { username: _, ...secrets } = auth ?? { username: '' };
+  return Object.values<string>(secrets).filter((name) => name !== '');
+}
+
+/** Managers do not act on settings that cannot be parsed. */
+function ifValid<T>(parse: () => T[]): T[] {
+  try {
+    return parse();
+  } catch (error) {
+    if (isShoalError(error, 'invalid-argument')) return [];
+    throw error;
+  }
+}

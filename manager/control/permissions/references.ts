@@ -1,0 +1,66 @@
+// Rules for the objects that a service's containers get access to.
+import type { AccessKind } from '../../../shared/access/can.ts';
+import type { Named } from '../../../shared/access/scope.ts';
+import type {
+  ConfigReference,
+  Network,
+  SecretReference,
+  ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ReadView } from '../../store/types.ts';
+import { clusterSecret } from './managers.ts';
+import { type Context, type Finding, grant, workload } from './rules.ts';
+
+export function secretUse(_: string, context: Context, reference: SecretReference): Finding[] {
+  const secret = findFile(context.view, 'secret', reference.secretId, reference.secretName);
+  const { name, labels } = secret?.spec ?? { name: reference.secretName, labels: {} };
+  return [
+    ...use('secret', { name, labels }),
+    ...clusterSecret(name, context).map((reason) => grant('admin', reason)),
+  ];
+}
+
+export function configUse(_: string, { view }: Context, reference: ConfigReference): Finding[] {
+  const config = findFile(view, 'config', reference.configId, reference.configName);
+  return use('config', config?.spec ?? { name: reference.configName, labels: {} });
+}
+
+export function networkUse(target: string, { view }: Context): readonly Finding[] {
+  if (target === 'none') return workload(target);
+  if (target === 'host') return [...workload(target), grant('hosts', 'the network of the host')];
+  return use('network', findNetwork(view, target)?.spec ?? { name: target, labels: {} });
+}
+
+/** The labels of a volume come from the request and prove nothing, so only a prefix brings a volume into a scope. */
+export function volumeUse(name: string): Finding[] {
+  return use('volume', { name, labels: {} });
+}
+
+/** Reports whether a template of the service can read its labels, which then control mounts, variables or files. */
+export function readsLabels({ view, spec }: Context<ServiceSpec>): boolean {
+  if (spec.task?.container === undefined) return false;
+  const { env, hostname, mounts, secrets, configs } = spec.task.container;
+  const files = [
+    ...secrets.map((each) => findFile(view, 'secret', each.secretId, each.secretName)),
+    ...configs.map((each) => findFile(view, 'config', each.configId, each.configName)),
+  ];
+  const templates = [
+    JSON.stringify([env, hostname, mounts]),
+    ...files.map((file) => (file?.spec?.templating ? Buffer.from(file.spec.data).toString() : '')),
+  ];
+  return templates.some((text) => text.includes('{{') && text.includes('.Labels'));
+}
+
+export function findNetwork(view: ReadView, target: string): Network | undefined {
+  return view.get('network', target) ?? view.byName('network', target);
+}
+
+function findFile(view: ReadView, kind: 'secret' | 'config', id: string, name: string) {
+  return view.get(kind, id) ?? view.byName(kind, name);
+}
+
+/** The workload value is the name, because clients send names where the store has ids. */
+function use(kind: AccessKind, { name, labels }: Named): Finding[] {
+  const object = { kind, name, labels };
+  return [...workload(name), grant({ action: 'use', object }, `the ${kind} ${name}`)];
+}

@@ -1,0 +1,149 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import { type AccessObject, type Action, can } from '../../../shared/access/can.ts';
+import type { Named } from '../../../shared/access/scope.ts';
+import type { ReadView } from '../../store/types.ts';
+
+/**
+ * - `hosts`: the permission to use hosts.
+ * - `unscoped`: a caller without a scope, who can change every service anyway, or with the permission to use hosts.
+ * - `admin`: the admin role.
+ */
+export type Permission =
+  | 'hosts'
+  | 'unscoped'
+  | 'admin'
+  | Readonly<{ action: Action; object: AccessObject }>;
+
+/** An effect of a spec outside its own object, and the permission that it requires. */
+export type Restriction = Readonly<{
+  permission: Permission;
+  /** Completes the sentence "The service asks for ...". */
+  reason: string;
+  /**
+   * - `setting`: checked when the setting is added or changed.
+   * - `grant`: the containers can use the privilege, so it is also checked when the workload changes.
+   * - `object`: checked for every update, and for the removal of the object.
+   */
+  kind: 'setting' | 'grant' | 'object';
+  /** Values that count as a change of the setting, in addition to `reason`. */
+  details?: unknown;
+}>;
+
+/** A value that determines what the containers run, or what they have access to. */
+type WorkloadValue = Readonly<{ kind: 'workload'; value: unknown }>;
+export type Finding = Restriction | WorkloadValue;
+
+/** Ports on which processes of one node listen, as `tcp/22`. */
+export type NodeListeners = Readonly<{ nodeId: string; ports: readonly string[] }>;
+
+export type Context<Spec extends Named = Named> = Readonly<{
+  view: ReadView;
+  caller: Caller;
+  kind: 'service' | 'network' | 'secret' | 'config';
+  spec: Spec;
+  /** Read on this manager's node for this request. Replaces the node's last report. */
+  listeners?: NodeListeners | undefined;
+}>;
+
+/** Classifies the value of one field. It is not called for a zero value, which must therefore always be safe. */
+export type Rule<Value, Parent, Spec extends Named> = (
+  value: Value,
+  context: Context<Spec>,
+  parent: Parent,
+) => readonly Finding[];
+
+/** Requires a rule for every field of a message. A nested message requires a table of its own. */
+export type Table<Message, Spec extends Named> = {
+  readonly [Field in keyof Message]-?: Entry<NonNullable<Message[Field]>, Message, Spec>;
+};
+
+type Scalar = string | number | boolean | Uint8Array | readonly string[];
+type Variant = Readonly<{ $case: string; value: unknown }>;
+type Entry<Value, Parent, Spec extends Named> = [Value] extends [Scalar]
+  ? Rule<Value, Parent, Spec>
+  : [Value] extends [readonly (infer Item)[]]
+    ? Table<Item, Spec>
+    : [Value] extends [Variant]
+      ? { readonly [Each in Value as Each['$case']]: Entry<Each['value'], Parent, Spec> }
+      : string extends keyof Value
+        ? [Value[keyof Value]] extends [string]
+          ? Rule<Value, Parent, Spec>
+          : never
+        : Table<Value, Spec>;
+
+/** Rule for a value that affects only its own object. */
+export const own = (): readonly Finding[] => [];
+
+/** Rule for a value that affects only its own containers, but controls what they do with the privileges that they have. */
+export const workload = (value: unknown): readonly Finding[] => [{ kind: 'workload', value }];
+
+export function setting(permission: Permission, reason: string, details?: unknown): Restriction {
+  return { kind: 'setting', permission, reason, details };
+}
+
+export function grant(permission: Permission, reason: string): Restriction {
+  return { kind: 'grant', permission, reason };
+}
+
+export function wholeObject(permission: Permission, reason: string): Restriction {
+  return { kind: 'object', permission, reason };
+}
+
+export function unclassified(what: string, value: unknown): Restriction {
+  return setting('admin', `${what}, which Shoal does not know to be safe`, value);
+}
+
+/** Reports whether the caller is allowed to change a service. */
+export function ownsService({ caller }: Context, spec: Named | undefined): boolean {
+  const { name = '', labels = {} } = spec ?? {};
+  return can(caller, 'change', { kind: 'service', name, labels });
+}
+
+/** Applies a table to a message. Workload values are qualified with the path of their field. */
+export function classify<Message, Spec extends Named>(
+  table: Table<Message, Spec>,
+  message: Message,
+  context: Context<Spec>,
+): Finding[] {
+  return visit(table, message, undefined, '', context);
+}
+
+function visit(
+  entry: unknown,
+  value: unknown,
+  parent: unknown,
+  path: string,
+  context: Context,
+): Finding[] {
+  if (isZero(value)) return [];
+  if (entry === undefined) return [unclassified(`the field ${path.slice(1)}`, value)];
+  if (typeof entry === 'function') {
+    const findings: readonly Finding[] = entry(value, context, parent);
+    return findings.map((each) =>
+      each.kind === 'workload' ? { ...each, value: [path, each.value] } : each,
+    );
+  }
+  if (Array.isArray(value)) {
+    return value.flatMap((item, i) => visit(entry, item, parent, `${path}[${i}]`, context));
+  }
+  const message = value as Readonly<Record<string, unknown>>;
+  const fields: [string, unknown][] =
+    typeof message.$case === 'string' ? [[message.$case, message.value]] : Object.entries(message);
+  // Sorted, because equal messages can list their fields in different orders.
+  return fields
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([name, field]) =>
+      visit(entryOf(entry as object, name), field, message, `${path}.${name}`, context),
+    );
+}
+
+/** Looks up a key that comes from a request, without matching inherited properties such as `constructor`. */
+export function entryOf<T extends object>(table: T, key: string): T[keyof T] | undefined {
+  return Object.hasOwn(table, key) ? table[key as keyof T] : undefined;
+}
+
+function isZero(value: unknown): boolean {
+  if (value instanceof Uint8Array) return value.length === 0;
+  if (typeof value === 'object' && value !== null) return Object.keys(value).length === 0;
+  return value === undefined || value === '' || value === 0 || value === false;
+}

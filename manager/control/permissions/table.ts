@@ -1,0 +1,442 @@
+// Classifies every field and label of services, networks, secrets and configs. A field that is added to the protocol does not
+// compile until it has a rule here. Labels in Shoal's namespaces and options without a rule require the admin role.
+import type { Named } from '../../../shared/access/scope.ts';
+import { IMAGE_LABEL, STACK_LABEL } from '../../../shared/compose/spec.ts';
+import type {
+  AutoscaleSpec,
+  ExternalTarget,
+  ScalingRules,
+  SourceAuth,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  ConfigSpec,
+  ContainerSpec,
+  FileTarget,
+  Mount,
+  NetworkSpec,
+  Resources,
+  SecretSpec,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { ALLOW_FROM_LABEL } from '../../../shared/model/allow-from.ts';
+import { specInLabels } from '../../../shared/model/autoscale-labels.ts';
+import { CRON_PREFIX, type CronLabel } from '../../../shared/model/cron-labels.ts';
+import { DRAIN_DELAY_LABEL } from '../../../shared/model/drain-delay.ts';
+import { INTERFACE_OPTION, SYSCTLS_OPTION } from '../../../shared/model/endpoint-options.ts';
+import { isJob } from '../../../shared/model/jobs.ts';
+import { FIRST_NAME_LABEL } from '../../../shared/model/named-files.ts';
+import {
+  ENCRYPTED_OPTION,
+  MTU_OPTION,
+  optionEffect,
+  VXLAN_OPTION,
+} from '../../../shared/model/network-options.ts';
+import { PARTITION_LABEL } from '../../../shared/model/partition.ts';
+import type { PlacementRules } from '../../../shared/model/placement-labels.ts';
+import type { RebalanceLabel } from '../../../shared/model/rebalance-labels.ts';
+import { PRE_STOP_LABEL, type RolloutLabel } from '../../../shared/model/rollout-labels.ts';
+import { PROVIDER_LABEL } from '../../access/provider.ts';
+import { SINK_LABEL } from '../../events/settings.ts';
+import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
+import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';
+import { aliases, hostname, serviceName } from './network-names.ts';
+import { antiAffinity, objectName, preemption, stack, versionOf } from './other-teams.ts';
+import { publishedPort } from './ports.ts';
+import { configUse, networkUse, readsLabels, secretUse, volumeUse } from './references.ts';
+import {
+  type Context,
+  classify,
+  entryOf,
+  type Finding,
+  grant,
+  own,
+  type Rule,
+  setting,
+  type Table,
+  unclassified,
+  wholeObject,
+  workload,
+} from './rules.ts';
+
+type Strings = Readonly<Record<string, string>>;
+type KeyRules<Spec extends Named, Key extends string = string> = Readonly<
+  Record<Key, Rule<string, Strings, Spec>>
+>;
+type OfService<Message> = Table<Message, ServiceSpec>;
+
+// ---- labels ---------------------------------------------------------------------------------
+
+/** Labels outside these namespaces have no meaning to Shoal, unless they are listed below. */
+const SHOAL_LABEL = /^(io\.)?shoal\./;
+
+const SERVICE_LABELS: KeyRules<ServiceSpec> &
+  KeyRules<
+    ServiceSpec,
+    `shoal.place-${keyof PlacementRules}` | RolloutLabel | RebalanceLabel | CronLabel
+  > = {
+  [STACK_LABEL]: stack,
+  [IMAGE_LABEL]: own,
+  'io.shoal.requested-image': own,
+  [ALLOW_FROM_LABEL]: own,
+  [DRAIN_DELAY_LABEL]: own,
+  [PARTITION_LABEL]: own,
+  [PRE_STOP_LABEL]: workload,
+  'shoal.place-near': own,
+  'shoal.place-apart': antiAffinity,
+  'shoal.place-order': own,
+  'shoal.place-priority': preemption,
+  'shoal.place-displaces': preemption,
+  'shoal.place-volume': own,
+  'shoal.update-deadline': own,
+  'shoal.update-canary': own,
+  'shoal.rebalance-after': own,
+  'shoal.rebalance-budget': own,
+  'cron.schedule': own,
+  'cron.time-zone': own,
+  'cron.concurrency': own,
+  'cron.catch-up': own,
+  'cron.keep-completed': own,
+  'cron.keep-failed': own,
+  'cron.suspend': own,
+  'shoal.migrate.source': migrationMark,
+  'shoal.migrate.before': migrationMark,
+  // The labels autoscale.* and swarm.autoscaler* are parsed into a spec, which AUTOSCALE classifies.
+};
+
+/** The labels of a service have no effect on a container or a volume. */
+const INERT_LABELS: KeyRules<ServiceSpec> = Object.fromEntries(
+  Object.keys(SERVICE_LABELS).map((label) => [label, own]),
+);
+
+const NETWORK_LABELS: KeyRules<NetworkSpec> = { [STACK_LABEL]: stack, [ALLOW_FROM_LABEL]: own };
+
+const FILE_LABELS: KeyRules<Named> = {
+  [STACK_LABEL]: stack,
+  'shoal.version': own,
+  [FIRST_NAME_LABEL]: versionOf,
+};
+
+const CONFIG_LABELS: KeyRules<Named> = {
+  ...FILE_LABELS,
+  [SINK_LABEL]: () => [wholeObject('admin', "the cluster's events")],
+  [PROVIDER_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in")],
+};
+
+// ---- services -------------------------------------------------------------------------------
+
+const FILE_TARGET: OfService<FileTarget> = {
+  name: workload,
+  uid: workload,
+  gid: workload,
+  mode: workload,
+};
+
+const MOUNT: OfService<Mount> = {
+  type: (type, _, { source }) => [
+    ...workload(type),
+    ...(type === 'volume' || type === 'tmpfs' ? [] : [grant('hosts', `the mount of ${source}`)]),
+  ],
+  source: (source, _, { type }) => [
+    ...workload(source),
+    ...(type === 'volume' ? volumeUse(source) : []),
+  ],
+  target: workload,
+  readOnly: workload,
+  consistency: own,
+  // The type bind is restricted as a whole.
+  bind: {
+    propagation: workload,
+    nonRecursive: workload,
+    createMountpoint: workload,
+    readOnlyNonRecursive: workload,
+    readOnlyForceRecursive: workload,
+  },
+  volume: {
+    noCopy: workload,
+    labels: labels(INERT_LABELS),
+    // Other drivers are plugins that run on the host.
+    driver: (driver) =>
+      driver === 'local' ? [] : hostGrant(driver, `the volume driver ${driver}`),
+    // Options of the local driver can mount any directory or device.
+    driverOptions: (options, { spec }, volume) => {
+      const mount = spec.task?.container?.mounts.find((each) => each.volume === volume);
+      return hostGrant(options, `the options of volume ${mount?.source}`);
+    },
+    subpath: workload,
+  },
+  // A tmpfs counts against the container's memory, and validation rejects propagation options.
+  tmpfs: { sizeBytes: own, mode: workload, options: workload },
+};
+
+const CONTAINER: OfService<ContainerSpec> = {
+  // A stored login does not follow the image to another repository: see ../registry-login.ts.
+  image: workload,
+  registryAuth: own,
+  labels: labels(INERT_LABELS),
+  command: workload,
+  args: workload,
+  hostname: (name, context) => [...workload(name), ...hostname(name, context)],
+  env: workload,
+  dir: workload,
+  user: workload,
+  groups: workload,
+  tty: workload,
+  openStdin: workload,
+  readOnly: workload,
+  init: workload,
+  stopSignal: workload,
+  stopGracePeriodNs: own,
+  mounts: MOUNT,
+  secrets: { secretId: secretUse, secretName: secretUse, file: FILE_TARGET },
+  configs: { configId: configUse, configName: configUse, file: FILE_TARGET },
+  hosts: workload,
+  dns: { nameservers: workload, search: workload, options: workload },
+  healthcheck: {
+    test: workload,
+    intervalNs: own,
+    timeoutNs: own,
+    startPeriodNs: own,
+    startIntervalNs: own,
+    retries: own,
+  },
+  sysctls: (values) => [...workload(values), ...sysctls(values)],
+  capabilityAdd: (names) => names.flatMap((name) => hostGrant(name, `the capability ${name}`)),
+  capabilityDrop: workload,
+  ulimits: { name: (_name, _, limit) => ulimit(limit), hard: own, soft: own },
+  oomScoreAdj: (score) =>
+    score < 0 ? hostGrant(score, 'an OOM score below that of other containers') : [],
+  isolation: own,
+  privileges: {
+    noNewPrivileges: workload,
+    seccompMode: confinement,
+    seccompProfile: confinement,
+    apparmorMode: confinement,
+    selinux: {
+      disable: selinuxLabel,
+      user: selinuxLabel,
+      role: selinuxLabel,
+      type: selinuxLabel,
+      level: selinuxLabel,
+    },
+  },
+};
+
+/** Shoal has no quotas, so every operator can reserve any capacity and any device that a node advertises. */
+const RESOURCES: OfService<Resources> = {
+  nanoCpus: own,
+  memoryBytes: own,
+  pids: own,
+  generic: { kind: own, value: { discrete: own, named: own } },
+};
+
+const TASK: OfService<TaskSpec> = {
+  container: CONTAINER,
+  resources: { limits: RESOURCES, reservations: RESOURCES, swapBytes: own, memorySwappiness: own },
+  restart: { condition: own, delayNs: own, maxAttempts: own, windowNs: own },
+  placement: {
+    constraints: own,
+    spreadOver: own,
+    maxReplicasPerNode: own,
+    platforms: { architecture: own, os: own },
+  },
+  networks: {
+    target: networkUse,
+    aliases,
+    driverOptions: keys(
+      'endpoint option',
+      { [INTERFACE_OPTION]: workload, [SYSCTLS_OPTION]: workload },
+      (option) => option.startsWith('com.docker.network.'),
+    ),
+  },
+  logDriver: { name: logDriver, options: logOptions },
+  forceUpdate: own,
+  runtime: (runtime) =>
+    runtime === 'container' ? [] : [unclassified(`the runtime ${runtime}`, runtime)],
+  largeIntegers: { digits: own },
+};
+
+const UPDATE: OfService<UpdateConfig> = {
+  parallelism: own,
+  delayNs: own,
+  failureAction: own,
+  monitorNs: own,
+  maxFailureRatio: own,
+  order: own,
+  largeIntegers: { digits: own },
+};
+
+const SOURCE_AUTH: OfService<SourceAuth> = {
+  username: own,
+  passwordSecret: sourceSecret,
+  tokenSecret: sourceSecret,
+  caSecret: sourceSecret,
+  credentialsSecret: sourceSecret,
+  certificateSecret: sourceSecret,
+};
+const TARGET: OfService<ExternalTarget> = { perReplica: own, activation: own };
+/** `metricSource` and `sourceSecret` treat a change of any field of a source, except its target, as a new request. */
+const SOURCE = { auth: SOURCE_AUTH, target: TARGET };
+const REDIS = { ...SOURCE, address: metricSource, sentinel: metricSource, database: own, tls: own };
+const SCALING: OfService<ScalingRules> = {
+  stabilizeNs: own,
+  select: own,
+  policies: { change: { tasks: own, share: own }, periodNs: own },
+};
+
+const AUTOSCALE: OfService<AutoscaleSpec> = {
+  mode: own,
+  min: own,
+  max: own,
+  metrics: {
+    name: own,
+    kind: {
+      cpu: { utilization: own, average: own },
+      memory: { utilization: own, average: own },
+      network: { perReplica: own },
+      pids: { perReplica: own },
+      requests: { perReplica: own },
+      connections: { perReplica: own },
+      redisList: { ...REDIS, key: own },
+      redisStream: { ...REDIS, stream: own, group: own },
+      nats: { ...SOURCE, url: metricSource, stream: own, consumer: own },
+      prometheus: { ...SOURCE, url: metricSource, query: own },
+      http: { ...SOURCE, url: metricSource, path: own },
+    },
+  },
+  toleranceUp: own,
+  toleranceDown: own,
+  up: SCALING,
+  down: SCALING,
+  fast: { disabled: own, windowNs: own, threshold: own },
+  warmupNs: own,
+  onError: { after: own, replicas: own },
+  cooldownToZeroNs: own,
+  schedules: { cron: own, forNs: own, min: own, max: own, timezone: own },
+};
+
+export const SERVICE: OfService<ServiceSpec> = {
+  name: (name, context) => [
+    ...objectName(name, context),
+    ...serviceName(name, context),
+    ...capturedConnections(context),
+  ],
+  labels: serviceLabels,
+  task: TASK,
+  mode: {
+    replicated: { replicas: own },
+    global: {},
+    replicatedJob: { maxConcurrent: own, totalCompletions: own },
+    globalJob: {},
+  },
+  update: UPDATE,
+  rollback: UPDATE,
+  endpoint: {
+    mode: own,
+    ports: { name: own, protocol: own, targetPort: own, publishedPort, publishMode: own },
+  },
+  autoscale: AUTOSCALE,
+};
+
+// ---- networks, secrets and configs ----------------------------------------------------------
+
+export const NETWORK: Table<NetworkSpec, NetworkSpec> = {
+  name: objectName,
+  labels: labels(NETWORK_LABELS),
+  // The other drivers create interfaces on the hosts' own links.
+  driver: (driver) => (driver === 'overlay' ? [] : [setting('admin', `the driver ${driver}`)]),
+  driverOptions: keys(
+    'network option',
+    {
+      [MTU_OPTION]: own,
+      [ENCRYPTED_OPTION]: own,
+      // Other software on the hosts can use the same VXLAN id.
+      [VXLAN_OPTION]: (id) => [setting('hosts', `the VXLAN id ${id}`)],
+    },
+    (option, value) => optionEffect(option, value) !== 'none',
+  ),
+  internal: own,
+  attachable: own,
+  ingress: () => [wholeObject('admin', 'the ingress traffic of all services')],
+  ipv6: own,
+  // Validation keeps the other addresses inside the subnet.
+  ipam: { subnet, range: own, gateway: own, auxAddresses: own },
+  configFrom: (name) => [setting('admin', `the configuration of the hosts' network ${name}`)],
+};
+
+export const SECRET: Table<SecretSpec, SecretSpec> = {
+  name: (name, context) => [
+    ...objectName(name, context),
+    ...clusterSecret(name, context).map((reason) => wholeObject('admin', reason)),
+  ],
+  labels: labels(FILE_LABELS),
+  data: own,
+  // A template can only read the variables, secrets and configs of the task that mounts it.
+  templating: own,
+  driver: { name: secretDriver, options: secretDriver },
+};
+
+export const CONFIG: Table<ConfigSpec, ConfigSpec> = {
+  name: objectName,
+  labels: labels(CONFIG_LABELS),
+  data: own,
+  templating: own,
+};
+
+// ---- rules that are used above --------------------------------------------------------------
+
+/** Returns the rule for a map. `hasMeaning` selects the keys that are denied if they have no rule. */
+function keys<Spec extends Named>(
+  what: string,
+  rules: KeyRules<Spec>,
+  hasMeaning: (key: string, value: string) => boolean,
+) {
+  return (map: Strings, context: Context<Spec>): Finding[] =>
+    Object.keys(map)
+      .sort()
+      .flatMap((key) => {
+        const value = map[key] ?? '';
+        const rule = entryOf(rules, key);
+        if (rule !== undefined) return rule(value, context, map);
+        return hasMeaning(key, value) ? [unclassified(`the ${what} ${key}`, value)] : [];
+      });
+}
+
+function labels<Spec extends Named>(rules: KeyRules<Spec>) {
+  return keys('label', rules, (label) => SHOAL_LABEL.test(label));
+}
+
+function serviceLabels(map: Strings, context: Context<ServiceSpec>): Finding[] {
+  const autoscale = specInLabels(map);
+  const hasMeaning = (label: string) =>
+    SHOAL_LABEL.test(label) || (label.startsWith(CRON_PREFIX) && isJob(context.spec));
+  return [
+    ...keys('label', SERVICE_LABELS, hasMeaning)(map, context),
+    // Validation rejects unknown autoscale labels, and the autoscaler ignores labels that it cannot parse.
+    ...(autoscale ? classify(AUTOSCALE, autoscale, context) : []),
+    ...(readsLabels(context) ? workload(map) : []),
+  ];
+}
+
+/** `shoal migrate` acts on these labels with an administrator's permissions. */
+function migrationMark(value: string): Finding[] {
+  return [setting('admin', 'a label that is reserved for shoal migrate', value)];
+}
+
+function hostGrant(value: unknown, reason: string): Finding[] {
+  return [...workload(value), grant('hosts', reason)];
+}
+
+function confinement(value: unknown): Finding[] {
+  return value === 'default' ? [] : hostGrant(value, 'a confinement other than the default');
+}
+
+function selinuxLabel(value: unknown): Finding[] {
+  return hostGrant(value, 'SELinux labels other than the default');
+}
+
+/** The name and the labels of the secret select what the plugin reads, whatever the caller's scope is. */
+function secretDriver(): Finding[] {
+  return [wholeObject('hosts', 'a value from a secret driver')];
+}
