@@ -20,9 +20,9 @@ export type HostNameFiles = Readonly<{
 
 /** What a container itself asks for; what is empty is as the host has it. */
 export type NameOptions = Readonly<{
-  nameservers?: readonly string[];
-  search?: readonly string[];
-  options?: readonly string[];
+  nameservers?: readonly string[] | undefined;
+  search?: readonly string[] | undefined;
+  options?: readonly string[] | undefined;
   /** The container has `--link` aliases, which only the embedded DNS server resolves. */
   hasLinks?: boolean;
 }>;

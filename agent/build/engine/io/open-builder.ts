@@ -14,7 +14,6 @@ import { toOci } from '../../../image/manifest.ts';
 import type { ProxySettings } from '../../../image/proxy.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
 import { RestingRoots } from '../../../runtime/io/container-root.ts';
-import type { ContainerDefaults } from '../../../runtime/options.ts';
 import type { ImageGate } from '../../../trust/types.ts';
 import { EngineBuilder } from '../builder.ts';
 import type { BuiltIndexDeps } from '../built-index.ts';
@@ -29,7 +28,7 @@ import { LayerFiles } from './layer-files.ts';
 import { RemoteSources } from './remote-files.ts';
 import { BuildSnapshots } from './snapshots.ts';
 import { StepMountMaker } from './step-mounts.ts';
-import { StepRuntime } from './step-runtime.ts';
+import { StepRuntime, type StepRuntimeOptions } from './step-runtime.ts';
 
 export type BuilderOptions = Readonly<{
   client: ContainerdClient;
@@ -46,7 +45,7 @@ export type BuilderOptions = Readonly<{
   cgroupParent: () => string;
   hostGateway: string;
   proxies: ProxySettings;
-  defaults: ContainerDefaults;
+  defaults: StepRuntimeOptions['defaults'];
   /** The same as the images'; default `overlayfs`. */
   snapshotter?: string;
   /** What the cache may take; default a tenth of the disk. */

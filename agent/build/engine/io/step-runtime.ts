@@ -31,6 +31,7 @@ import type { ContainerDefaults } from '../../../runtime/options.ts';
 import { plainExecError, refusalText } from '../../../runtime/refusal.ts';
 import { buildSpec, type HostFacts } from '../../../runtime/spec.ts';
 import type { ContainerNetwork } from '../../../runtime/types.ts';
+import type { TaskDefaults } from '../../../task/task-defaults.ts';
 import type { RunStep } from '../../plan-types.ts';
 import type { BuildRequest } from '../../types.ts';
 import { hostnameOf, networkOf, runConfig } from '../run-config.ts';
@@ -49,7 +50,8 @@ export type StepRuntimeOptions = Readonly<{
   networks: Pick<HostNetworks, 'attach' | 'detach'>;
   /** What `host-gateway` means; empty: the address that containers reach this host by. */
   hostGateway: string;
-  defaults: ContainerDefaults;
+  defaults: ContainerDefaults &
+    Partial<Pick<TaskDefaults, 'nameservers' | 'dnsSearch' | 'dnsOptions'>>;
   random: Random;
   log: Log;
 }>;
@@ -197,8 +199,10 @@ export class StepRuntime {
     const hostname = hostnameOf(request);
     const name = `build-${id.slice(0, 12)}`;
     const endpoints = [{ network }];
+    const servers = this.#options.defaults.nameservers;
+    const nameservers = servers?.length ? servers : undefined;
     return this.#options.networks.attach(
-      { containerId: id, name, hostname, endpoints, ports: [] },
+      { containerId: id, name, hostname, endpoints, ports: [], nameservers },
       signal,
     );
   }
@@ -241,7 +245,15 @@ export class StepRuntime {
         wiring,
         isOfHost ? names : undefined,
       ),
-      resolvConf: resolvConf({}, wiring, names),
+      resolvConf: resolvConf(
+        {
+          nameservers: defaults.nameservers,
+          search: defaults.dnsSearch,
+          options: defaults.dnsOptions,
+        },
+        wiring,
+        names,
+      ),
     };
     const paths = { hostname: '', hosts: '', resolvConf: '', files: [] };
     for (const key of ['hostname', 'hosts', 'resolvConf'] as const) {
