@@ -23,8 +23,8 @@ export type ForeignFilter = ForeignChain & Readonly<{ text: string }>;
 /** Links of ours that a filter must let pass; names of interfaces, or beginnings that end in `*`. */
 export type OwnLinks = Readonly<{
   patterns: readonly string[];
-  /** Containers ask the name server of this host there. */
-  nameserver: string;
+  /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
+  legacyDnsAddress: string;
   /** Whose traffic it is, for people to read. */
   of: string;
 }>;
@@ -32,7 +32,7 @@ export type OwnLinks = Readonly<{
 /** Of the cluster's networks. */
 export const OVERLAY_LINKS: OwnLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
-  nameserver: HOST_INNER_ADDRESS,
+  legacyDnsAddress: HOST_INNER_ADDRESS,
   of: 'services',
 };
 
@@ -48,14 +48,17 @@ export type IptablesFamily = (typeof IPTABLES_FAMILIES)[number];
 type Match = Readonly<{ nft: string; legacy: readonly string[] }>;
 type Hooked = Readonly<{ family: string; hook: ForeignHook }>;
 
-function matchesOf({ patterns, nameserver }: OwnLinks, { family, hook }: Hooked): readonly Match[] {
+function matchesOf(
+  { patterns, legacyDnsAddress }: OwnLinks,
+  { family, hook }: Hooked,
+): readonly Match[] {
   return patterns.flatMap((pattern) => {
     const legacy = pattern.replace('*', '+');
     if (hook === 'input') {
-      if (family === 'ip6') return []; // the name server has an address of IPv4 alone
+      if (family === 'ip6') return [];
       return {
-        nft: `iifname "${pattern}" ip daddr ${nameserver}`,
-        legacy: ['-d', `${nameserver}/32`, '-i', legacy],
+        nft: `iifname "${pattern}" ip daddr ${legacyDnsAddress}`,
+        legacy: ['-d', `${legacyDnsAddress}/32`, '-i', legacy],
       };
     }
     return [
@@ -117,13 +120,14 @@ export function passCommands(
   userFamilies: readonly string[] = [],
   own = OVERLAY_LINKS,
 ): string[] {
-  const commands = filters.filter(isIptables).flatMap((filter) => {
+  const forward = filters.filter((filter) => isIptables(filter) && filter.hook === 'forward');
+  const commands = forward.flatMap((filter) => {
     const rules = rulesOf(filter.text);
     const plan = passPlan(
       rules.map(({ text }) => text),
       matchesOf(own, filter).map(({ nft }) => ({
         accept: `${nft} accept`,
-        jump: filter.hook === 'forward' ? `${nft} ${USER_JUMP}` : undefined,
+        jump: `${nft} ${USER_JUMP}`,
       })),
       {
         generalJump: USER_JUMP,
@@ -144,12 +148,7 @@ export function passCommands(
     ];
   });
   // iptables makes its own chains when it needs them.
-  const unmade = userFamilies.filter(
-    (family) =>
-      !filters.some(
-        (filter) => isIptables(filter) && filter.hook === 'forward' && filter.family === family,
-      ),
-  );
+  const unmade = userFamilies.filter((family) => !forward.some((each) => each.family === family));
   const made = unmade.flatMap((family) => [
     `add chain ${family} filter FORWARD { type filter hook forward priority 0; policy accept; }`,
     ...matchesOf(own, { family, hook: 'forward' }).map(
@@ -180,29 +179,29 @@ export function legacyPassCommands(
   family: IptablesFamily = 'ip',
 ): string[][] {
   const lines = listing.split('\n').map((line) => line.trim());
-  return (['forward', 'input'] as const).flatMap((hook) => {
-    const chain = hook.toUpperCase();
-    const prefix = `-A ${chain} `;
-    const rules = lines.flatMap((line) =>
-      line.startsWith(prefix) ? line.slice(prefix.length) : [],
-    );
-    const drops = rules.some((rule) => / -j (DROP|REJECT)\b/.test(` ${rule}`));
-    const plan = passPlan(
-      rules,
-      matchesOf(own, { family, hook }).map(({ legacy }) => ({
-        accept: `${legacy.join(' ')} -j ACCEPT`,
-        jump: hook === 'forward' ? `${legacy.join(' ')} -j ${DOCKER_USER}` : undefined,
-      })),
-      {
-        generalJump: `-j ${DOCKER_USER}`,
-        userChain: lines.includes(`-N ${DOCKER_USER}`),
-        isInTheWay: drops || lines.includes(`-P ${chain} DROP`),
-      },
-    );
-    const place = plan.after === undefined ? 1 : plan.after + 2;
-    const insert = (at: number) => (rule: string) => ['-I', chain, String(at), ...rule.split(' ')];
-    return [...plan.accepts.map(insert(place)), ...plan.jumps.map(insert(1))];
-  });
+  const prefix = '-A FORWARD ';
+  const rules = lines.flatMap((line) => (line.startsWith(prefix) ? line.slice(prefix.length) : []));
+  const drops = rules.some((rule) => / -j (DROP|REJECT)\b/.test(` ${rule}`));
+  const plan = passPlan(
+    rules,
+    matchesOf(own, { family, hook: 'forward' }).map(({ legacy }) => ({
+      accept: `${legacy.join(' ')} -j ACCEPT`,
+      jump: `${legacy.join(' ')} -j ${DOCKER_USER}`,
+    })),
+    {
+      generalJump: `-j ${DOCKER_USER}`,
+      userChain: lines.includes(`-N ${DOCKER_USER}`),
+      isInTheWay: drops || lines.includes('-P FORWARD DROP'),
+    },
+  );
+  const place = plan.after === undefined ? 1 : plan.after + 2;
+  const insert = (at: number) => (rule: string) => [
+    '-I',
+    'FORWARD',
+    String(at),
+    ...rule.split(' '),
+  ];
+  return [...plan.accepts.map(insert(place)), ...plan.jumps.map(insert(1))];
 }
 
 /** Arguments of the same that take the rules away again. */
@@ -237,7 +236,7 @@ type PassPlan = Readonly<{
  */
 function passPlan(
   rules: readonly string[],
-  own: readonly Readonly<{ accept: string; jump: string | undefined }>[],
+  own: readonly Readonly<{ accept: string; jump: string }>[],
   known: Readonly<{ generalJump: string; userChain: boolean; isInTheWay: boolean }>,
 ): PassPlan {
   const firstAccept = rules.findIndex((rule) => own.some(({ accept }) => accept === rule));
@@ -245,7 +244,7 @@ function passPlan(
   const isGeneral = general >= 0 && (firstAccept < 0 || general < firstAccept);
   const lastJump = rules.findLastIndex((rule) => own.some(({ jump }) => jump === rule));
   const after = lastJump >= 0 ? lastJump : isGeneral ? general : undefined;
-  const missing = (rule: string | undefined) => (rule && !rules.includes(rule) ? [rule] : []);
+  const missing = (rule: string) => (rules.includes(rule) ? [] : [rule]);
   return {
     accepts: known.isInTheWay ? own.flatMap(({ accept }) => missing(accept)) : [],
     after,
@@ -257,18 +256,14 @@ function passPlan(
 export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY_LINKS): string[] {
   const warnings = filters.flatMap((filter) => {
     const { family, table, name, hook, text } = filter;
-    if (isIptables(filter) || table === FIREWALLD_TABLE) return [];
+    if (hook !== 'forward' || isIptables(filter) || table === FIREWALLD_TABLE) return [];
     // Whoever names our links there has thought of them.
     if (own.patterns.some((pattern) => names(text, pattern))) return [];
-    const what =
-      hook === 'forward'
-        ? 'published ports and the way out of containers do not work'
-        : 'containers get no answers from their name server';
     const commands = matchesOf(own, filter).map(
       ({ nft }) => `nft insert rule ${family} ${table} ${name} ${nft} accept`,
     );
     return [
-      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (${what}); run this, and add the rules to the file that makes the table: ${commands.join('; ')}`,
+      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (published ports and the way out of containers do not work); run this, and add the rules to the file that makes the table: ${commands.join('; ')}`,
     ];
   });
   return [...new Set(warnings)];

@@ -3,7 +3,7 @@ import type { HostState, LinkState } from './links.ts';
 
 /** What bridges need of the kernel. Every call is complete when its promise is. */
 export interface BridgeKernel {
-  /** Before anything is made, and with each look at the kernel: forwarding, and the name server's address. */
+  /** Before anything is made, and with each look at the kernel: enables forwarding. */
   prepare(): Promise<void>;
   read(): Promise<HostState>;
   /** Lines of `ip -batch` in the host's namespace. Throws when one fails. */

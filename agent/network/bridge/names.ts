@@ -8,9 +8,8 @@ export const BRIDGE_LINKS = 'shoal*';
 /** Containers' namespaces under /run/netns. */
 export const CONTAINER_NAMESPACE_PREFIX = 'sw-c-';
 const CONTAINER_LINK_PREFIX = 'veth';
-/** On the host's `lo`: the name server of containers on bridges listens there. */
-export const NAMESERVER_ADDRESS = '169.254.65.1';
-export const NAMESERVER_PORT = 5399;
+/** Earlier versions added this address to the host's `lo` for their DNS server. */
+export const LEGACY_DNS_ADDRESS = '169.254.65.1';
 
 export function bridgeOf(networkId: string): string {
   return BRIDGE_PREFIX + networkId.slice(0, 8);

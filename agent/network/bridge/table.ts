@@ -1,9 +1,8 @@
 import { formatCidr, parseCidr } from '../../../shared/model/cidr.ts';
 import type { CutFlow } from '../diff.ts';
-import { BRIDGE_TABLE, CONTAINER_NAMESERVER } from '../names.ts';
+import { BRIDGE_TABLE } from '../names.ts';
 import type { TableState } from '../state.ts';
 import { shape } from '../tables.ts';
-import { NAMESERVER_ADDRESS, NAMESERVER_PORT } from './names.ts';
 import type { GatewayMode } from './options.ts';
 import type { PublishedPort } from './types.ts';
 
@@ -68,7 +67,6 @@ export const BRIDGE_SHAPE = shape(
       // Before services of the cluster: one that comes later publishes its port on all hosts, this one too.
       hook: 'type nat hook prerouting priority -101',
       rules: [
-        `iifname @bridges ip daddr ${CONTAINER_NAMESERVER} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAMESERVER_ADDRESS}:${NAMESERVER_PORT}`,
         // Its own 127.0.0.1 is inside the container: ports published there are not for it.
         'iifname @bridges ip daddr 127.0.0.0/8 return',
         'fib daddr type local jump published',
@@ -124,9 +122,8 @@ export const BRIDGE_SHAPE = shape(
       hook: 'type filter hook input priority 0',
       rules: [
         'iifname @bridges ct direction original ip daddr 127.0.0.0/8 drop',
-        `iifname @isolated ip daddr != ${NAMESERVER_ADDRESS} drop`,
+        'iifname @isolated meta nfproto ipv4 drop',
         'iifname @isolated6 meta nfproto ipv6 drop',
-        `iifname != @bridges iifname != "lo" ip daddr ${NAMESERVER_ADDRESS} drop`,
       ],
     },
   ],

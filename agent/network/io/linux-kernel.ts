@@ -335,7 +335,7 @@ export async function isNamespace(name: string): Promise<boolean> {
 
 /** What the removal of something that is gone already says. */
 const GONE =
-  /No such|Cannot find device|does not exist|Cannot assign requested address|address not found/;
+  /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/;
 
 /**
  * Of a network's namespace. The strict source check on containers' links (they are made after this) keeps a

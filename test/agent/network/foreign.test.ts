@@ -140,13 +140,14 @@ test('a chain that accepts is left alone, one that ends in a rejection is not', 
   }
 });
 
-test('INPUT lets containers ask the name server, and nothing else', (t) => {
-  t.deepEqual(passCommands([{ ...INPUT, policy: 'drop' }]), [
-    'insert rule ip filter INPUT iifname "sw-*" ip daddr 169.254.64.1 counter accept',
-  ]);
+test('input chains need no rules, and those of earlier versions are removed', (t) => {
+  const text = chain('drop', 'iifname "sw-*" ip daddr 169.254.64.1 accept # handle 4');
+  t.deepEqual(passCommands([{ ...INPUT, policy: 'drop' }]), []);
+  t.deepEqual(foreignWarnings([{ ...INPUT, family: 'inet', policy: 'drop' }]), []);
+  t.deepEqual(unpassCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
 });
 
-test('ip6tables gets rules of its own, and none for the name server', (t) => {
+test('ip6tables gets rules of its own', (t) => {
   const six = { ...FORWARD, family: 'ip6', policy: 'drop' };
   t.deepEqual(passCommands([six, { ...six, name: 'INPUT', hook: 'input' }]), [
     'insert rule ip6 filter FORWARD iifname "sw-*" counter accept',
@@ -158,7 +159,7 @@ test('ip6tables gets rules of its own, and none for the name server', (t) => {
   ]);
   const listing = '-P INPUT DROP\n-P FORWARD DROP\n';
   t.is(legacyPassCommands(listing, undefined, 'ip6').length, 2);
-  t.is(legacyPassCommands(listing).length, 3);
+  t.is(legacyPassCommands(listing).length, 2);
 });
 
 test('unpassCommands() takes away our rules and no others', (t) => {
@@ -188,7 +189,11 @@ test('native nftables is the administrator’s: what to do is said, until it is 
 
 test('firewalld gets links that it has in no zone', (t) => {
   const firewalld = { ...FORWARD, family: 'inet', table: 'firewalld' };
-  const own = { patterns: ['shoal*', 'br-own'], nameserver: '169.254.65.1', of: 'containers' };
+  const own = {
+    patterns: ['shoal*', 'br-own'],
+    legacyDnsAddress: '169.254.65.1',
+    of: 'containers',
+  };
   t.deepEqual(linksInZones([firewalld], own), { zoned: [], zoneless: ['shoal+', 'br-own'] });
   const text = 'iifname "shoal*" goto filter_IN_trusted';
   const half = { zoned: ['shoal+'], zoneless: ['br-own'] };
@@ -224,8 +229,5 @@ test('iptables-legacy gets the same rules', (t) => {
     ['-D', 'FORWARD', '-i', 'sw-+', '-j', 'ACCEPT'],
     ['-D', 'FORWARD', '-o', 'sw-+', '-j', 'ACCEPT'],
   ]);
-  t.deepEqual(legacyPassCommands('-P INPUT DROP\n-P FORWARD ACCEPT\n'), [
-    ['-I', 'INPUT', '1', '-d', '169.254.64.1/32', '-i', 'sw-+', '-j', 'ACCEPT'],
-  ]);
-  t.deepEqual(legacyPassCommands('-P INPUT ACCEPT\n-P FORWARD ACCEPT\n'), []);
+  t.deepEqual(legacyPassCommands('-P INPUT DROP\n-P FORWARD ACCEPT\n'), []);
 });

@@ -16,7 +16,7 @@ import {
   BRIDGE_LINKS,
   CONTAINER_NAMESPACE_PREFIX,
   isOwnBridge,
-  NAMESERVER_ADDRESS,
+  LEGACY_DNS_ADDRESS,
 } from '../names.ts';
 import { parseHostState, parseLinks } from '../state.ts';
 
@@ -43,7 +43,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
   async prepare(): Promise<void> {
     await this.#kernel.prepareHost();
-    await this.run([`addr replace ${NAMESERVER_ADDRESS}/32 dev lo`]);
+    await this.undo([`addr del ${LEGACY_DNS_ADDRESS}/32 dev lo`]);
   }
 
   async read(): Promise<HostState> {
@@ -125,7 +125,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
 const isNamedByUser = (bridge: string) => !isOwnBridge(bridge);
 
 function linksOf(patterns: readonly string[]): OwnLinks {
-  return { patterns, nameserver: NAMESERVER_ADDRESS, of: 'containers' };
+  return { patterns, legacyDnsAddress: LEGACY_DNS_ADDRESS, of: 'containers' };
 }
 
 const NO_CHANGES: Changes = {
