@@ -127,11 +127,15 @@ function sendUdp(
   socket.on('error', () => onResponse(undefined));
   socket.on('message', onResponse);
   if (fd !== undefined) socket.bind({ fd });
+  let isClosed = false;
   socket.connect(port, address, (error?: Error) => {
-    if (error) onResponse(undefined);
+    if (error || isClosed) onResponse(undefined);
     else socket.send(query, (failure) => failure && onResponse(undefined));
   });
-  return () => socket.close();
+  return () => {
+    isClosed = true;
+    socket.close();
+  };
 }
 
 /** Returns a function that closes the socket. */

@@ -22,6 +22,8 @@ const QUEUE_TIMEOUT_MS = 4_000;
 const MAX_QUEUED = 1024;
 /** Real queries are far smaller. The limit bounds the memory of pending ones. */
 const MAX_QUERY_BYTES = 4096;
+/** Docker's limits for the four sections of a query. They bound the time that decoding takes. */
+const MAX_SECTION_COUNTS = [1, 1, 1, 2];
 const MAX_TCP_CONNECTIONS = 1024;
 const TCP_IDLE_MS = 10_000;
 
@@ -68,7 +70,8 @@ export class DnsServer {
 
   /** Starts serving, and returns the ports of the sockets. */
   async listen(udp: Listener, tcp: Listener): Promise<ListenerPorts> {
-    const listening = [this.#udp, this.#tcp].map((listener) => once(listener, 'listening'));
+    const { signal } = this.#closing;
+    const listening = [this.#udp, this.#tcp].map((each) => once(each, 'listening', { signal }));
     this.#udp.bind('fd' in udp ? udp : { address: udp.host, port: udp.port });
     this.#tcp.listen(tcp);
     await Promise.all(listening);
@@ -115,11 +118,9 @@ export class DnsServer {
     // Answering a response could start an endless exchange.
     if (isResponse(query)) return undefined;
     try {
-      const packet = query.length > MAX_QUERY_BYTES ? undefined : decodeQuery(query);
-      const [question, ...others] = packet?.questions ?? [];
-      if (question === undefined || others.length > 0) {
-        return errorMessage(query, RCODE.formatError);
-      }
+      const packet = decodeQuery(query);
+      const question = packet?.questions?.[0];
+      if (question === undefined) return errorMessage(query, RCODE.formatError);
       if (!names.knows(client)) return errorMessage(query, RCODE.refused);
       const answer = names.lookup(client, question);
       if (answer.kind === 'forward') {
@@ -160,10 +161,14 @@ export class DnsServer {
   }
 }
 
-/** Returns undefined for a malformed message. */
+/** Returns undefined for a message that is malformed or exceeds a limit. */
 function decodeQuery(bytes: Uint8Array): Packet | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   try {
-    return decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength));
+    const isTooLarge =
+      buffer.length > MAX_QUERY_BYTES ||
+      MAX_SECTION_COUNTS.some((max, section) => buffer.readUInt16BE(4 + 2 * section) > max);
+    return isTooLarge ? undefined : decode(buffer);
   } catch {
     return undefined;
   }

@@ -308,6 +308,8 @@ test('a container whose networks are not known yet is refused', async (t) => {
 
 test('a malformed query gets FORMERR, and a response is ignored', async (t) => {
   t.is(codeOf((await udp(query('web').subarray(0, 15))).packet), 'FORMERR');
+  const question = { type: 'A', name: 'web' } as const;
+  t.is(codeOf((await udp(encode({ questions: [question, question] }))).packet), 'FORMERR');
   const socket = createSocket('udp4');
   t.teardown(() => socket.close());
   socket.send(encode({ type: 'response', id: 1 }), ports.udp, '127.0.0.1');
