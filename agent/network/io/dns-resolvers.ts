@@ -39,6 +39,8 @@ export class DnsResolvers {
   readonly #options: DnsResolversOptions;
   readonly #forwarder: DnsForwarder;
   readonly #resolvers = new Map<string, Resolver>();
+  /** The adopted clients that have no server. */
+  readonly #failures = new Map<string, Readonly<{ namespace: string; error: string }>>();
 
   constructor(names: NameSource, options: DnsResolversOptions) {
     const { clock, dnsForwarders: servers, dnsForwarderPort: port } = options;
@@ -47,8 +49,14 @@ export class DnsResolvers {
     this.#forwarder = new DnsForwarder({ clock, servers, port });
   }
 
+  /** The clients that were started or adopted, and not stopped. */
   get clients(): string[] {
-    return [...this.#resolvers.keys()];
+    return [...this.#resolvers.keys(), ...this.#failures.keys()];
+  }
+
+  get warnings(): string[] {
+    const reasons = new Set([...this.#failures.values()].map(({ error }) => error));
+    return [...reasons].map((reason) => `a running container cannot resolve names: ${reason}`);
   }
 
   /** Starts the client's server unless it is running. If that fails, no socket stays open. */
@@ -71,17 +79,27 @@ export class DnsResolvers {
     }
   }
 
-  /** Starts the server of an existing container, if it still has its namespace. Logs a failure instead of throwing. */
+  /** Starts the server of an existing container, if it still has its namespace. A failure becomes a warning. */
   async adopt(client: string, namespace: string): Promise<void> {
+    const previous = this.#failures.get(client);
+    this.#failures.delete(client);
     if (!existsSync(`${NETNS_DIR}/${namespace}`)) return;
     await this.start(client, namespace).catch((error: unknown) => {
-      const fields = { namespace, error: messageOf(error) };
-      this.#options.log.error('a container cannot resolve names', fields);
+      const failure = { namespace, error: messageOf(error) };
+      this.#failures.set(client, failure);
+      if (failure.error === previous?.error) return;
+      this.#options.log.error('a container cannot resolve names', failure);
     });
+  }
+
+  /** Tries again to start the servers that `adopt` could not start. */
+  async retry(): Promise<void> {
+    for (const [client, { namespace }] of [...this.#failures]) await this.adopt(client, namespace);
   }
 
   /** Closes the client's sockets, so that the kernel can free its namespace. */
   stop(client: string): void {
+    this.#failures.delete(client);
     const resolver = this.#resolvers.get(client);
     if (resolver === undefined) return;
     this.#resolvers.delete(client);

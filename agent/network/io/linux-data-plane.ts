@@ -44,6 +44,7 @@ export class LinuxDataPlane extends NetworkController {
   constructor(options: LinuxDataPlaneOptions) {
     const { nodeId, hostAddress, clock, log, ports = new SocketPortHolder() } = options;
     const directory = new Directory(options.localNames);
+    const dns = new DnsResolvers(directory, options);
     const encryption = new WireGuard({ clock, log });
     super({
       nodeId,
@@ -60,9 +61,10 @@ export class LinuxDataPlane extends NetworkController {
       onNames: async (view, tasks) => {
         directory.update(view, tasks);
         ports.reserve(publishedEverywhere(view));
+        await dns.retry();
       },
     });
-    this.#dns = new DnsResolvers(directory, options);
+    this.#dns = dns;
     this.encryption = encryption;
     this.#directory = directory;
     this.#unlisten = options.rules?.listen((change) => this.rulesChanged(change));
@@ -75,6 +77,10 @@ export class LinuxDataPlane extends NetworkController {
 
   override setView(view: NetworkView): void {
     super.setView(this.#hasIpv6 ? view : withoutIpv6(view));
+  }
+
+  override get warnings(): readonly string[] {
+    return [...super.warnings, ...this.#dns.warnings];
   }
 
   override async attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {

@@ -55,11 +55,15 @@ export class LinuxHostNetworks extends HostNetworkController {
           started.push(dns.adopt(id, containerNamespace(id)));
         }
         for (const id of running) dns.stop(id);
-        await Promise.all(started);
+        await Promise.all([...started, dns.retry()]);
       },
     });
     this.#dns = dns;
     this.#unlisten = options.rules?.listen((change) => this.rulesChanged(change));
+  }
+
+  override get warnings(): readonly string[] {
+    return [...super.warnings, ...this.#dns.warnings];
   }
 
   override async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring> {
@@ -67,7 +71,7 @@ export class LinuxHostNetworks extends HostNetworkController {
     const wiring = await super.attach(attachment, signal);
     if (sharedNamespace !== undefined) return wiring;
     try {
-      // `onNames` only logs a failure, but a new container must not start without its DNS server.
+      // `onNames` only reports a failure, but a new container must not start without its DNS server.
       await this.#dns.start(containerId, containerNamespace(containerId));
     } catch (error) {
       await this.detach(containerId);

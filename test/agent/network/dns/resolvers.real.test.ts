@@ -223,3 +223,18 @@ test.serial('the sockets do not keep the namespace of a removed container alive'
   await host.call('detach', TASK.taskId);
   await until('the kernel to free the namespaces', async () => !(await hasWitness()));
 });
+
+test.serial(
+  'a running container without a DNS server causes a warning until it stops',
+  async (t) => {
+    const broken = attachments.filter(({ name }) => name === 'walled');
+    await host.crash();
+    await host.run('umount', `/run/netns/sw-c-${containerIdOf('walled').slice(0, 12)}`);
+    await host.start();
+    await host.call('networks.adopt', broken);
+    const warnings = async () => (await host.call<string[]>('networks.warnings')).join();
+    t.regex(await warnings(), /cannot resolve names: .* cannot create a socket in /);
+    await host.call('networks.detach', containerIdOf('walled'));
+    t.is(await warnings(), '');
+  },
+);
