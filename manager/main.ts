@@ -1,3 +1,4 @@
+import { createDirectory } from '../shared/io/disk-sync.ts';
 import 'reflect-metadata'; // tsyringe does not load without it
 import { watch, watchFile } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -279,6 +280,7 @@ async function main(): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const store = container.resolve(STORE);
   const folder = join(start.stateDir, 'raft');
+  await createDirectory(folder, 0o700);
   const consensus = await startWorkerConsensus({
     folder,
     ...(kek === undefined ? {} : { kek }),

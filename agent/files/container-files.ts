@@ -5,6 +5,7 @@ import type { Runtime } from '../runtime/types.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
+import { syncContainerFiles } from './io/sync-files.ts';
 import { type PathStat, parsePathStat } from './path-stat.ts';
 
 export type ContainerFilesOptions = Readonly<{
@@ -68,12 +69,14 @@ export class ContainerFiles {
     signal: AbortSignal,
   ): Promise<void> {
     const whole = absolutePath(path);
-    const hasUser = asUser && (await this.#runtime.get(id))?.config.user !== '';
+    const config = (await this.#runtime.get(id))?.config;
+    const hasUser = asUser && config?.user !== '';
     const user = hasUser ? await this.#layers.user(id) : undefined;
     const owner = user === undefined ? '-' : `${user.uid}:${user.gid}`;
-    await this.#runtime.withRoot(id, (root) =>
-      this.#tool.feed(['unpack', root, whole, keepKinds ? 'k' : '-', owner], tar, signal),
-    );
+    await this.#runtime.withRoot(id, async (root) => {
+      await this.#tool.feed(['unpack', root, whole, keepKinds ? 'k' : '-', owner], tar, signal);
+      await syncContainerFiles(root, config?.mounts ?? []);
+    });
   }
 
   /** What it changed of its image, parents before their children. */

@@ -352,6 +352,7 @@ export class ContainerdImages implements Images {
         lease,
         platform: only ?? this.#platform,
         prefersLayout: Boolean(only),
+        repairs: true,
         signal,
       };
       const loaded = [];

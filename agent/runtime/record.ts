@@ -1,3 +1,5 @@
+import { parseJson } from '../../shared/json-fields.ts';
+import { isBoolean, isNumber, isString, objectWith, optional } from '../../shared/json-shape.ts';
 import { cgroupPath } from './cgroup-place.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
@@ -21,6 +23,11 @@ export const NEW_LIFE: LifeRecord = {
   oomKilled: false,
   error: '',
 };
+
+/** Reports whether a container's files must survive a power loss. A container of `docker run --rm` is removed after one. */
+export function outlivesReboot(config: ContainerConfig): boolean {
+  return config.standalone?.autoRemove !== true;
+}
 
 export function encodeConfig(config: ContainerConfig): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(config));
@@ -61,13 +68,18 @@ export function cgroupIn(spec: Uint8Array | undefined): string | undefined {
   return path === undefined ? undefined : cgroupPath(path);
 }
 
-/** Unreadable text (cut off by a power loss) is a container of which nothing is known. */
+const LIFE = objectWith({
+  startedAtMs: optional(isNumber),
+  finishedAtMs: optional(isNumber),
+  exitCode: optional(isNumber),
+  oomKilled: optional(isBoolean),
+  error: optional(isString),
+});
+
+/** A container whose record is missing or damaged counts as never started. */
 export function decodeLife(text: string | undefined): LifeRecord {
-  try {
-    return { ...NEW_LIFE, ...(JSON.parse(text ?? '{}') as Partial<LifeRecord>) };
-  } catch {
-    return NEW_LIFE;
-  }
+  const life = parseJson(text ?? '{}');
+  return LIFE(life) ? { ...NEW_LIFE, ...(life as Partial<LifeRecord>) } : NEW_LIFE;
 }
 
 /** The state of a container without a task: it has ended, or was never started. */

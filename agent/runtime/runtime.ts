@@ -4,6 +4,7 @@ import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../shared/model/signal.ts';
 import type { ContainerdClient } from '../containerd/io/containerd.ts';
+import { layerFolders, syncLayer } from '../containerd/io/snapshot-files.ts';
 import { FileTool } from '../file-tool/io/file-tool.ts';
 import type { Image } from '../image/types.ts';
 import { cgroupPlace } from './cgroup-place.ts';
@@ -32,7 +33,7 @@ import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
 import type { ContainerDefaults } from './options.ts';
-import { NEW_LIFE } from './record.ts';
+import { NEW_LIFE, outlivesReboot } from './record.ts';
 import type { HostFacts } from './spec.ts';
 import { Specifier } from './specifier.ts';
 import { Starter } from './starter.ts';
@@ -288,6 +289,9 @@ export class ContainerdRuntime implements Runtime {
         const spec = await this.#specifier.specify(entry, bound, processOf);
         entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
         await this.#volumeContents.fill(entry.mounts, config.mounts);
+        if (outlivesReboot(config)) {
+          await Promise.all([this.#folders.sync(config), syncLayer(layerFolders(entry.mounts)[0])]);
+        }
         entry.isSpecified = !isSpecifiedAtStart(config);
         signal.throwIfAborted();
         entry.isClean = true;
@@ -486,8 +490,10 @@ export class ContainerdRuntime implements Runtime {
 
   #change(entry: Entry, change: ContainerChange): void {
     const config = { ...entry.config, ...change };
-    if (change.hosts !== undefined) this.#folders.writeNames(config);
-    else if (change.resolvConf !== undefined) {
+    if (change.hosts !== undefined) {
+      this.#folders.restore(config);
+      this.#folders.writeNames(config);
+    } else if (change.resolvConf !== undefined) {
       this.#folders.replaceResolvConf(entry.config, change.resolvConf);
     }
     entry.isSpecified = false;
@@ -499,6 +505,7 @@ export class ContainerdRuntime implements Runtime {
     const held = await this.#subpaths.hold(config);
     try {
       entry.mounts ??= await this.#store.mounts(config);
+      this.#folders.restore(config);
       const bound = this.#withBoundSources({ ...config, mounts: held.mounts });
       const paths = { ...this.#folders.paths(bound), init: undefined };
       const binds = mounts(bound, paths).filter(({ type }) => type === 'bind');

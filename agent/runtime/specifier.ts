@@ -1,15 +1,11 @@
 import type { Mount } from '../../shared/gen/containerd/types.ts';
+import { layerFolders } from '../containerd/io/snapshot-files.ts';
 import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
 import type { ContainerFolders } from './io/container-folder.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
-import {
-  type ImageUserFiles,
-  layerFolders,
-  mountedPasswd,
-  readUserFiles,
-} from './io/user-files.ts';
+import { type ImageUserFiles, mountedPasswd, readUserFiles } from './io/user-files.ts';
 import type { OciSpec } from './oci.ts';
 import type { ContainerDefaults } from './options.ts';
 import { containerContexts } from './selinux.ts';

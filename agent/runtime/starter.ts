@@ -83,7 +83,7 @@ export class Starter {
       signal.throwIfAborted();
       const startedAtMs = this.#parts.clock.now();
       await this.#parts.store.startTask(id);
-      this.#parts.table.began(entry, pid, startedAtMs);
+      await this.#parts.table.began(entry, pid, startedAtMs);
       return { pid, startedAtMs };
     } catch (error) {
       throw await this.#startFailed(entry, error, signal);
@@ -103,6 +103,7 @@ export class Starter {
       return async () => undefined;
     }
     const { config } = entry;
+    this.#parts.folders.restore(config);
     if (config.namespaces?.ipc === 'shareable')
       await this.#parts.sharedMemory.make(config, this.#parts.shmBytes);
     const processOf = (other: string) => this.#parts.table.running(other).state.pid;
@@ -179,7 +180,7 @@ export class Starter {
         )
       : error;
     entry.failedToStart(messageOf(failure), startFailureCode(messageOf(failure)));
-    this.#parts.folders.noteLife(entry.config.id, entry.life);
+    await this.#parts.table.saveLife(entry);
     return failure;
   }
 }

@@ -1,5 +1,4 @@
 import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
-import { isDiskFault } from '../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../shared/gen/containerd/tasks.ts';
 import { Limiter } from '../../shared/limiter.ts';
@@ -304,7 +303,7 @@ export class ContainerTable {
           ? entry.life.startedAtMs
           : processStartMs(task.pid, clock.now());
         entry.began(task.pid, startedAtMs, task.status !== TaskStatus.RUNNING);
-        this.#noteStart(entry);
+        await this.saveLife(entry);
         return;
       }
       case TaskStatus.STOPPED:
@@ -355,24 +354,19 @@ export class ContainerTable {
   }
 
   /** Called in the entry's turn, so that the event comes before that of its end. */
-  began(entry: Entry, pid: number, startedAtMs: number): void {
+  async began(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
     const { config } = entry;
     entry.began(pid, startedAtMs);
-    this.#noteStart(entry);
     this.#events.emit({ kind: 'start', id: config.id, config });
+    await this.saveLife(entry);
   }
 
-  /** The container is running whether or not its record can be written, so a full disk is only logged. */
-  #noteStart({ config: { id }, life }: Entry): void {
-    try {
-      this.#options.folders.noteLife(id, life);
-    } catch (error) {
-      if (!isDiskFault(error)) throw error;
-      this.#options.log.warn('cannot save the start time of a container', {
-        id,
-        error: messageOf(error),
-      });
-    }
+  /** Saves the outcome of a start. A failed write is only logged, because it does not change that outcome. */
+  async saveLife({ config, life }: Entry): Promise<void> {
+    await this.#options.folders.storeLife(config, life).catch((error: unknown) => {
+      const facts = { id: config.id, error: messageOf(error) };
+      this.#options.log.error('cannot store the state of a container', facts);
+    });
   }
 
   /** How it ended is on disk before containerd may forget it, and told before the cleaning up. */
@@ -387,9 +381,7 @@ export class ContainerTable {
     let stored = true;
     if (!entry.removing) {
       try {
-        // Nobody asks how a container of `--rm` ended once the power was lost: it is removed then. The disk's time is its client's.
-        if (entry.config.standalone?.autoRemove) this.#options.folders.noteLife(id, life);
-        else await this.#options.folders.storeLife(id, life);
+        await this.#options.folders.storeLife(entry.config, life);
       } catch (error) {
         stored = false;
         this.#options.log.error('cannot store how a container ended; its task is kept instead', {

@@ -28,6 +28,8 @@ import { updateOf } from './options/update-request.ts';
 export interface HalfDone {
   begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
   end(id: string): void;
+  /** Makes all earlier calls of `end` survive a power loss. */
+  sync(): Promise<void>;
   left(): readonly Readonly<{ id: string; volumes: readonly string[]; sinceMs: number }>[];
 }
 
@@ -157,6 +159,7 @@ export class StandaloneContainers {
         throw error;
       }
       this.#made(containerId);
+      if (!request.hostConfig.autoRemove) await halfDone.sync();
       return { id: containerId, warnings: [...planned.warnings] };
     });
   }

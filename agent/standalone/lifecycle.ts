@@ -80,8 +80,8 @@ export class Lifecycle {
     this.#deps = deps;
   }
 
-  /** At start, once the runtime knows all: goes on with those that run, and starts those that shall. */
-  async open(): Promise<void> {
+  /** At start, once the runtime knows all: goes on with those that run, and starts those that shall. `isColdStart`: containerd was not running. */
+  async open(isColdStart = false): Promise<void> {
     const all = (await this.#deps.runtime.list()).filter(isStandalone);
     const running = all.filter(isUp);
     for (const { config } of running) {
@@ -94,7 +94,12 @@ export class Lifecycle {
       await this.#markStopped(config.id, false);
       this.#settleSoon(config.id);
     }
-    const resting = all.filter(({ state }) => state.status === 'exited');
+    // After a power loss, a container of `--rm` can look as if it never started, because its files are not synced.
+    const resting = all.filter(
+      ({ state, config }) =>
+        state.status === 'exited' ||
+        (isColdStart && state.status === 'created' && config.standalone?.autoRemove),
+    );
     await Promise.all(resting.map((one) => this.#wakeWithDaemon(one)));
   }
 

@@ -135,6 +135,7 @@ export class AuditLog {
 function parseLine(text: string): StoredLine | undefined {
   try {
     const fields = JSON.parse(text);
+    if (typeof fields?.atMs !== 'number') return undefined;
     return { line: AuditLine.fromPartial(fields), sequence: fields.sequence ?? 0 };
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;

@@ -20,6 +20,8 @@ export class MemoryBlobs implements ArchiveStore {
     read: (digest) => this.#read(digest),
   };
 
+  repair: ArchiveStore['repair'] = async () => undefined;
+
   unpack: ArchiveStore['unpack'] = async ({ layers }, diffIds) => {
     const unpacked = layers.map(({ digest, mediaType }) => {
       const bytes = this.#need(digest);

@@ -106,6 +106,7 @@ export class EngineBuilder implements Builder {
         onFiles: (files: Files) => cache.need(build, files.id),
       };
       const { steps, result } = await this.#solver.solve(job, signal);
+      await cache.flush();
       const files = result;
       return new BuiltImage(this.#deps, { plan, request, images, steps, files, startedMs, close });
     } catch (error) {
@@ -149,6 +150,7 @@ export class EngineBuilder implements Builder {
     this.#resting?.cancel();
     await this.#tidying;
     this.#deps.cache.writeUses();
+    await this.#deps.cache.flush();
     await this.#deps.runtime.close();
   }
 
@@ -173,6 +175,7 @@ export class EngineBuilder implements Builder {
     );
     const records = gone.map((result) => this.#record(result, shared));
     for (const result of gone) await this.#remove(result);
+    await cache.flush();
     if (gone.length > 0) await snapshots.collect();
     return records;
   }

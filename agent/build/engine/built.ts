@@ -263,6 +263,7 @@ export class BuiltImage implements Built {
         layers,
         ...annotationsField(annotations, 'manifest', this.platform),
       };
+      await this.#deps.cache.flush();
       return storeManifest(manifest, store, { lease, platform, signal });
     });
   }

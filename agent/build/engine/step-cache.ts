@@ -8,6 +8,7 @@ export interface ResultFiles {
   read(): readonly KeptResult[];
   write(result: KeptResult): void;
   remove(key: string): void;
+  flush(): Promise<void>;
 }
 
 /** Snapshots and blobs that the cache holds. What it releases goes, unless an image needs it. */
@@ -165,6 +166,11 @@ export class StepCache {
       if (result !== undefined) this.#files.write(result);
     }
     this.#used.clear();
+  }
+
+  /** Resolves when all changes so far are on disk. */
+  flush(): Promise<void> {
+    return this.#files.flush();
   }
 
   isNeeded({ id }: Pick<KeptResult, 'id'>): boolean {

@@ -2,7 +2,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { ContainersService } from '../../../shared/gen/containerd/containers.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
-import { layerFolders } from '../../runtime/io/user-files.ts';
+import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import type { OciSpec } from '../../runtime/oci.ts';
 
 /** What containerd knows of a container's files. */

@@ -9,6 +9,7 @@ import {
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { type ContainerdClient, containerdError } from '../../containerd/io/containerd.ts';
 import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
+import { BlobFiles } from './blob-files.ts';
 import { withLease } from './leases.ts';
 
 /** containerd takes at most 16 MiB a message; a megabyte keeps what is in flight small. */
@@ -31,9 +32,29 @@ export type NewBlob = Readonly<{
 /** containerd's store of blobs. */
 export class ContentStore {
   readonly #client: ContainerdClient;
+  readonly #files: BlobFiles;
 
   constructor(client: ContainerdClient) {
     this.#client = client;
+    this.#files = new BlobFiles(client);
+  }
+
+  /** Makes all stored blobs survive a power loss. */
+  sync(): Promise<void> {
+    return this.#files.sync();
+  }
+
+  /** Reports whether the store has a blob. If the blob's file was lost or truncated, deletes its record so that it can be stored again. */
+  async hasIntact(digest: string): Promise<boolean> {
+    const recorded = await this.sizeOf(digest);
+    if (recorded === undefined) return false;
+    const actual = await this.#files.sizeOf(digest);
+    if (actual === recorded) return true;
+    if (actual !== undefined) await this.#files.remove(digest);
+    await this.#client.call(ContentService.delete, { digest }).catch((error: unknown) => {
+      if (!isShoalError(error, 'not-found')) throw error;
+    });
+    return false;
   }
 
   /** Runs `work` with a temporary lease. See `leases.ts`. */
@@ -66,6 +87,7 @@ export class ContentStore {
     try {
       const base = { ref, total, expected, data: Buffer.alloc(0), labels: {} };
       const stat = { ...base, action: WriteAction.STAT, offset: 0 };
+      if (expected !== '') await this.hasIntact(expected);
       const begun = await this.#begin(stat, lease);
       upload = begun.upload;
       let { offset } = begun;
@@ -97,6 +119,7 @@ export class ContentStore {
         throw new ShoalError(code, `blob ${expected}: got ${offset} bytes instead of ${total}`);
       }
       const digest = hash === undefined ? expected : `sha256:${hash.digest('hex')}`;
+      if (expected === '') await this.hasIntact(digest);
       await this.hold(lease, 'content', digest);
       try {
         const commit = { ...base, total: offset, expected: digest, offset, labels: { ...labels } };

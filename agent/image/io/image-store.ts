@@ -1,10 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { mkdir } from 'node:fs/promises';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import { layerFolders, syncLayer } from '../../containerd/io/snapshot-files.ts';
 import {
   type ConfigDocument,
   choosePlatform,
@@ -19,6 +21,7 @@ import {
 } from '../manifest.ts';
 import type { ContentStore } from './content.ts';
 import { chainIds } from './digest.ts';
+import { hasShrunk, restoreFiles } from './layer-repair.ts';
 
 /** What is known of the image behind a manifest or index: all of it is immutable, so it is read once. */
 export type ImageContent = Readonly<{
@@ -46,6 +49,7 @@ const MAX_PREFIX = 3;
 /** Failures of this host; all others of unpacking a layer come from what is in it. */
 const HOST_FAULT =
   /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /;
+const LOST_DIRECTORY = /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/;
 const LONG_DEADLINE_MS = 600_000;
 
 /** Names, contents and unpacked layers of images in containerd. */
@@ -97,6 +101,7 @@ export class ImageStore {
       createdAt: undefined,
       updatedAt: undefined,
     };
+    await this.content.sync();
     try {
       await this.#client.call(ImagesService.create, { image }, { lease });
     } catch (error) {
@@ -178,6 +183,67 @@ export class ImageStore {
     }
   }
 
+  /**
+   * Restores the files of layers that are unpacked but damaged, for example by a power loss under a version that did not sync them.
+   * Layers are repaired in place, because other images and containers may be based on them. The blobs must be in the store.
+   */
+  async repair(
+    { layers }: Manifest,
+    diffIds: readonly string[],
+    lease: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const chain = chainIds(diffIds);
+    const depth = await this.unpackedDepth(chain);
+    const folders = await this.#foldersOf(chain[depth - 1], lease);
+    // Only the overlay snapshotter keeps each layer in a directory of its own.
+    if (folders.length !== depth) return;
+    for (const [index, folder] of folders.toReversed().entries()) {
+      const [name, layer, diffId] = [chain[index], layers[index], diffIds[index]];
+      if (name === undefined || layer === undefined || diffId === undefined) return;
+      await this.alone(name, signal, async () => {
+        const request = { snapshotter: this.snapshotter, key: name };
+        const { size } = await this.#client.call(SnapshotsService.usage, request);
+        if (!(await hasShrunk(folder, size))) return;
+        const work = { name, parent: chain[index - 1] ?? '', layer, diffId, lease };
+        await this.#extract(work, async (key, fresh) => {
+          await restoreFiles(Buffer.from(fresh), Buffer.from(folder));
+          await syncLayer(folder);
+          await this.#client.call(SnapshotsService.remove, { ...request, key });
+        });
+      });
+    }
+  }
+
+  /** Returns how many layers of a chain, from the bottom, are unpacked. */
+  async unpackedDepth(chain: readonly string[]): Promise<number> {
+    for (let depth = chain.length; depth > 0; depth -= 1) {
+      if (await this.hasSnapshot(chain[depth - 1] ?? '')) return depth;
+    }
+    return 0;
+  }
+
+  /** Returns the directories of a committed snapshot, the topmost first, or none if it does not exist. The lease keeps them. */
+  async #foldersOf(parent: string | undefined, lease: string): Promise<string[]> {
+    if (parent === undefined) return [];
+    const { snapshotter } = this;
+    await this.content.hold(lease, `snapshots/${snapshotter}`, parent);
+    const request = { snapshotter, key: `check-${randomUUID()}`, parent, labels: {} };
+    const view = () => this.#client.call(SnapshotsService.view, request, { lease });
+    const { mounts } = await view().catch(async (error: unknown) => {
+      // containerd reveals a lost directory only in this message.
+      const [, lost] = LOST_DIRECTORY.exec(messageOf(error)) ?? [];
+      if (lost === undefined) {
+        if (isShoalError(error, 'not-found')) return { mounts: [] };
+        throw error;
+      }
+      await mkdir(lost, { recursive: true, mode: 0o755 });
+      return view();
+    });
+    if (mounts.length > 0) await this.#client.call(SnapshotsService.remove, request);
+    return layerFolders(mounts);
+  }
+
   /** Makes the snapshot of one layer on that of those below it, unless it is there. */
   async unpackLayer(
     work: LayerWork,
@@ -189,7 +255,11 @@ export class ImageStore {
       await this.content.hold(lease, `snapshots/${this.snapshotter}`, name);
       if (await this.hasSnapshot(name)) return;
       onBegin();
-      await this.#unpackLayer(work);
+      await this.#extract(work, async (key, folder) => {
+        await syncLayer(folder);
+        const request = { snapshotter: this.snapshotter, name, key, labels: {} };
+        await this.#client.call(SnapshotsService.commit, request, { lease });
+      });
     });
   }
 
@@ -204,7 +274,11 @@ export class ImageStore {
     }
   }
 
-  async #unpackLayer(work: LayerWork): Promise<void> {
+  /** Extracts a layer into a new snapshot. `finish` must commit or remove that snapshot. */
+  async #extract(
+    work: LayerWork,
+    finish: (key: string, folder: string) => Promise<void>,
+  ): Promise<void> {
     const { name, parent, layer, diffId, lease } = work;
     const { snapshotter } = this;
     const key = `extract-${randomUUID()} ${name}`;
@@ -226,11 +300,10 @@ export class ImageStore {
           `layer ${digest} unpacks to ${applied?.digest ?? 'nothing'}, but the image's configuration promises ${diffId}`,
         );
       }
-      await this.#client.call(
-        SnapshotsService.commit,
-        { snapshotter, name, key, labels: {} },
-        { lease },
-      );
+      const [folder] = layerFolders(mounts);
+      if (folder === undefined)
+        throw new ShoalError('unimplemented', `snapshotter ${snapshotter} is not supported`);
+      await finish(key, folder);
     } catch (error) {
       await this.#client.call(SnapshotsService.remove, { snapshotter, key }).catch(() => undefined);
       // Somebody else (another daemon in this namespace) was quicker.

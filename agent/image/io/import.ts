@@ -42,7 +42,7 @@ export async function importRootfs(
     config: { mediaType: OCI_CONFIG, digest, size: body.length },
     layers: [{ mediaType: OCI_LAYER, digest: layer.digest, size: layer.sizeBytes }],
   };
-  return storeManifest(manifest, store, { lease, platform, signal });
+  return storeManifest(manifest, store, { lease, platform, signal, repairs: true });
 }
 
 async function* abortable(

@@ -33,7 +33,7 @@ import type { ImageStore } from './image-store.ts';
 export type Loaded = Readonly<{ target: Descriptor; names: readonly string[]; id: string }>;
 
 /** What an archive is read into; the part of ImageStore that this takes. */
-export type ArchiveStore = Pick<ImageStore, 'snapshotter' | 'unpack'> &
+export type ArchiveStore = Pick<ImageStore, 'snapshotter' | 'unpack' | 'repair'> &
   Readonly<{ content: BlobStore }>;
 
 /** Reads a docker-archive or an OCI layout. The caller names the images before the lease ends. */
@@ -56,7 +56,13 @@ export async function loadArchive(
   );
 }
 
-type Options = Readonly<{ lease: string; platform: Platform; signal: AbortSignal }>;
+type Options = Readonly<{
+  lease: string;
+  platform: Platform;
+  signal: AbortSignal;
+  /** Checks the layers that are already unpacked, and repairs damaged ones. */
+  repairs?: boolean;
+}>;
 
 async function loadDocker(
   list: ArchivedFile,
@@ -265,10 +271,11 @@ async function finish(
   manifest: Manifest,
   digest: string,
   store: ArchiveStore,
-  { lease, signal }: Options,
+  { lease, signal, repairs }: Options,
 ): Promise<void> {
   const { content } = store;
   const { diffIds } = parseConfig(await content.document(manifest.config.digest));
+  if (repairs) await store.repair(manifest, diffIds, lease, signal);
   await store.unpack(manifest, diffIds, lease, signal);
   const chain = chainIds(diffIds);
   await content.label(manifest.config.digest, configLabels(store.snapshotter, chain.at(-1) ?? ''));

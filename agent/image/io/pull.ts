@@ -102,7 +102,7 @@ export async function pullImage(
   const chain = chainIds(document.diffIds);
 
   const width = options.downloads ?? new Limiter(PARALLEL);
-  const unpacked = await unpackedDepth(store, chain);
+  const unpacked = await store.unpackedDepth(chain);
   await Promise.all(
     manifest.layers.map(async (layer, at) => {
       const id = shortId(layer.digest);
@@ -114,6 +114,7 @@ export async function pullImage(
     }),
   );
   const done = new Set(manifest.layers.slice(0, unpacked));
+  await store.repair(manifest, document.diffIds, lease, signal);
   await store.unpack(manifest, document.diffIds, lease, signal, (layer, step) => {
     if (done.has(layer)) return;
     const status = step === 'extracting' ? 'Extracting' : 'Pull complete';
@@ -147,12 +148,4 @@ async function chooseManifest(
     throw new ShoalError('invalid-argument', 'an index inside an index is not supported');
   }
   return { manifest, fetched, index: document };
-}
-
-/** How many layers, from the bottom, are unpacked already. */
-async function unpackedDepth(store: ImageStore, chain: readonly string[]): Promise<number> {
-  for (let depth = chain.length; depth > 0; depth -= 1) {
-    if (await store.hasSnapshot(chain[depth - 1] ?? '')) return depth;
-  }
-  return 0;
 }

@@ -12,8 +12,10 @@ import {
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
-import { decodeLife, type LifeRecord } from '../record.ts';
+import { syncTree } from '../../../shared/io/tree-sync.ts';
+import { decodeLife, type LifeRecord, outlivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';
 import type { ContainerConfig } from '../types.ts';
 import { MOUNT_ID_FILE } from './docker-folder.ts';
@@ -87,7 +89,7 @@ export class ContainerFolders {
   /** In place: a container that runs has these files mounted, and sees the new text. */
   writeNames(config: ContainerConfig): void {
     const { hostname, hosts, resolvConf } = this.paths(config);
-    writeFileSync(hostname, `${config.hostname || config.id.slice(0, 12)}\n`);
+    writeFileSync(hostname, hostnameText(config));
     writeFileSync(hosts, config.hosts);
     writeFileSync(resolvConf, config.resolvConf);
   }
@@ -99,6 +101,25 @@ export class ContainerFolders {
     const size = statSync(path, { throwIfNoEntry: false })?.size;
     if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
     writeFileSync(path, text);
+  }
+
+  /** Makes the folder of a new container and its configs survive a power loss. */
+  async sync({ id, files }: ContainerConfig): Promise<void> {
+    const hasConfigs = files.some(({ kind }) => kind !== 'secret');
+    const syncOwn = hasConfigs ? syncTree : syncDirectory;
+    await Promise.all([syncOwn(this.folder(id)), syncDirectory(this.#stateDir)]);
+  }
+
+  /** Writes the files that follow from the configuration again if a power loss has emptied or removed them. They are never synced. */
+  restore(config: ContainerConfig): void {
+    const { hostname, hosts, resolvConf } = this.paths(config);
+    const mountId = join(this.folder(config.id), MOUNT_ID_FILE);
+    const isLost = (path: string) => !statSync(path, { throwIfNoEntry: false })?.size;
+    mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
+    if (isLost(mountId)) writeFileSync(mountId, config.id);
+    if (isLost(hostname)) writeFileSync(hostname, hostnameText(config));
+    if (isLost(hosts)) writeFileSync(hosts, config.hosts);
+    if (isLost(resolvConf)) writeFileSync(resolvConf, config.resolvConf);
   }
 
   async remove(id: string): Promise<void> {
@@ -131,14 +152,12 @@ export class ContainerFolders {
     }
   }
 
-  /** Saves the record without waiting for the disk. It survives a crash of this process, but not a power loss. */
-  noteLife(id: string, life: LifeRecord): void {
-    writeFileSync(join(this.#stateDir, id, 'life.json'), JSON.stringify(life), { mode: 0o600 });
-  }
-
-  /** Saves the record durably. */
-  storeLife(id: string, life: LifeRecord): Promise<void> {
-    return replaceFile(join(this.#stateDir, id, 'life.json'), JSON.stringify(life));
+  /** Saves the record, durably unless the container is removed after a power loss anyway. */
+  async storeLife(config: ContainerConfig, life: LifeRecord): Promise<void> {
+    const path = join(this.folder(config.id), 'life.json');
+    if (outlivesReboot(config)) await replaceFile(path, JSON.stringify(life));
+    // In place, because ext4 starts writing a file to the disk when it is renamed over another.
+    else writeFileSync(path, JSON.stringify(life), { mode: 0o600 });
   }
 
   #makeSecretFolder(id: string): void {
@@ -150,6 +169,10 @@ export class ContainerFolders {
     }
     mkdirSync(join(this.#runDir, id), { recursive: true, mode: 0o700 });
   }
+}
+
+function hostnameText({ hostname, id }: ContainerConfig): string {
+  return `${hostname || id.slice(0, 12)}\n`;
 }
 
 function logBytes(folder: string): number {

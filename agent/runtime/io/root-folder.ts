@@ -11,9 +11,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
+import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import { containerContexts, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerConfig } from '../types.ts';
-import { layerFolders } from './user-files.ts';
 
 /** By this empty file in its root, programs know that they are in a container. */
 const MARK = '.dockerenv';

@@ -2,8 +2,8 @@ import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../shared/errors.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
-import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
 import { readBelow } from './below.ts';
@@ -56,17 +56,6 @@ export class ImageUserFiles {
       await this.#client.call(SnapshotsService.remove, { snapshotter, key });
     }
   }
-}
-
-/** The folders whose union a mount is, topmost first. */
-export function layerFolders(mounts: readonly Mount[]): string[] {
-  return mounts.flatMap((mount) => {
-    if (mount.type === 'bind') return [mount.source];
-    const option = (name: string) =>
-      mount.options.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
-    const upper = option('upperdir');
-    return [...(upper === undefined ? [] : [upper]), ...(option('lowerdir')?.split(':') ?? [])];
-  });
 }
 
 export function readUserFiles(layers: readonly string[]): UserFiles {

@@ -4,9 +4,11 @@ import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { Limiter } from '../../../shared/limiter.ts';
+import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
-import { folderIn, layerFolders } from './user-files.ts';
+import { folderIn } from './user-files.ts';
 
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
 
@@ -19,7 +21,8 @@ const COPYING = '.copying';
  * stays whatever happens. What is in the volume is never replaced. Its folder gets owner and mode as in the image.
  *
  * Containers that share the volume may put links in the way. So files are moved in whole, which needs the same file system,
- * or unpacked by the file tool; and nothing but the folder itself is described again.
+ * or unpacked by the file tool; and nothing but the folder itself is described again. Files are synced before they are moved in,
+ * because a volume that is not empty is never filled again.
  */
 const COPY = `set -e
 cd "$1"
@@ -31,10 +34,12 @@ rm -rf "$6"
 mkdir "$6"
 cp -a "$root/$4/." "$6/"
 if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
+  [ -z "$(ls -A "$6")" ] || sync -f "$6"
   find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
 else
   [ -x "$7" ] || { echo "it is on another file system, which needs the file tool: install gcc and libc6-dev, then run "shoal setup"" >&2; exit 1; }
   "$7" export "$6" 0 | "$7" unpack "$5" / k -
+  sync -f "$5"
 fi
 find "$6" -mindepth 1 -delete
 cp -a --attributes-only "$6/." "$5/"
@@ -77,6 +82,7 @@ export class VolumeContents {
     const places = [base, below, this.#view, folder, source, copying, this.#tool];
     try {
       await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...places]);
+      await Promise.all([source, dirname(source)].map(syncDirectory));
     } catch (error) {
       throw new ShoalError(
         'unavailable',

@@ -1,5 +1,8 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { parseJson } from '../../../shared/json-fields.ts';
+import { arrayOf, isString } from '../../../shared/json-shape.ts';
 
 /** A container that is being made or removed, with the volumes that were made for it alone. */
 export type HalfDone = Readonly<{ id: string; volumes: readonly string[] }>;
@@ -24,12 +27,17 @@ export class HalfDoneFiles {
     rmSync(join(this.#folder, id), { force: true });
   }
 
+  /** Makes the notes that have ended stay away after a power loss. A note that came back would remove its container. */
+  sync(): Promise<void> {
+    return syncDirectory(this.#folder);
+  }
+
   left(): (HalfDone & Readonly<{ sinceMs: number }>)[] {
     return readdirSync(this.#folder).map((id) => {
       const path = join(this.#folder, id);
-      const text = readFileSync(path, 'utf8');
-      // Cut short by a power loss: the volumes stay, as those that nobody uses.
-      const volumes = text.endsWith(']') ? (JSON.parse(text) as string[]) : [];
+      const noted = parseJson(readFileSync(path, 'utf8'));
+      // If the note is damaged, the volumes stay until they are pruned.
+      const volumes = arrayOf(isString)(noted) ? (noted as string[]) : [];
       return { id, volumes, sinceMs: statSync(path).mtimeMs };
     });
   }

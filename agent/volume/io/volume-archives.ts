@@ -1,6 +1,8 @@
 import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { syncTree } from '../../../shared/io/tree-sync.ts';
 import type { FileTool } from '../../file-tool/io/file-tool.ts';
 import { untilZero } from '../../file-tool/until-zero.ts';
 import { checkVolumeName } from '../names.ts';
@@ -98,6 +100,7 @@ export class VolumeArchives {
           `this is not a volume's archive: all of its files must be below "${TOP}/"`,
         );
       }
+      await syncTree(folder);
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
@@ -107,6 +110,7 @@ export class VolumeArchives {
         if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
         throw refused(name, messageOf(error));
       }
+      await syncDirectory(join(directory, name));
     } finally {
       await rm(folder, { recursive: true, force: true });
       this.#restoring.delete(name);

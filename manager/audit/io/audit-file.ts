@@ -1,5 +1,6 @@
-import { appendFile, mkdir, readFile, rename, stat } from 'node:fs/promises';
+import { appendFile, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createDirectory, syncDirectory } from '../../../shared/io/disk-sync.ts';
 import type { AuditFile } from '../audit-log.ts';
 import type { Category } from '../entries.ts';
 
@@ -19,9 +20,11 @@ export function auditFile(directory: string, maxBytes?: number): AuditFile {
     async append(category, lines) {
       const path = pathOf(category);
       const size = await sizeOf(path);
-      if (size === undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
-      else if (size >= (maxBytes ?? MAX_BYTES[category])) await rename(path, `${path}.1`);
-      await appendFile(path, `${lines.join('\n')}\n`, { mode: 0o600 });
+      if (size === undefined) await createDirectory(directory, 0o700);
+      const isFull = (size ?? 0) >= (maxBytes ?? MAX_BYTES[category]);
+      if (isFull) await rename(path, `${path}.1`);
+      await appendFile(path, `${lines.join('\n')}\n`, { mode: 0o600, flush: true });
+      if (size === undefined || isFull) await syncDirectory(directory);
     },
     async read(category) {
       const path = pathOf(category);

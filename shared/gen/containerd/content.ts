@@ -977,6 +977,15 @@ export const ContentService = {
     responseSerialize: (value: InfoResponse): Buffer => Buffer.from(InfoResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): InfoResponse => InfoResponse.decode(value),
   },
+  delete: {
+    path: "/containerd.services.content.v1.Content/Delete" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: BlobRequest): Buffer => Buffer.from(BlobRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): BlobRequest => BlobRequest.decode(value),
+    responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
+  },
   read: {
     path: "/containerd.services.content.v1.Content/Read" as const,
     requestStream: false as const,
@@ -1009,6 +1018,7 @@ export const ContentService = {
 export interface ContentServer extends UntypedServiceImplementation {
   info: handleUnaryCall<BlobRequest, InfoResponse>;
   update: handleUnaryCall<UpdateBlobRequest, InfoResponse>;
+  delete: handleUnaryCall<BlobRequest, Empty>;
   read: handleServerStreamingCall<ReadRequest, ReadResponse>;
   write: handleBidiStreamingCall<WriteRequest, WriteResponse>;
   abort: handleUnaryCall<AbortRequest, Empty>;
@@ -1041,6 +1051,18 @@ export interface ContentClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: InfoResponse) => void,
+  ): ClientUnaryCall;
+  delete(request: BlobRequest, callback: (error: ServiceError | null, response: Empty) => void): ClientUnaryCall;
+  delete(
+    request: BlobRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  delete(
+    request: BlobRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Empty) => void,
   ): ClientUnaryCall;
   read(request: ReadRequest, options?: Partial<CallOptions>): ClientReadableStream<ReadResponse>;
   read(request: ReadRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<ReadResponse>;

@@ -1,9 +1,9 @@
 // Load, import, save, tag and remove on a private containerd.
 
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import anyTest, { type TestFn } from 'ava';
@@ -521,3 +521,51 @@ test.serial('who stores a blob that somebody else is storing waits for it', asyn
     );
   });
 });
+
+/** Returns the paths of all unpacked files with this name. */
+function unpackedFiles(name: string): string[] {
+  return globSync(
+    `${daemon.paths.root}/io.containerd.snapshotter.v1.overlayfs/snapshots/*/fs/${name}`,
+  );
+}
+
+const DAMAGES: Readonly<Record<string, (file: string, blobs: readonly string[]) => void>> = {
+  'empty files': (file) => truncateSync(file),
+  'missing files': (file) => rmSync(file),
+  'missing layer directories': (file) => rmSync(dirname(dirname(file)), { recursive: true }),
+  'missing blobs': (file, blobs) => {
+    for (const path of [file, ...blobs]) rmSync(path);
+  },
+};
+
+for (const [index, [title, damage]] of Object.entries(DAMAGES).entries()) {
+  for (const way of ['load', 'pull']) {
+    test.serial(`${way} repairs an image with ${title}`, async (t) => {
+      const name = `repair-${way}-${index}`;
+      const files = [`${name}-lower`, `${name}-upper`];
+      const layers = await Promise.all(files.map((file) => layer(file, file.repeat(1_000))));
+      const registry = await new FakeRegistry().start();
+      t.teardown(() => registry.stop());
+      registry.image(name, layers);
+      const reference = `${registry.host}/app:${name}`;
+      const pull = () => images.pull(reference, { onProgress: () => undefined, signal: soon() });
+      await pull();
+      const archive = await gather(images.save([reference], soon()));
+      const blobs = `${daemon.paths.root}/io.containerd.content.v1.content/blobs/sha256`;
+      for (const [at, file] of files.entries()) {
+        const blob = join(blobs, sha256(layers[at]?.gzip ?? '').slice('sha256:'.length));
+        damage(unpackedFiles(file)[0] ?? '', [blob]);
+      }
+
+      await (way === 'pull' ? pull() : images.load(chunks(archive), soon()));
+
+      for (const file of files) {
+        t.deepEqual(
+          unpackedFiles(file).map((path) => readFileSync(path, 'utf8')),
+          [file.repeat(1_000)],
+        );
+      }
+      await t.notThrowsAsync(gather(images.save([reference], soon())));
+    });
+  }
+}

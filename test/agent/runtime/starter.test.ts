@@ -10,7 +10,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 test('what a start leaves while containerd is away is not forgotten', async (t) => {
   let isAway = true;
   const parts = {
-    table: { holds: () => true },
+    table: { holds: () => true, saveLife: async () => undefined },
     store: {
       createTask: async () => 7,
       startTask: () => Promise.reject(new ShoalError('internal', 'no answer to Start')),
@@ -22,7 +22,7 @@ test('what a start leaves while containerd is away is not forgotten', async (t) 
       during: (_: unknown, create: (streams: object) => Promise<number>) => create({}),
       connectWaiting: async () => undefined,
     },
-    folders: { noteLife: () => undefined },
+    logSupervisor: { supervise: async () => undefined },
     clock: new ManualClock(),
     log: silentLog,
   } as unknown as StarterParts;

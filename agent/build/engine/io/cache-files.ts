@@ -1,45 +1,85 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDiskFault } from '../../../../shared/disk-errors.ts';
-import { isTemporaryFile, replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { isTemporaryFile, replaceFile } from '../../../../shared/io/replace-file.ts';
+import { parseJson } from '../../../../shared/json-fields.ts';
+import { isNumber, isString, objectWith, optional } from '../../../../shared/json-shape.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import type { Log } from '../../../../shared/log.ts';
 import type { KeptResult } from '../cache-table.ts';
 
-/** Records of the cache, one small file each: a crash loses none but the one that is being written. */
+const RESULT = objectWith({
+  key: isString,
+  id: isString,
+  base: isString,
+  kind: isString,
+  snapshot: isString,
+  inputs: optional(isString),
+  description: isString,
+  createdMs: isNumber,
+  lastUsedMs: isNumber,
+  useCount: isNumber,
+  sizeBytes: optional(isNumber),
+  layer: optional(objectWith({ diffId: isString, digest: isString, sizeBytes: isNumber })),
+});
+
+/** Records of the build cache, one small file each. They are written in the background, so that no step waits for them. */
 export class CacheFiles {
   readonly #folder: string;
+  readonly #log: Log;
+  readonly #writes = new Limiter(1);
+  /** The latest change of each key that is not written yet. Undefined stands for a removal. */
+  readonly #pending = new Map<string, KeptResult | undefined>();
 
-  constructor(folder: string) {
+  constructor(folder: string, log: Log) {
     this.#folder = folder;
+    this.#log = log;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
+  /** Removes damaged records. Their steps run again. */
   read(): readonly KeptResult[] {
     return readdirSync(this.#folder).flatMap((name) => {
       const path = join(this.#folder, name);
-      try {
-        if (!isTemporaryFile(name)) return [JSON.parse(readFileSync(path, 'utf8')) as KeptResult];
-      } catch {
-        // Cut off with the machine's power: its step is done anew.
-      }
+      const result = isTemporaryFile(name) ? undefined : parseJson(readFileSync(path, 'utf8'));
+      if (RESULT(result)) return [result as KeptResult];
       rmSync(path, { force: true });
       return [];
     });
   }
 
   write(result: KeptResult): void {
-    try {
-      replaceFileSync(this.#path(result.key), JSON.stringify(result));
-    } catch (error) {
-      // The record stays in memory, so its files can still be pruned. The next start releases them otherwise.
-      if (!isDiskFault(error)) throw error;
-    }
+    this.#queue(result.key, result);
   }
 
   remove(key: string): void {
-    rmSync(this.#path(key), { force: true });
+    this.#queue(key, undefined);
   }
 
-  #path(key: string): string {
-    return join(this.#folder, key.replace(/^sha256:/, ''));
+  /** Resolves when all earlier changes are on disk. A failed write is logged, and only costs a cache miss. */
+  flush(): Promise<void> {
+    return this.#writes.run(async () => undefined);
+  }
+
+  #queue(key: string, result: KeptResult | undefined): void {
+    const isQueued = this.#pending.has(key);
+    this.#pending.set(key, result);
+    if (isQueued) return;
+    const path = join(this.#folder, key.replace(/^sha256:/, ''));
+    this.#writes
+      .run(() => {
+        const latest = this.#pending.get(key);
+        this.#pending.delete(key);
+        return latest === undefined
+          ? removeDurably(path)
+          : replaceFile(path, JSON.stringify(latest));
+      })
+      .catch((error: unknown) => {
+        this.#log.warn('cannot save a record of the build cache', {
+          path,
+          error: messageOf(error),
+        });
+      });
   }
 }

@@ -44,7 +44,7 @@ export class ImageLayers {
   /** The step's layer: made where there is none yet. */
   async blobOf(result: KeptResult, signal: AbortSignal): Promise<Layered> {
     const { layer } = result;
-    if (layer !== undefined && (await this.#content.sizeOf(layer.digest)) !== undefined) {
+    if (layer !== undefined && (await this.#content.hasIntact(layer.digest))) {
       return { ...result, layer };
     }
     const [folder = ''] = await this.#snapshots.folders(result.snapshot);

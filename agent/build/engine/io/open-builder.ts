@@ -65,7 +65,11 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   for (const folder of [stateDir, runDir]) mkdirSync(folder, { recursive: true, mode: 0o711 });
   const content = new ContentStore(client);
   const snapshots = new BuildSnapshots(client, snapshotter);
-  const cache = new StepCache(new CacheFiles(join(stateDir, 'results')), snapshots, clock);
+  const cache = new StepCache(
+    new CacheFiles(join(stateDir, 'results'), options.log),
+    snapshots,
+    clock,
+  );
   const tool = new FileTool(options.toolPath);
   const files = new LayerFiles(tool, join(runDir, 'mounts'));
   const layers = new ImageLayers({ client, content, snapshots, files, cache });

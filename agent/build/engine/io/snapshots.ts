@@ -5,7 +5,7 @@ import { LeasesService } from '../../../../shared/gen/containerd/leases.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../../containerd/io/containerd.ts';
-import { layerFolders } from '../../../runtime/io/user-files.ts';
+import { layerFolders, syncLayer } from '../../../containerd/io/snapshot-files.ts';
 
 /** Keeps everything of the builder from containerd's garbage collector; never expires. */
 const LEASE = 'shoal-build-cache';
@@ -45,6 +45,7 @@ export class BuildSnapshots {
     let name: string | undefined;
     try {
       name = await fill(draft);
+      await syncLayer(draft.folders[0]);
     } catch (error) {
       await this.#discard(draft.key);
       throw error;

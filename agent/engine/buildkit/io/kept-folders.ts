@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rename, rm, stat, statfs, utimes } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { CacheRecord } from '../../../build/types.ts';
@@ -24,11 +25,16 @@ type Kept = Readonly<{
 export class KeptFolders {
   readonly #root: string;
   readonly #clock: Clock;
+  readonly #bootMarker: string | undefined;
   #idle: Promise<Map<string, Kept>> | undefined;
   #number = 0;
 
-  /** Nothing else may lie in `root`. */
-  constructor(root: string, clock: Clock) {
+  /**
+   * Nothing else may lie in `root`. `bootMarker` is a path on a tmpfs. Contexts are not synced, so after a power loss their files can
+   * be empty although the index lists them. If the marker is missing, the host has rebooted, and all contexts are discarded.
+   */
+  constructor(root: string, clock: Clock, bootMarker?: string) {
+    this.#bootMarker = bootMarker;
     this.#root = root;
     this.#clock = clock;
   }
@@ -119,15 +125,17 @@ export class KeptFolders {
   async #read(): Promise<Map<string, Kept>> {
     await mkdir(this.#root, { recursive: true, mode: 0o700 });
     const found = new Map<string, Kept>();
+    const hasRebooted = this.#bootMarker !== undefined && !existsSync(this.#bootMarker);
     for (const name of await readdir(this.#root)) {
       const path = join(this.#root, name);
       const [key = '', bytes = ''] = name.split('.');
       const { mtimeMs } = await stat(path);
       // Those that a build had when the daemon ended say 0 bytes.
-      if (Number(bytes) > 0 && hasIndex(path)) {
+      if (!hasRebooted && Number(bytes) > 0 && hasIndex(path)) {
         found.set(name, { name, key, bytes: Number(bytes), lastUsedMs: mtimeMs });
       } else await removeTree(path);
     }
+    if (this.#bootMarker !== undefined) await writeFile(this.#bootMarker, '');
     return found;
   }
 }

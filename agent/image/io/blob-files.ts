@@ -1,0 +1,56 @@
+import { rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ShoalError } from '../../../shared/errors.ts';
+import { IntrospectionService } from '../../../shared/gen/containerd/introspection.ts';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
+import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+
+/**
+ * The files behind containerd's content store. containerd syncs the content of a blob and its own record of it. Older versions do
+ * not sync the rename that gives the file its name, so a power loss can leave a record without a file.
+ */
+export class BlobFiles {
+  readonly #client: ContainerdClient;
+  #root: string | undefined;
+
+  constructor(client: ContainerdClient) {
+    this.#client = client;
+  }
+
+  /** Makes all committed blobs survive a power loss. */
+  async sync(): Promise<void> {
+    const root = await this.#rootDirectory();
+    const directories = [root, join(root, 'blobs'), join(root, 'blobs', 'sha256')];
+    await Promise.all(directories.map((path) => syncDirectory(path).catch(ifMissing)));
+  }
+
+  /** Returns undefined if the blob has no file. */
+  async sizeOf(digest: string): Promise<number | undefined> {
+    return (await stat(await this.#path(digest)).catch(ifMissing))?.size;
+  }
+
+  async remove(digest: string): Promise<void> {
+    await rm(await this.#path(digest), { force: true });
+  }
+
+  async #path(digest: string): Promise<string> {
+    const [, algorithm, hex] = /^([a-z0-9]+):([0-9a-f]+)$/.exec(digest) ?? [];
+    if (algorithm === undefined || hex === undefined) {
+      throw new ShoalError('invalid-argument', `invalid digest: ${digest}`);
+    }
+    return join(await this.#rootDirectory(), 'blobs', algorithm, hex);
+  }
+
+  async #rootDirectory(): Promise<string> {
+    if (this.#root !== undefined) return this.#root;
+    const filters = ['type==io.containerd.content.v1'];
+    const { plugins } = await this.#client.call(IntrospectionService.plugins, { filters });
+    this.#root = plugins.map(({ exports }) => exports.root).find(Boolean);
+    if (this.#root !== undefined) return this.#root;
+    throw new ShoalError('internal', 'containerd does not report the directory of its content');
+  }
+}
+
+function ifMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
+}

@@ -1,0 +1,61 @@
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { createReadStream, type Stats } from 'node:fs';
+import { lstat, mkdir, readdir, rename, rm, utimes } from 'node:fs/promises';
+import { promisify } from 'node:util';
+
+const DU_TIMEOUT_MS = 600_000;
+const SLASH = Buffer.from('/');
+
+/**
+ * Reports whether a layer's directory occupies less disk space than containerd measured when the layer was committed. A layer
+ * never changes, so it has then lost files or their content. A missing directory is created again.
+ */
+export async function hasShrunk(folder: string, committedBytes: number): Promise<boolean> {
+  if ((await mkdir(folder, { recursive: true, mode: 0o755 })) !== undefined) return true;
+  const { stdout } = await promisify(execFile)('du', ['-sk', folder], { timeout: DU_TIMEOUT_MS });
+  return Number.parseInt(stdout, 10) * 1024 < committedBytes;
+}
+
+/**
+ * Moves each entry of `fresh` that is missing or different in `damaged` over there. Other entries are left alone, because
+ * containers may have the layer mounted. Symbolic links are never followed. Paths are buffers because names need not be UTF-8.
+ */
+export async function restoreFiles(fresh: Buffer, damaged: Buffer): Promise<void> {
+  const { atimeMs, mtimeMs } = await lstat(fresh);
+  let hasChanged = false;
+  for (const name of await readdir(fresh, { encoding: 'buffer' })) {
+    const from = Buffer.concat([fresh, SLASH, name]);
+    const to = Buffer.concat([damaged, SLASH, name]);
+    const wanted = await lstat(from);
+    const found = await lstat(to).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error;
+    });
+    if (wanted.isDirectory() && found?.isDirectory()) await restoreFiles(from, to);
+    else if (
+      !found ||
+      !sameAttributes(wanted, found) ||
+      (wanted.isFile() && !(await sameContent(from, to)))
+    ) {
+      if (found?.isDirectory() || wanted.isDirectory())
+        await rm(to, { recursive: true, force: true });
+      await rename(from, to);
+      hasChanged = true;
+    }
+  }
+  if (hasChanged) await utimes(damaged, atimeMs / 1_000, mtimeMs / 1_000);
+}
+
+function sameAttributes(a: Stats, b: Stats): boolean {
+  return a.mode === b.mode && a.uid === b.uid && a.gid === b.gid && a.size === b.size;
+}
+
+async function sameContent(a: Buffer, b: Buffer): Promise<boolean> {
+  return (await digestOf(a)) === (await digestOf(b));
+}
+
+async function digestOf(path: Buffer): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const chunk of createReadStream(path)) hash.update(chunk);
+  return hash.digest('hex');
+}
