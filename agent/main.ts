@@ -1,3 +1,5 @@
+import { DamagedFileError, ifDamaged } from '../shared/io/state-file.ts';
+import { prepareStateDirectory } from './node/io/state-directory.ts';
 import 'reflect-metadata'; // tsyringe does not load without it
 import { mkdirSync } from 'node:fs';
 import { homedir, hostname as osHostname } from 'node:os';
@@ -178,6 +180,7 @@ async function main(): Promise<void> {
 
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(unlock);
+  await prepareStateDirectory(flags.stateDir, log);
   const cgroups = cgroupMounts();
   const inScope = flags.cgroupParent === '' && cgroups.version === 2 && hasSystemd();
   let containerdPid = () => 0; // of one that is not ours
@@ -267,7 +270,8 @@ async function main(): Promise<void> {
   inBackground(mounts.follow(runtime.events(stop.signal)), 'volumes stay mounted');
   const networks = container.resolve(HOST_NETWORKS);
   cleanup.defer(() => container.resolve(RULE_WATCH).close());
-  const saved = await container.resolve(NODE_STORE).load();
+  const loaded = await container.resolve(NODE_STORE).load().catch(ifDamaged);
+  const saved = loaded instanceof DamagedFileError ? undefined : loaded;
   if (saved?.identity !== undefined) container.resolve(CLUSTER_LINKS).expect();
   // They are mended within a minute; a host without its daemon is worse off.
   await container
@@ -283,9 +287,10 @@ async function main(): Promise<void> {
   inBackground(standalone.follow(stop.signal), 'half-made containers are not removed any more');
   inBackground(lifecycle.follow(stop.signal), 'ends of containers are not seen any more');
   cleanup.defer(() => lifecycle.close());
-  await lifecycle.open();
+  await lifecycle.open(!isServed);
   const membership = container.resolve(MEMBERSHIP);
-  if (saved?.identity !== undefined) await membership.resume(saved.record, saved.identity);
+  if (loaded instanceof DamagedFileError) membership.damaged(loaded.message);
+  else if (saved?.identity !== undefined) await membership.resume(saved.record, saved.identity);
   else if (saved !== undefined) {
     // One that outlived the shoald before this one has the key in memory, and shall not go on.
     await endLeftManager(flags);
@@ -312,7 +317,11 @@ async function main(): Promise<void> {
   inBackground(contexts.open(), 'what earlier builds left cannot be removed');
   const sessions = new Sessions(systemClock);
   const builder = container.resolve(BUILDER);
-  const keptFolders = new KeptFolders(join(flags.stateDir, 'build', 'kept-contexts'), systemClock);
+  const keptFolders = new KeptFolders(
+    join(flags.stateDir, 'build', 'kept-contexts'),
+    systemClock,
+    join(flags.runDir, 'kept-contexts-valid'),
+  );
   inBackground(keptFolders.sweep(), 'contexts of earlier builds cannot be removed');
   cleanup.defer(() => builder.close());
   inBackground(builder.begin(), 'commands of earlier builds may still run');

@@ -29,8 +29,9 @@ export class ControlAccess {
    * returned are made as `reads` say; without, they are linearizable.
    */
   control(caller: Caller, reads?: Reads): ControlClient {
-    const { localState, isManager } = this.#membership.standing();
+    const { error, localState, isManager } = this.#membership.standing();
     if (localState === 'locked') throw new HttpError(503, LOCKED);
+    if (error !== undefined) throw new HttpError(503, error);
     if (localState === 'inactive') throw new HttpError(503, NOT_A_MANAGER);
     if (!isManager) throw new HttpError(503, WORKER);
     const client = this.#connect(caller);

@@ -32,7 +32,9 @@ import type { Head } from './list-chunk.ts';
 
 /** Where this host stands, as `docker info` shows it. */
 export type NodeStanding = Readonly<{
-  localState: 'inactive' | 'active' | 'locked';
+  localState: 'inactive' | 'active' | 'locked' | 'error';
+  /** In the state `error`: names the damaged file and the remedy. */
+  error?: string | undefined;
   nodeId: string; // empty when inactive
   nodeAddress: string;
   isManager: boolean;

@@ -27,7 +27,7 @@ import { type HostAddresses, whereAsked, whereNow } from './addresses.ts';
 import { readBackup } from './backup.ts';
 import type { ClusterSide, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
-import type { NodeRecord } from './record.ts';
+import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
 import { StartLimit } from './start-limit.ts';
 
 const ALREADY_PART =
@@ -44,6 +44,7 @@ export class NodeMembership implements Membership {
   #side: ClusterSide | undefined;
   #locked: NodeRecord | undefined;
   #state: NodeStanding['localState'] = 'inactive';
+  #damage: string | undefined;
   #busy = false;
 
   constructor(deps: MembershipDeps) {
@@ -73,6 +74,13 @@ export class NodeMembership implements Membership {
     this.#state = 'locked';
   }
 
+  /** At the start of the daemon, when a file of the membership is damaged: only `leave` with `force` is possible. */
+  damaged(message: string): void {
+    this.#deps.log.error('this node cannot take part in its swarm', { error: message });
+    this.#damage = message;
+    this.#state = 'error';
+  }
+
   /** `key` as `swarm unlock-key` shows it. */
   unlock(key: string, signal: AbortSignal): Promise<void> {
     return this.#exclusively(async () => {
@@ -100,6 +108,7 @@ export class NodeMembership implements Membership {
     const { describe } = this.#deps;
     return {
       localState: this.#state,
+      ...(this.#damage !== undefined && { error: this.#damage }),
       nodeId: record?.nodeId ?? '',
       nodeAddress:
         record === undefined ? '' : splitHostPort(record.advertiseAddress, CONTROL_PORT).host,
@@ -226,11 +235,14 @@ export class NodeMembership implements Membership {
   leave(force: boolean, signal: AbortSignal): Promise<void> {
     return this.#exclusively(async () => {
       const side = this.#side;
-      if (side === undefined && this.#locked !== undefined) {
-        if (!force) throw new ShoalError('unavailable', LOCKED);
-        await this.#deps.endTasks(this.#locked);
+      if (side === undefined && (this.#locked !== undefined || this.#damage !== undefined)) {
+        if (!force) throw new ShoalError('unavailable', this.#damage ?? LOCKED);
+        // A manager process can outlive the daemon that started it.
+        if (this.#damage !== undefined) await this.#deps.endManager();
+        await this.#deps.endTasks(this.#locked ?? UNKNOWN_NODE);
         await this.#deps.store.clear();
         this.#locked = undefined;
+        this.#damage = undefined;
         this.#state = 'inactive';
         return;
       }
@@ -378,6 +390,7 @@ export class NodeMembership implements Membership {
         'another init, join or leave of this node is under way: try again when it has ended',
       );
     }
+    if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);
     // A locked one is in its cluster, too: nothing of it may be written over.
     const isPart = this.#side !== undefined || this.#locked !== undefined;
     if (!leaving && isPart) throw new ShoalError('unavailable', ALREADY_PART);

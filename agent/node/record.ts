@@ -2,6 +2,18 @@ import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
 import type { CertificateRole } from '../../shared/pki/roles.ts';
 
+/** Stands in for a record that cannot be read, so that the node's tasks and networks can be removed. */
+export const UNKNOWN_NODE: NodeRecord = {
+  nodeId: '',
+  clusterId: '',
+  role: 'worker',
+  listenAddress: '',
+  advertiseAddress: '',
+  dataPathAddress: '127.0.0.1',
+  dataPathPort: 0,
+  managers: [],
+};
+
 /** What a node remembers of its membership, beside its certificates. */
 export type NodeRecord = Readonly<{
   nodeId: string;

@@ -12,6 +12,8 @@ export type Volume = Readonly<{
   createdAtMs: number;
   /** Made for one container that gave no name, and removed with it. */
   anonymous: boolean;
+  /** Set in a list if the volume's record cannot be read. Only `name` is known then. */
+  damage?: string;
 }>;
 
 export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;

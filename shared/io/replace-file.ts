@@ -1,6 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { Limiter } from '../limiter.ts';
 import { syncDirectory } from './disk-sync.ts';
 
@@ -57,6 +57,15 @@ export function replaceFileSync(path: string, content: string | Uint8Array): voi
 /** Reports whether a file name is that of an unfinished write. */
 export function isTemporaryFile(name: string): boolean {
   return TEMPORARY.test(name);
+}
+
+/** Removes the temporary files that a crashed process left in a directory. Call it before anything is written there. */
+export async function removeTemporaryFiles(directory: string): Promise<void> {
+  const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    return [];
+  });
+  for (const name of names.filter(isTemporaryFile)) await rm(join(directory, name));
 }
 
 /** Removes the temporary files of the writes in progress. Call it just before the process exits. */

@@ -9,7 +9,8 @@ import { reachManagers } from './managers.ts';
 import { overlayPaths } from './overlay-paths.ts';
 
 type Standing = Readonly<{
-  localState: 'inactive' | 'active' | 'locked';
+  localState: 'inactive' | 'active' | 'locked' | 'error';
+  error?: string | undefined;
   remoteManagers: readonly Readonly<{ address: string }>[];
   warnings: readonly string[];
 }>;
@@ -45,8 +46,9 @@ async function clusterCheck(
   { membership, nodes: listNodes, identity, clock }: ExamineDeps,
   signal: AbortSignal,
 ): Promise<{ check: HostCheck['cluster']; warnings: readonly string[] }> {
-  const { localState, remoteManagers } = membership.standing();
+  const { error, localState, remoteManagers } = membership.standing();
   if (localState === 'inactive') return { check: undefined, warnings: [] };
+  if (error !== undefined) return { check: undefined, warnings: [error] };
   const own = await identity();
   if (localState === 'locked' || own === undefined) {
     return {

@@ -50,11 +50,11 @@ export async function hostFacts(
   };
 }
 
-/** Returns the id in the state directory, and creates one at the first start. */
+/** Returns the id in the state directory, and creates one at the first start or if the file is damaged. */
 async function engineId(stateDirectory: string): Promise<string> {
   const path = join(stateDirectory, 'engine-id');
   const stored = (await readFile(path, 'utf8').catch(() => '')).trim();
-  if (stored !== '') return stored;
+  if (/^[\w:-]+$/.test(stored)) return stored;
   const id = randomUUID();
   // A full disk must not keep shoald from starting. The next start then tries again.
   return replaceFile(path, `${id}\n`).then(

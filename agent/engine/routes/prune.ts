@@ -95,6 +95,8 @@ async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
   let reclaimedBytes = 0;
   for (const volume of await volumes.list()) {
     const { name, driver, labels, options, createdAtMs, anonymous } = volume;
+    // Its labels and its driver are unknown.
+    if (volume.damage !== undefined) continue;
     // As in Docker: there is no room to gain from what is elsewhere.
     if (driver !== 'local' || Object.keys(options).length > 0) continue;
     if (!(all || anonymous) || !isWanted(labels, createdAtMs)) continue;

@@ -236,7 +236,7 @@ async function swarmInfoJson(deps: EngineDeps, standing: NodeStanding, signal: A
     NodeAddr: standing.nodeAddress,
     LocalNodeState: standing.localState,
     ControlAvailable: standing.localState === 'active' && standing.isManager,
-    Error: error,
+    Error: standing.error ?? error,
     RemoteManagers:
       standing.remoteManagers.length === 0
         ? null

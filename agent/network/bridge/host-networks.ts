@@ -87,7 +87,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   get warnings(): readonly string[] {
-    return this.#wirer.warnings;
+    return [...this.#wirer.warnings, ...this.#networks.warnings];
   }
 
   list(): readonly HostNetwork[] {

@@ -18,6 +18,8 @@ import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
 /** Where networks that users made are kept. */
 export interface DefinitionStore {
+  /** Set if `load` had to leave out networks: names the file and the remedy. */
+  readonly damage?: string | undefined;
   load(): Promise<readonly HostNetwork[]>;
   /** All of them; on the disk when it resolves. */
   save(networks: readonly HostNetwork[]): Promise<void>;
@@ -40,8 +42,12 @@ export class NetworkTable {
 
   get(wanted: string): HostNetwork {
     const found = findNetwork(this.#networks, wanted);
-    if (found === undefined) throw new ShoalError('not-found', `network ${wanted} not found`);
-    return found;
+    if (found !== undefined) return found;
+    throw new ShoalError('not-found', [`network ${wanted} not found`, ...this.warnings].join(': '));
+  }
+
+  get warnings(): readonly string[] {
+    return this.#store.damage === undefined ? [] : [this.#store.damage];
   }
 
   async load(state: HostState): Promise<void> {

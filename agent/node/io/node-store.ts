@@ -1,18 +1,45 @@
-import { readFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
 import { createDirectory, removeDurably } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { type DamagedFileError, ifDamaged, readStateFile } from '../../../shared/io/state-file.ts';
+import { arrayOf, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import {
   IDENTITY_FILE,
   identityText,
   isIdentityLocked,
+  REJOIN_REMEDY,
   ROOTS_FILE,
   readIdentity,
 } from '../../../shared/pki/io/identity-files.ts';
 import type { NodeRecord } from '../record.ts';
+
+const POLICY = objectWith({
+  keysPem: arrayOf(isString),
+  repositories: arrayOf(isString),
+  vulnerabilityDb: optional(isString),
+  leastSeverity: optional(isString),
+});
+const RECORD = objectWith({
+  nodeId: isString,
+  clusterId: isString,
+  role: (json) => json === 'manager' || json === 'worker',
+  listenAddress: isString,
+  advertiseAddress: isString,
+  advertise: optional(objectWith({ asked: isString, flag: isString })),
+  dataPathAddress: isString,
+  dataPathPort: isNumber,
+  managers: arrayOf(objectWith({ nodeId: isString, address: isString })),
+  imagePolicy: optional(POLICY),
+  hostUsers: optional(
+    objectWith({ users: arrayOf(objectWith({ name: isString, role: isString })) }),
+  ),
+});
+/** Exists while the cluster has an image policy, so that damage to `node.json` cannot lift the policy. */
+const POLICY_MARKER = 'image-policy-required';
 
 /** The node's membership on disk: `node.json` and its certificates, mode 0600. */
 export class NodeStore {
@@ -20,6 +47,9 @@ export class NodeStore {
   #unlockKey: Uint8Array | undefined;
   #imagePolicy: ImagePolicy | undefined;
   #hostUsers: HostUsers | undefined;
+  /** Set while `node.json` is damaged. */
+  #damage: DamagedFileError | undefined;
+  #isLoaded = false;
   #writing: Promise<unknown> = Promise.resolve();
   constructor(stateDir: string) {
     this.#dir = stateDir;
@@ -32,13 +62,16 @@ export class NodeStore {
     return join(this.#dir, 'manager');
   }
 
-  /** Of the cluster that this node is in. */
+  /** The policy of this node's cluster. Throws DamagedFileError if there is one but it cannot be read. */
   get imagePolicy(): ImagePolicy | undefined {
+    if (this.#damage !== undefined && existsSync(join(this.#dir, POLICY_MARKER)))
+      throw this.#damage;
     return this.#imagePolicy;
   }
 
-  /** Undefined: the cluster has not told any, or there is none. */
+  /** Undefined if no cluster has sent any. Throws DamagedFileError if they cannot be read, because no users means no restrictions. */
   get hostUsers(): HostUsers | undefined {
+    if (this.#damage !== undefined) throw this.#damage;
     return this.#hostUsers;
   }
 
@@ -47,19 +80,22 @@ export class NodeStore {
     return this.#unlockKey;
   }
 
-  /** Without an identity where it needs `unlock`. */
+  /** The identity is undefined if it needs `unlock`. Throws DamagedFileError. */
   async load(): Promise<{ record: NodeRecord; identity: TlsIdentity | undefined } | undefined> {
-    let text: string;
-    try {
-      text = await readFile(join(this.#dir, 'node.json'), 'utf8');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-      throw error;
+    const path = join(this.#dir, 'node.json');
+    const record = await readStateFile<NodeRecord>(path, RECORD, REJOIN_REMEDY).catch(
+      (error: unknown) => {
+        if (!this.#isLoaded) this.#damage = ifDamaged(error);
+        throw error;
+      },
+    );
+    if (record === undefined) return undefined;
+    if (!this.#isLoaded) {
+      this.#remember(record);
+      // Earlier versions wrote no marker. A full disk must not keep shoald from starting.
+      await Promise.allSettled([this.#markPolicy(record)]);
     }
     const needsKey = this.#unlockKey === undefined && (await isIdentityLocked(this.certificateDir));
-    const record = JSON.parse(text) as NodeRecord;
-    this.#imagePolicy ??= record.imagePolicy;
-    this.#hostUsers ??= record.hostUsers;
     return {
       record,
       identity: needsKey ? undefined : await readIdentity(this.certificateDir, this.#unlockKey),
@@ -67,10 +103,10 @@ export class NodeStore {
   }
 
   async saveRecord(record: NodeRecord): Promise<void> {
-    this.#imagePolicy = record.imagePolicy;
-    this.#hostUsers = record.hostUsers;
+    this.#remember(record);
     await createDirectory(this.#dir);
     await replaceFile(join(this.#dir, 'node.json'), `${JSON.stringify(record, undefined, 2)}\n`);
+    await this.#markPolicy(record);
   }
 
   /** Throws `unauthenticated` when `key` is not the one. */
@@ -107,11 +143,24 @@ export class NodeStore {
   /** Forgets the cluster: record, certificates, the manager's log, the saved assignments. */
   async clear(): Promise<void> {
     this.#unlockKey = undefined;
-    this.#imagePolicy = undefined;
-    this.#hostUsers = undefined;
-    for (const name of ['node.json', 'certificates', 'manager', 'tasks']) {
+    this.#remember({});
+    for (const name of ['node.json', POLICY_MARKER, 'certificates', 'manager', 'tasks']) {
       await removeDurably(join(this.#dir, name));
     }
+  }
+
+  #remember({ imagePolicy, hostUsers }: Pick<NodeRecord, 'imagePolicy' | 'hostUsers'>): void {
+    this.#imagePolicy = imagePolicy;
+    this.#hostUsers = hostUsers;
+    this.#damage = undefined;
+    this.#isLoaded = true;
+  }
+
+  async #markPolicy({ imagePolicy }: NodeRecord): Promise<void> {
+    const path = join(this.#dir, POLICY_MARKER);
+    const isRequired = Boolean(imagePolicy?.keysPem.length || imagePolicy?.vulnerabilityDb);
+    if (isRequired === existsSync(path)) return;
+    await (isRequired ? replaceFile(path, '') : removeDurably(path));
   }
 
   #writeIdentity(identity: TlsIdentity, key: Uint8Array | undefined): Promise<void> {

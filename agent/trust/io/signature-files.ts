@@ -1,11 +1,17 @@
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createDirectory } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { readStateFile } from '../../../shared/io/state-file.ts';
+import { arrayOf, isString, objectWith } from '../../../shared/json-shape.ts';
 import type { Signature } from '../signature.ts';
 import type { LocalSignatures } from '../types.ts';
 
 const MAX_IMAGES = 4_096;
+
+type Saved = Readonly<{ payload: string; signature: string }>;
+const SAVED = arrayOf(objectWith({ payload: isString, signature: isString }));
+const REMEDY = 'delete the file, and sign the image again unless its registry has the signature';
 
 /** Signatures that this host keeps: a file for each image, named by its digest. */
 export class SignatureFiles implements LocalSignatures {
@@ -16,14 +22,7 @@ export class SignatureFiles implements LocalSignatures {
   }
 
   async of(digest: string): Promise<readonly Signature[]> {
-    let text: string;
-    try {
-      text = await readFile(this.#path(digest), 'utf8');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-      throw error;
-    }
-    const saved = JSON.parse(text) as { payload: string; signature: string }[];
+    const saved = (await readStateFile<Saved[]>(this.#path(digest), SAVED, REMEDY)) ?? [];
     return saved.map(({ payload, signature }) => ({
       payload: Buffer.from(payload, 'base64'),
       signature,

@@ -1,11 +1,20 @@
 import type { Stats } from 'node:fs';
-import { readdir, readFile, rmdir, stat } from 'node:fs/promises';
+import { readdir, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import { createDirectory, removeDurably } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { ifDamaged, readStateFile } from '../../../shared/io/state-file.ts';
+import {
+  isBoolean,
+  isNumber,
+  isString,
+  objectWith,
+  optional,
+  recordOf,
+} from '../../../shared/json-shape.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
 import type { Random } from '../../../shared/random.ts';
@@ -20,6 +29,15 @@ const BLOCK_BYTES = 512;
 
 /** Records of earlier versions have no options. */
 type Stored = Omit<Volume, 'mountpoint' | 'options'> & Partial<Pick<Volume, 'options'>>;
+
+const STORED = objectWith({
+  name: isString,
+  driver: isString,
+  labels: recordOf(isString),
+  options: optional(recordOf(isString)),
+  createdAtMs: isNumber,
+  anonymous: isBoolean,
+});
 
 export type LocalVolumesDeps = Readonly<{
   mounter: Mounter;
@@ -63,7 +81,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     const own = await this.#recorded();
     const names = new Set(own.map(({ name }) => name));
     const theirs = await this.#plugins?.list();
-    this.#warnings = theirs?.warnings ?? [];
+    this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
     const others = (theirs?.volumes ?? []).filter(({ name }) => !names.has(name));
     return [...own, ...others.map((one) => this.#volume(foreign(one)))];
   }
@@ -78,7 +96,9 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async #recorded(): Promise<readonly Volume[]> {
     const names = await readdir(this.#directory).catch(nothingThere<string[]>([]));
-    const volumes = await Promise.all(names.map((name) => this.#read(name)));
+    const volumes = await Promise.all(
+      names.map((name) => this.#read(name).catch(this.#asDamaged(name))),
+    );
     return volumes.filter((volume) => volume !== undefined);
   }
 
@@ -130,7 +150,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async remove(name: string, options: Parameters<Volumes['remove']>[1]): Promise<void> {
     checkVolumeName(name);
-    const volume = await this.#find(name);
+    const volume = await this.#find(name).catch(this.#asDamaged(name));
     if (volume === undefined) {
       if (options.force) return;
       throw new ShoalError('not-found', `get ${name}: no such volume`);
@@ -141,7 +161,9 @@ export class LocalVolumes implements Volumes, MountedFolders {
         `remove ${name}: volume is in use - [${options.users.join(', ')}]`,
       );
     }
-    if (!isFolder(volume)) {
+    // A device may be mounted on it, and that device's files must not be deleted.
+    if (volume.damage !== undefined) await this.unmount(name);
+    else if (!isFolder(volume)) {
       try {
         await this.unmount(name);
         if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.remove(volume.driver, name);
@@ -178,8 +200,9 @@ export class LocalVolumes implements Volumes, MountedFolders {
   }
 
   async unmount(name: string): Promise<void> {
-    const volume = await this.#read(name);
-    if (volume !== undefined && !isFolder(volume)) {
+    const volume = await this.#read(name).catch(this.#asDamaged(name));
+    if (volume?.damage !== undefined) await this.#mounter.unmount(volume.mountpoint);
+    else if (volume !== undefined && !isFolder(volume)) {
       await this.#mounter.unmount(volume.mountpoint);
       const isTheirs = (await this.#plugins?.mounted())?.includes(name);
       if (isTheirs) await this.#plugins?.unmount(volume.driver, name);
@@ -189,7 +212,8 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async removeAnonymous(names: readonly string[]): Promise<void> {
     for (const name of names) {
-      if ((await this.#read(name))?.anonymous) await this.remove(name, { force: true, users: [] });
+      const volume = await this.#read(name).catch(this.#asDamaged(name));
+      if (volume?.anonymous) await this.remove(name, { force: true, users: [] });
     }
   }
 
@@ -258,10 +282,20 @@ export class LocalVolumes implements Volumes, MountedFolders {
   }
 
   async #read(name: string): Promise<Volume | undefined> {
-    const record = await readFile(join(this.#directory, name, 'volume.json'), 'utf8').catch(
-      nothingThere<string | undefined>(undefined),
+    const remedy = `to keep the volume's files, delete this file and create the volume again; to discard them, run "docker volume rm ${name}"`;
+    const shape = (json: unknown) => STORED(json) && (json as Stored).name === name;
+    const stored = await readStateFile<Stored>(
+      join(this.#directory, name, 'volume.json'),
+      shape,
+      remedy,
     );
-    return record === undefined ? undefined : this.#volume(JSON.parse(record) as Stored);
+    return stored && this.#volume(stored);
+  }
+
+  /** For `catch`: returns a placeholder for a volume whose record is damaged. */
+  #asDamaged(name: string): (error: unknown) => Volume {
+    const unknown = { name, driver: LOCAL_DRIVER, labels: {}, createdAtMs: 0, anonymous: false };
+    return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
   }
 
   #volume(stored: Stored): Volume {

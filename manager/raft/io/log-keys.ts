@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { ShoalError } from '../../../shared/errors.ts';
+import { arrayOf, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
 import { type Disk, isDiskFull, readWhole, replaceWhole } from './disk.ts';
 import { KEY_BYTES, TAG_BYTES } from './wal/cipher.ts';
 import { KEY_ID_BYTES, LOG_ID_BYTES } from './wal/segment.ts';
@@ -26,6 +27,10 @@ type Stored = Readonly<{
     formerly?: string;
   }>[];
 }>;
+const STORED = objectWith({
+  logId: isString,
+  keys: arrayOf(objectWith({ id: isString, wrapped: isString, formerly: optional(isString) })),
+});
 type DataKey = Readonly<{ id: string; key: Uint8Array }>;
 
 export class LogKeys {
@@ -51,7 +56,11 @@ export class LogKeys {
     const onDisk = readKek(disk);
     const given = kek === undefined ? undefined : unwrapAll(stored, kek);
     const keys = given ?? (onDisk === undefined ? undefined : unwrapAll(stored, onDisk));
-    if (keys === undefined) throw locked(disk);
+    if (keys === undefined) {
+      // The file exists only while the log is not locked.
+      if (kek !== undefined || readWhole(disk, KEK_FILE) === undefined) throw locked(disk);
+      throw unusable(disk, `or the file "${KEK_FILE}" beside it is damaged`);
+    }
     if (given === undefined) this.#kek = undefined;
     this.#keys = keys;
     // Opened by the new key: nothing needs the one before any more.
@@ -189,7 +198,9 @@ function readStored(disk: Disk): Stored | undefined {
   } catch (error) {
     throw unusable(disk, 'is damaged', error);
   }
+  if (!objectWith({ format: isNumber })(stored)) throw unusable(disk, 'is damaged');
   if (stored.format !== FORMAT) throw unusable(disk, `has an unknown format ${stored.format}`);
+  if (!STORED(stored) || stored.keys.length === 0) throw unusable(disk, 'is damaged');
   return stored;
 }
 

@@ -1,12 +1,15 @@
-import { createPrivateKey } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
-import { isShoalError, ShoalError } from '../../errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../errors.ts';
+import { DamagedFileError, readStateText } from '../../io/state-file.ts';
 import type { TlsIdentity } from '../identity.ts';
 import { createIdentity } from './x509.ts';
 
 export const IDENTITY_FILE = 'node.pem';
 export const ROOTS_FILE = 'ca.crt';
+/** What to do if a file of the node's membership is damaged. */
+export const REJOIN_REMEDY =
+  'restore the file and restart shoald, or run "docker swarm leave --force" and join the swarm again';
 const BEGIN_CERTIFICATE = '-----BEGIN CERTIFICATE-----';
 const BEGIN_LOCKED_KEY = '-----BEGIN ENCRYPTED PRIVATE KEY-----';
 
@@ -19,15 +22,36 @@ export async function readIdentity(
   unlockKey?: Uint8Array,
 ): Promise<TlsIdentity> {
   const [both, roots] = await Promise.all([
-    readFile(join(certificateDir, IDENTITY_FILE), 'utf8'),
-    readFile(join(certificateDir, ROOTS_FILE), 'utf8'),
+    readPem(join(certificateDir, IDENTITY_FILE)),
+    readPem(join(certificateDir, ROOTS_FILE)),
   ]);
   const split = both.indexOf(BEGIN_CERTIFICATE);
-  return createIdentity(both.slice(split), openKey(both.slice(0, split), unlockKey), roots);
+  const keyPem = openKey(both.slice(0, split), unlockKey);
+  try {
+    createPrivateKey(keyPem);
+    return createIdentity(both.slice(split), keyPem, roots);
+  } catch (error) {
+    const path = join(certificateDir, IDENTITY_FILE);
+    throw new DamagedFileError(path, messageOf(error), REJOIN_REMEDY, { cause: error });
+  }
 }
 
 export async function isIdentityLocked(certificateDir: string): Promise<boolean> {
-  return (await readFile(join(certificateDir, IDENTITY_FILE), 'utf8')).includes(BEGIN_LOCKED_KEY);
+  return (await readPem(join(certificateDir, IDENTITY_FILE))).includes(BEGIN_LOCKED_KEY);
+}
+
+/** Returns the text of a file that must contain a certificate. Throws DamagedFileError if it does not. */
+async function readPem(path: string): Promise<string> {
+  const text = await readStateText(path, REJOIN_REMEDY);
+  if (text === undefined) throw new DamagedFileError(path, 'it is missing', REJOIN_REMEDY);
+  try {
+    new X509Certificate(text);
+  } catch (error) {
+    throw new DamagedFileError(path, 'it has no valid certificate', REJOIN_REMEDY, {
+      cause: error,
+    });
+  }
+  return text;
 }
 
 /** Whether the key is locked, and by this one. */

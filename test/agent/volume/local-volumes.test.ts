@@ -6,6 +6,7 @@ import { LocalVolumes } from '../../../agent/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../../agent/volume/io/mounter.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { systemClock } from '../../../shared/io/system.ts';
+import { damagedVersions } from '../../support/damaged-files.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 async function volumesIn(t: ExecutionContext) {
@@ -144,4 +145,45 @@ test('a device that is not there is named, with the reason', async (t) => {
   const error = await t.throwsAsync(volumes.mount('data'));
   t.regex(error.message, /failed to mount local volume: mount \/not\/here:.*does not exist$/);
   t.deepEqual(await volumes.mounted(), []);
+});
+
+test('a damaged record affects only its own volume, which can be removed', async (t) => {
+  const { folder, volumes } = await volumesIn(t);
+  const good = await volumes.ensure('good');
+  const record = join(folder, 'bad', 'volume.json');
+  for (const content of damagedVersions(
+    await readFile(join(folder, 'good', 'volume.json'), 'utf8'),
+  )) {
+    await volumes.ensure('bad');
+    await writeFile(record, content);
+    const error = await t.throwsAsync(volumes.get('bad'), { message: /docker volume rm bad/ });
+    t.true(error.message.startsWith(`${record} is damaged`));
+    await t.throwsAsync(volumes.mount('bad'), { message: error.message });
+    t.like(await volumes.list(), [{ name: 'bad', damage: error.message }, good]);
+    t.deepEqual(volumes.warnings, [error.message]);
+    await volumes.removeAnonymous(['bad']);
+    await volumes.remove('bad', { force: false, users: [] });
+    t.deepEqual(await volumes.list(), [good]);
+  }
+});
+
+test('a volume keeps its files when its damaged record is deleted and it is created again', async (t) => {
+  const { folder, volumes } = await volumesIn(t);
+  const { mountpoint } = await volumes.ensure('data');
+  await writeFile(join(mountpoint, 'file'), 'kept');
+  await rm(join(folder, 'data', 'volume.json'));
+  await volumes.ensure('data');
+  t.deepEqual(await readdir(mountpoint), ['file']);
+});
+
+test('removing a damaged volume does not delete the files of its mounted device', async (t) => {
+  const { folder, volumes } = await volumesIn(t);
+  const device = join(folder, 'device');
+  await mkdir(device);
+  await writeFile(join(device, 'file'), 'kept');
+  await volumes.ensure('bound', { options: { type: 'none', o: 'bind', device } });
+  await volumes.mount('bound');
+  await writeFile(join(folder, 'bound', 'volume.json'), '');
+  await volumes.remove('bound', { force: true, users: [] });
+  t.deepEqual([await readdir(device), await volumes.list()], [['file'], []]);
 });

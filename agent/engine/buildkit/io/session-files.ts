@@ -2,6 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { parseJson } from '../../../../shared/json-fields.ts';
+import { arrayOf, isString } from '../../../../shared/json-shape.ts';
 import { contextPath } from '../../../build/context/io/context-path.ts';
 import type { FetchedContext } from '../../../build/context/types.ts';
 import type { Session, SessionCall } from '../sessions.ts';
@@ -146,7 +148,8 @@ export function callForFiles(
 }
 
 async function askedBefore(folder: string): Promise<readonly string[]> {
-  return JSON.parse((await textOr(join(folder, ASKED))) ?? '[]');
+  const asked = parseJson((await textOr(join(folder, ASKED))) ?? '[]');
+  return arrayOf(isString)(asked) ? (asked as string[]) : [];
 }
 
 /** Undefined in a new folder. */

@@ -1,34 +1,74 @@
-import { readFile } from 'node:fs/promises';
+import { copyFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { DamagedFileError, ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
+import {
+  arrayOf,
+  isBoolean,
+  isNumber,
+  isString,
+  objectWith,
+  optional,
+  recordOf,
+} from '../../../../shared/json-shape.ts';
+import type { Log } from '../../../../shared/log.ts';
 import type { DefinitionStore } from '../network-table.ts';
 import type { HostNetwork } from '../types.ts';
 
-/** Networks that users made, as one JSON file that is replaced whole. */
-export function definitionFile(path: string): DefinitionStore {
+const FILE = objectWith({ networks: Array.isArray });
+const POOL = objectWith({
+  subnet: isString,
+  gateway: isString,
+  range: optional(isString),
+  auxAddresses: optional(recordOf(isString)),
+});
+const NETWORK = objectWith({
+  id: isString,
+  name: isString,
+  driver: isString,
+  createdAtMs: isNumber,
+  labels: recordOf(isString),
+  options: recordOf(isString),
+  internal: isBoolean,
+  ipv6: isBoolean,
+  pools: arrayOf(POOL),
+});
+const REMEDY = 'restore the file and restart shoald, or create the missing networks again';
+
+/**
+ * The networks that users created, as one JSON file. If the file is damaged, the readable networks are loaded, and the next save
+ * keeps the damaged file as `PATH.damaged`.
+ */
+export function definitionFile(path: string, log: Log): DefinitionStore {
+  let damage: DamagedFileError | undefined;
+  const read = async (): Promise<HostNetwork[]> => {
+    const all =
+      (await readStateFile<{ networks: HostNetwork[] }>(path, FILE, REMEDY))?.networks ?? [];
+    const intact = all.filter(NETWORK);
+    const reason = `${all.length - intact.length} of ${all.length} networks cannot be read`;
+    if (intact.length < all.length) damage = new DamagedFileError(path, reason, REMEDY);
+    return intact;
+  };
   return {
+    get damage() {
+      return damage?.message;
+    },
     async load() {
-      let text: string;
-      try {
-        text = await readFile(path, 'utf8');
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-        throw error;
-      }
-      try {
-        return (JSON.parse(text) as { networks: HostNetwork[] }).networks;
-      } catch (error) {
-        // Not taken for empty: the next network that is made would end all others.
-        throw new ShoalError('internal', `${path} is damaged: ${messageOf(error)}`, {
-          cause: error,
-        });
-      }
+      damage = undefined;
+      const networks = await read().catch((error: unknown) => {
+        damage = ifDamaged(error);
+        return [];
+      });
+      if (this.damage !== undefined) log.error(this.damage);
+      return networks;
     },
     async save(networks) {
       await createDirectory(dirname(path));
+      // The operator may have removed the file already.
+      if (damage !== undefined) await Promise.allSettled([copyFile(path, `${path}.damaged`)]);
       await replaceFile(path, JSON.stringify({ networks }, undefined, 2));
+      damage = undefined;
     },
   };
 }

@@ -39,7 +39,7 @@ export class LinuxHostNetworks extends HostNetworkController {
     super({
       kernel: new LinuxBridgeKernel({ forwarding: options.forwarding, clock, log }),
       ports: options.ports ?? new SocketPortHolder(),
-      store: definitionFile(options.definitionFile),
+      store: definitionFile(options.definitionFile, log),
       clock,
       random,
       log,

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { LogKeys } from '../../../../manager/raft/io/log-keys.ts';
 import { WalLog } from '../../../../manager/raft/io/wal-log.ts';
+import { damagedVersions } from '../../../support/damaged-files.ts';
 import { begin, bytes, entry, hard, load, meta, range, refusal, segments } from './log-fixtures.ts';
 import { PowerLoss, SimDisk } from './sim-disk.ts';
 
@@ -201,4 +202,19 @@ test('a log whose key was changed opens on a disk without room', (t) => {
   t.is(openWith(after, kek(2)).load().entries.length, 3);
   after.capacity = Number.POSITIVE_INFINITY;
   t.is(openWith(after.kill(), kek(2)).load().entries.length, 3);
+});
+
+test('the error for a damaged key file names the file and the remedy', (t) => {
+  const disk = new SimDisk();
+  begin(disk);
+  const keys = Buffer.from(disk.bytesOf('keys')).toString();
+  const cases = [
+    ...damagedVersions(keys).map((text) => ['keys', text] as const),
+    ['kek', ''] as const,
+  ];
+  for (const [name, text] of cases) {
+    const after = disk.kill();
+    after.tamper(name, () => Buffer.from(text));
+    t.regex(refusal(after), new RegExp(`"${name}".* is damaged.*join again`));
+  }
 });

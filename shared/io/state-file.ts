@@ -1,0 +1,47 @@
+import { readFile } from 'node:fs/promises';
+import { messageOf, ShoalError } from '../errors.ts';
+import { parseJson } from '../json-fields.ts';
+import type { Shape } from '../json-shape.ts';
+
+/** A state file that cannot be used. The message names the file and the remedy, and never quotes the content. */
+export class DamagedFileError extends ShoalError {
+  constructor(path: string, reason: string, remedy: string, options?: ErrorOptions) {
+    super('internal', `${path} is damaged (${reason}): ${remedy}`, options);
+  }
+}
+
+/** Errors that concern the file itself, unlike a lack of memory or file descriptors. */
+const UNREADABLE = ['EIO', 'EISDIR', 'EUCLEAN', 'EBADMSG'];
+
+/** Returns the text of a state file, or undefined if it does not exist. Throws DamagedFileError if the disk cannot read it. */
+export async function readStateText(path: string, remedy: string): Promise<string | undefined> {
+  try {
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+    if (!UNREADABLE.includes(code)) throw error;
+    throw new DamagedFileError(path, messageOf(error), remedy, { cause: error });
+  }
+}
+
+/** Returns the content of a JSON state file, or undefined if it does not exist. Throws DamagedFileError unless it has the shape. */
+export async function readStateFile<T>(
+  path: string,
+  shape: Shape,
+  remedy: string,
+): Promise<T | undefined> {
+  const text = await readStateText(path, remedy);
+  if (text === undefined) return undefined;
+  if (text === '') throw new DamagedFileError(path, 'it is empty', remedy);
+  const json = parseJson(text);
+  if (json === undefined) throw new DamagedFileError(path, 'it is not valid JSON', remedy);
+  if (shape(json)) return json as T;
+  throw new DamagedFileError(path, 'a field is missing or has the wrong type', remedy);
+}
+
+/** For `catch`: returns a DamagedFileError and throws every other error. */
+export function ifDamaged(error: unknown): DamagedFileError {
+  if (error instanceof DamagedFileError) return error;
+  throw error;
+}
