@@ -10,7 +10,7 @@ export { until };
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LOCAL_CLUSTER = `${ROOT}deploy/local-cluster`;
-const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
+export const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
 export const IMAGE = 'shoal-web:1';
 /** Of that image: it says which task answers. */
 export const PAGE = '/cgi-bin/index.cgi';
