@@ -259,20 +259,16 @@ export function publishedTo(
  * itself from before the port was published.
  */
 export function strandedFlows(before: TableState | undefined, now: TableState): CutFlow[] {
-  return ['any', 'one'].flatMap((map) => {
+  return PORT_MAPS.flatMap((map) => {
     const old = before?.sets.get(map) ?? new Map<string, string>();
     const next = now.sets.get(map) ?? new Map<string, string>();
-    const portOf = (key: string) => /udp \. \d+$/.exec(key)?.[0];
-    return [
-      ...[...old].flatMap(([key, backend]) => {
-        const port = portOf(key);
-        return port === undefined || next.get(key) === backend ? [] : [{ key: port, backend }];
-      }),
-      ...[...next.keys()].flatMap((key) => {
-        const port = portOf(key);
-        return port === undefined || old.has(key) ? [] : [{ key: port, backend: '' }];
-      }),
-    ];
+    return [...new Set([...old.keys(), ...next.keys()])].flatMap((key) => {
+      const port = /udp \. \d+$/.exec(key)?.[0];
+      if (port === undefined || old.get(key) === next.get(key)) return [];
+      return [
+        { key: port, backend: old.get(key) ?? '', ...(map.endsWith('6') && { isIpv6: true }) },
+      ];
+    });
   });
 }
 
