@@ -51,7 +51,6 @@ export type DataPlaneDeps = Readonly<{
   ports: PortHolder;
   clock: Clock;
   log: Log;
-  dnsPort: number;
   /** Subnet of containers without networks, private to this host. */
   egressPool: string;
   /** The host's own namespace for `ip link … netns`: a process id in it. */
@@ -406,13 +405,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   #settings(view: NetworkView | undefined): HostSettings {
-    const { nodeId, hostAddress, dnsPort } = this.#deps;
+    const { nodeId, hostAddress } = this.#deps;
     const dataPathPort = view?.dataPathPort || DEFAULT_DATA_PATH_PORT;
     return {
       nodeId,
       hostAddress,
       isBehindNat: this.#isBehindNat,
-      dnsPort,
       dataPathPort,
       mtu: clusterMtu(view?.hosts.values() ?? []),
     };

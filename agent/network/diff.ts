@@ -1,3 +1,4 @@
+import { LEGACY_BACKENDS, movedSubnets } from './legacy-flows.ts';
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from './names.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 
@@ -5,7 +6,7 @@ import type { LinkState, NamespaceState, TableState } from './state.ts';
 export type TableChange =
   | Readonly<{ kind: 'none' }>
   /** The whole table anew, in one transaction: flows keep their translation, as no hook is ever away. */
-  | Readonly<{ kind: 'replace' }>
+  | Readonly<{ kind: 'replace'; isInUse?: boolean }>
   | Readonly<{ kind: 'update'; remove: ElementChange[]; add: ElementChange[] }>;
 
 export type ElementChange = Readonly<{ set: string; key: string; value: string }>;
@@ -27,6 +28,8 @@ export type Changes = Readonly<{
   table: TableChange;
   table6?: TableChange;
   cut: readonly CutFlow[];
+  /** Subnets whose connections must be marked before `after` removes their routes (see `legacy-flows.ts`). */
+  pinned?: readonly string[];
   /** Lines for `ip -batch`, after the table. */
   after: readonly string[];
 }>;
@@ -104,6 +107,7 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
     table: table.change,
     ...(table6 && { table6: table6.change }),
     cut: [...table.cut, ...(table6?.cut ?? []).map((flow) => ({ ...flow, isIpv6: true }))],
+    pinned: movedSubnets(base, desired),
     after: [...after, ...links.after],
   };
 }
@@ -185,8 +189,9 @@ export function diffTable(
   desired: TableState | undefined,
 ): { change: TableChange; cut: CutFlow[] } {
   if (desired === undefined) return { change: { kind: 'none' }, cut: [] };
-  if (actual === undefined || actual.fingerprint !== desired.fingerprint) {
-    return { change: { kind: 'replace' }, cut: [] };
+  if (actual === undefined) return { change: { kind: 'replace' }, cut: [] };
+  if (actual.fingerprint !== desired.fingerprint) {
+    return { change: { kind: 'replace', isInUse: true }, cut: cutFlows(actual, desired) };
   }
   const remove: ElementChange[] = [];
   const add: ElementChange[] = [];
@@ -219,9 +224,9 @@ export function diffTable(
 }
 
 /**
- * Pairs of service and back-end that were there and are not any more, whatever the size of the slot table.
- * A published port with its first back-end is cut too (backend ''): flows that the host itself answered so
- * far would stay with it for as long as the client keeps sending.
+ * Returns the pairs of service and backend that were removed, whatever the size of the slot table. A UDP port that gets its
+ * first backend is returned with the backend '': flows that the namespace itself answered so far would otherwise stay with it
+ * for as long as the client keeps sending.
  */
 function cutFlows(actual: TableState, desired: TableState): CutFlow[] {
   const cut: CutFlow[] = [];
@@ -237,27 +242,26 @@ function cutFlows(actual: TableState, desired: TableState): CutFlow[] {
       cut.push({ key, backend: '' });
     }
   }
-  return [...cut, ...cutPortFlows(actual, desired)];
+  return cut;
 }
 
-/** Returns the UDP flows of entries in the map `ports` that were added, changed or removed. */
-function cutPortFlows(actual: TableState, desired: TableState): CutFlow[] {
-  const before = actual.sets.get('ports') ?? new Map<string, string>();
-  const now = desired.sets.get('ports') ?? new Map<string, string>();
-  return [...new Set([...before.keys(), ...now.keys()])]
-    .filter((key) => key.startsWith('udp . ') && before.get(key) !== now.get(key))
-    .map((key) => ({ key, backend: before.get(key) ?? '' }));
-}
-
-/** Back-ends by service, of the slot tables that are not the very same in `other`. */
+/** Returns the backends by service: those of UDP ports, and those of the slot tables that differ in `other`. */
 function backendsByKey(table: TableState, other: TableState): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
+  const add = (key: string, backends: readonly string[]) => {
+    const known = found.get(key) ?? new Set<string>();
+    for (const backend of backends) if (backend !== '') known.add(backend);
+    found.set(key, known);
+  };
   for (const [name, slots] of table.slots) {
-    if (other.slots.get(name) === slots) continue;
-    const [, key] = pair(name);
-    const backends = found.get(key) ?? new Set<string>();
-    for (const slot of slots) if (slot !== '') backends.add(slot);
-    found.set(key, backends);
+    if (other.slots.get(name) !== slots) add(pair(name)[1], slots);
+  }
+  for (const [key, backend] of table.sets.get('ports') ?? []) {
+    if (key.startsWith('udp . ')) add(key, [backend]);
+  }
+  for (const element of table.sets.get(LEGACY_BACKENDS)?.keys() ?? []) {
+    const words = element.split(' . ');
+    add(words.slice(0, 2).join(' . '), [words.slice(2).join(' . ')]);
   }
   return found;
 }

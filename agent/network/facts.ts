@@ -13,6 +13,15 @@ export type LocalLink = Readonly<{
   address6?: string | undefined;
   link: string;
   counted: boolean;
+  /** The task's other interfaces. */
+  others?: readonly OtherInterface[];
+}>;
+
+export type OtherInterface = Readonly<{
+  address: string;
+  address6?: string | undefined;
+  subnets: readonly string[];
+  subnets6?: readonly string[];
 }>;
 
 /** A container without networks: its address of this host's own pool. */
@@ -20,6 +29,8 @@ export type EgressLink = Readonly<{ taskId: string; address: string; counted: bo
 
 /** A host-mode port: `published` on this host leads to `address`:`target`. */
 export type HostPort = Readonly<{
+  /** Network of the addresses. */
+  networkId: string;
   protocol: string;
   published: number;
   address: string;
@@ -61,7 +72,9 @@ export function disjoint(subnets: Iterable<string>): string[] {
 
 /** MTU of a network: the cluster's, or what its driver option asks for when that is less. */
 export function networkMtu(network: Network, clusterMtu: number): number {
-  const most = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
+  const carried = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
+  // The kernel disables IPv6 on a link with a smaller MTU. The hosts fragment the VXLAN packets instead.
+  const most = hasIpv6(network) ? Math.max(carried, MIN_IPV6_MTU) : carried;
   const asked = Number(network.spec?.driverOptions[MTU_OPTION] ?? Number.NaN);
   return Number.isInteger(asked) && asked >= MIN_MTU ? Math.min(asked, most) : most;
 }
@@ -72,6 +85,7 @@ export function isEncryptedNetwork({ spec }: Network): boolean {
 
 /** Every IPv4 host can take packets of 576 bytes (RFC 791); below it something is misread. */
 const MIN_MTU = 576;
+export const MIN_IPV6_MTU = 1280;
 /** Of Ethernet, less VXLAN's 50 bytes over IPv4. */
 const DEFAULT_MTU = 1450;
 

@@ -23,7 +23,7 @@ export const BRIDGE_TABLE = 'shoal_bridge';
 export const CONTAINER_GATEWAY = '169.254.1.1';
 export const CONTAINER_GATEWAY6 = 'fe80::1';
 export const CONTAINER_GATEWAY_MAC = 'ee:ee:ee:ee:ee:ee';
-/** The host as the networks' namespaces see it (on the host's `lo`); the name server listens there. */
+/** The host as the networks' namespaces see it (on the host's `lo`). */
 export const HOST_INNER_ADDRESS = '169.254.64.1';
 /** What the link between a container and its host is called, by Docker's name for such a network. */
 export const EGRESS_NETWORK = 'bridge';
@@ -31,6 +31,10 @@ export const EGRESS_NETWORK = 'bridge';
 export const EGRESS_POOL = '172.26.0.0/16';
 /** A network's namespace as the host sees it. The same in each: routes name the device. */
 export const NETWORK_INNER_ADDRESS = '169.254.64.2';
+/** Packet mark, conntrack mark and routing table that lead from a network's namespace to the host. Peers use their addresses. */
+export const HOST_MARK = 1;
+/** TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published. */
+export const PROBE_PORT = 1;
 /** What containers have in /etc/resolv.conf, as with Docker: images hard-code it. */
 export const CONTAINER_NAMESERVER = '127.0.0.11';
 

@@ -10,6 +10,7 @@ import {
 } from './facts.ts';
 import { IPV6 } from './family.ts';
 import type { Kernel } from './kernel.ts';
+import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from './legacy-flows.ts';
 import type { ContainerPlan } from './local.ts';
 import {
   ENCRYPTED_NAMESPACE,
@@ -19,14 +20,17 @@ import {
   networkNamespace,
   VXLAN_LINK,
 } from './names.ts';
+import { assignNatIndexes } from './nat-addresses.ts';
 import {
   type HostSettings,
   hostTableOf,
+  type NetworkInputs,
   networkDevices,
   networkHostLink,
   networkTableOf,
   planHost,
   planNetwork,
+  portsOn,
   type SlotMemo,
 } from './plan.ts';
 import { withEndingServices } from './policies.ts';
@@ -44,10 +48,9 @@ type Space = {
   /** Undefined: to be read first. */
   state: NamespaceState | undefined;
   madeFrom: readonly unknown[] | undefined;
-  readonly memo: SlotMemo;
 };
 
-type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean };
+type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean; readonly memo: SlotMemo };
 
 /** What the tasks of this host ask of its namespaces. */
 export type LocalFacts = Readonly<{
@@ -67,7 +70,7 @@ export class Namespaces {
   readonly #kernel: Kernel;
   readonly #log: Log;
   readonly #networks = new Map<string, NetworkSpace>();
-  readonly #host: Space = { state: undefined, madeFrom: undefined, memo: new Map() };
+  readonly #host: Space = { state: undefined, madeFrom: undefined };
   #hosts: NetworkView['hosts'] = new Map();
   #lastError = 'a namespace could not be read';
 
@@ -101,6 +104,13 @@ export class Namespaces {
 
   get hostState(): NamespaceState | undefined {
     return this.#host.state;
+  }
+
+  /** Returns the entries of the map `ports` in all namespaces. */
+  boundPorts(): (readonly [string, string])[] {
+    return [this.#host, ...this.#networks.values()].flatMap(({ state }) => [
+      ...(state?.table?.sets.get('ports') ?? []),
+    ]);
   }
 
   /** The namespace's side of a container's interface; undefined when it is not there or not known. */
@@ -165,7 +175,7 @@ export class Namespaces {
     const unknown = [...this.#networks].filter(([, { state }]) => state === undefined);
     if (unknown.length > 0) {
       const found = existing ?? new Set(await this.#kernel.namespaces());
-      await this.#read(settings, unknown, found);
+      await this.#read(unknown, found);
     }
     await this.#makeDevices(settings, canEncrypt);
     await this.#tune();
@@ -178,13 +188,32 @@ export class Namespaces {
     local: LocalFacts,
   ): Promise<boolean> {
     if (view !== undefined && !sameHosts(this.#hosts, view.hosts)) this.#hosts = view.hosts;
-    const revision = view?.revision ?? 0;
-    let good = true;
-    await inParallel([...this.#networks], async ([id, space]) => {
-      const applied = await this.#applyNetwork(settings, id, space, local.links(id), revision);
-      good = applied && good;
-    });
-    return (await this.#applyHost(settings, view, local)) && good;
+    const host = this.#host.state;
+    if (host === undefined) return false;
+    // The table of an earlier version keeps working, and cannot be converted without a view.
+    if (view === undefined && hasLegacyTable(host)) return true;
+    const networks = this.slices().map(({ network }) => network);
+    const natIndexes = assignNatIndexes(networks, host.routes);
+    const applyNetworks = async (deferred: ReadonlySet<string>) => {
+      let good = true;
+      await inParallel([...this.#networks], async ([id, space]) => {
+        const inputs = {
+          locals: local.links(id),
+          hostPorts: portsOn(local.hostPorts, id),
+          natIndex: natIndexes.get(id) ?? 0,
+          isNatDeferred: deferred.has(id),
+        };
+        good = (await this.#applyNetwork(settings, id, space, inputs, view?.revision ?? 0)) && good;
+      });
+      return good;
+    };
+    // A conversion loses no packet in this order: networks accept their NAT address, the host uses it, networks send from it.
+    const converting = new Set(
+      networks.filter((network) => isRoutedIn('main', host, network)).map(({ id }) => id),
+    );
+    const good = await applyNetworks(converting);
+    if (!(await this.#applyHost(settings, view, local, natIndexes))) return false;
+    return converting.size === 0 ? good : applyNetworks(new Set());
   }
 
   /** Takes away networks' namespaces, their devices first: a namespace itself goes some time after its name. */
@@ -209,7 +238,6 @@ export class Namespaces {
   }
 
   async #read(
-    settings: HostSettings,
     unknown: readonly [string, NetworkSpace][],
     found: ReadonlySet<string>,
   ): Promise<void> {
@@ -220,10 +248,7 @@ export class Namespaces {
     await inParallel(unknown, async ([id, space]) => {
       space.madeFrom = undefined;
       space.tuned = false;
-      space.state ??= await this.#readOrRemake(
-        networkNamespace(id),
-        networkShapes(space.slice, settings.dnsPort),
-      );
+      space.state ??= await this.#readOrRemake(networkNamespace(id), networkShapes(space.slice));
     });
   }
 
@@ -319,20 +344,29 @@ export class Namespaces {
     settings: HostSettings,
     id: string,
     space: NetworkSpace,
-    locals: readonly LocalLink[],
+    local: Omit<NetworkInputs, 'slice' | 'hosts'>,
     revision: number,
   ): Promise<boolean> {
     const { slice, state } = space;
     if (state === undefined) return false;
-    const keys = locals.map(
+    const keys = local.locals.map(
       ({ taskId, address, address6 = '', counted }) =>
         `${taskId} ${address} ${address6} ${counted}`,
     );
-    const from = [slice, this.#hosts, settings.mtu, settings.dataPathPort, ...keys];
+    const from = [
+      slice,
+      this.#hosts,
+      settings.mtu,
+      settings.dataPathPort,
+      local.natIndex,
+      local.isNatDeferred,
+      ...keys,
+      ...local.hostPorts.map((port) => JSON.stringify(port)),
+    ];
     if (space.madeFrom !== undefined && sameItems(space.madeFrom, from)) return true;
-    const inputs = { slice, hosts: this.#hosts, locals };
+    const inputs = { slice, hosts: this.#hosts, ...local };
     const desired = planNetwork(settings, inputs, space.memo);
-    const shapes = networkShapes(slice, settings.dnsPort);
+    const shapes = networkShapes(slice);
     const name = networkNamespace(id);
     return this.#bring(space, name, shapes, state, desired, from, revision);
   }
@@ -341,6 +375,7 @@ export class Namespaces {
     settings: HostSettings,
     view: NetworkView | undefined,
     { egressLinks, hostPorts, egressPool, unplannedLinks }: LocalFacts,
+    natIndexes: ReadonlyMap<string, number>,
   ): Promise<boolean> {
     const { state } = this.#host;
     if (state === undefined) return false;
@@ -359,16 +394,21 @@ export class Namespaces {
     ];
     if (this.#host.madeFrom !== undefined && sameItems(this.#host.madeFrom, from)) return true;
     const hosts = this.#hosts;
+    const legacy = networks.filter(
+      (network) => isRoutedIn('main', state, network) || isRoutedIn(LEGACY_TABLE, state, network),
+    );
     const inputs = {
       networks,
       hosts,
       ingress,
+      natIndexes,
+      legacy: new Set(legacy.map(({ id }) => id)),
       egressLinks,
       egressPool,
       hostPorts,
       hasTable6: state.table6 !== undefined,
     };
-    const planned = planHost(settings, inputs, this.#host.memo);
+    const planned = planHost(settings, inputs);
     const desired =
       view === undefined ? keepUnseen(state, planned, egressPool, unplannedLinks) : planned;
     const revision = view?.revision ?? 0;
@@ -416,9 +456,9 @@ export class Namespaces {
 /** Tables of a namespace: of IPv4, and of IPv6 where that is looked at. */
 type Shapes = readonly [TableShape, TableShape?];
 
-function networkShapes(slice: NetworkSlice, dnsPort: number): Shapes {
-  const shape = networkTableOf(slice, dnsPort);
-  return hasIpv6(slice.network) ? [shape, networkTableOf(slice, dnsPort, IPV6)] : [shape];
+function networkShapes(slice: NetworkSlice): Shapes {
+  const shape = networkTableOf(slice);
+  return hasIpv6(slice.network) ? [shape, networkTableOf(slice, IPV6)] : [shape];
 }
 
 /** After links were made, anew where they had been: they are down, and nothing hangs on them. */

@@ -1,4 +1,5 @@
 import { IPV4, IPV6 } from './family.ts';
+import { LEGACY_RULE } from './legacy-flows.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from './names.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 
@@ -38,7 +39,7 @@ export function parseHost(dump: Dump, rules: number): NamespaceState {
   return {
     ...state,
     addresses: new Set(inner),
-    rules: new Set(),
+    rules: new Set([...state.rules].filter((rule) => rule.endsWith(LEGACY_RULE))),
     forwarding: new Map(),
   };
 }
@@ -165,7 +166,7 @@ export function parseTable(json: string, rulesExpected: number): TableState | un
     const set = object(item.set ?? item.map);
     if (set.name === undefined) continue;
     const name = text(set.name);
-    const size = /^m(\d+)$/.exec(name)?.[1];
+    const size = /^p?m(\d+)$/.exec(name)?.[1];
     const entries = array(set.elem).map((entry): [string, string] =>
       Array.isArray(entry)
         ? [elementText(entry[0]), elementText(entry[1])]

@@ -12,17 +12,21 @@ import {
 } from './facts.ts';
 import { addressIn, type Family, familiesOf, IPV4, IPV6, nextHop } from './family.ts';
 import { heldAddresses, heldPorts, publishedKeys, readyByService } from './held.ts';
+import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from './legacy-flows.ts';
 import {
   containerMac,
+  EGRESS_NETWORK,
   egressLink,
   GATEWAY_LINK,
   gatewayMac,
+  HOST_MARK,
   ipv4Number,
   isIpv4,
   networkLink,
   VXLAN_LINK,
   vtepMac,
 } from './names.ts';
+import { natAddress } from './nat-addresses.ts';
 import { isGuarded, policyElements } from './policies.ts';
 import { assignSlots, type Backend, slotCountFor } from './slots.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
@@ -38,7 +42,6 @@ export type HostSettings = Readonly<{
   /** No interface has `hostAddress`. The kernel then chooses the source address of VXLAN packets. */
   isBehindNat?: boolean;
   dataPathPort: number;
-  dnsPort: number;
   /** Largest inner packet that every host of the cluster can carry. */
   mtu: number;
 }>;
@@ -47,18 +50,23 @@ export type NetworkInputs = Readonly<{
   slice: NetworkSlice;
   hosts: ReadonlyMap<string, Host>;
   locals: readonly LocalLink[];
+  /** Host-mode ports of the tasks on this network. */
+  hostPorts: readonly HostPort[];
+  natIndex: number;
+  /** The host is being converted and cannot route the NAT address yet, so egress keeps the addresses of tasks. */
+  isNatDeferred?: boolean;
 }>;
 
 /** Slot tables computed before: the same back-ends give the very same array, so that a diff skips them. */
 export type SlotMemo = Map<string, Readonly<{ signature: string; slots: readonly string[] }>>;
 
-export function networkTableOf(slice: NetworkSlice, dnsPort: number, family = IPV4): TableShape {
+export function networkTableOf(slice: NetworkSlice, family = IPV4): TableShape {
   const { internal = false, ingress = false } = slice.network.spec ?? {};
-  return networkTable({ internal, ingress, dnsPort, guarded: isGuarded(slice), family });
+  return networkTable({ internal, ingress, guarded: isGuarded(slice), family });
 }
 
 export function hostTableOf(
-  settings: Pick<HostSettings, 'dataPathPort' | 'dnsPort'>,
+  settings: Pick<HostSettings, 'dataPathPort'>,
   family = IPV4,
 ): TableShape {
   return hostTable({ ...settings, family });
@@ -104,9 +112,9 @@ export function planNetwork(
     rules: new Set(),
   };
   const seen = new Set<string>();
-  const table = networkPart(settings, inputs, peers, IPV4, ways, { memo, seen });
+  const table = networkPart(inputs, peers, IPV4, ways, { memo, seen });
   const table6 = hasIpv6(network)
-    ? networkPart(settings, inputs, peers, IPV6, ways, { memo, seen })
+    ? networkPart(inputs, peers, IPV6, ways, { memo, seen })
     : undefined;
   forget(memo, seen);
   return { links, ...ways, forwarding, table, ...(table6 && { table6 }) };
@@ -124,8 +132,7 @@ type Ways = {
 type Memory = Readonly<{ memo: SlotMemo; seen: Set<string> }>;
 
 function networkPart(
-  { dnsPort }: HostSettings,
-  { slice, locals }: NetworkInputs,
+  { slice, locals, hostPorts, natIndex, isNatDeferred }: NetworkInputs,
   peers: ReadonlyMap<string, string>,
   family: Family,
   { addresses, routes, neighbours, rules }: Ways,
@@ -137,12 +144,15 @@ function networkPart(
   const subnets = subnetsOf(network, family.version);
   const vtep = new Map<string, string>();
 
-  addresses.add(`${GATEWAY_LINK} ${networkInner}/${bits}`);
+  const nat = natAddress(family, natIndex);
+  for (const own of [networkInner, nat]) addresses.add(`${GATEWAY_LINK} ${own}/${bits}`);
   routes.set(`main ${hostInner}`, `dev ${GATEWAY_LINK} scope link`);
   neighbours.set(`${GATEWAY_LINK} ${hostInner}`, gatewayMac(network.id, 'host'));
   if (!internal) routes.set(`main ${anywhere}`, via(hostInner, GATEWAY_LINK));
-  // An address without a task answers at once, and its packets never leak to the default route.
-  for (const subnet of subnets) routes.set(`main ${subnet}`, 'unreachable');
+  routes.set(`${HOST_MARK} ${anywhere}`, via(hostInner, GATEWAY_LINK));
+  rules.add(`${rulePrefix}pref 99 fwmark 0x${HOST_MARK} lookup ${HOST_MARK}`);
+  // An address without a task answers at once, and its packets never leak to the default route. Ingress has an nft rule for this.
+  if (!ingress) for (const subnet of subnets) routes.set(`main ${subnet}`, 'unreachable');
 
   for (const address of new Set(peers.values())) {
     const mac = vtepMac(address);
@@ -167,6 +177,7 @@ function networkPart(
   // After the remote ones: what is wired here is here, whatever an older view says.
   const here: { address: string; counted: boolean; serviceId: string }[] = [];
   const hairpin = new Map<string, string>();
+  const otherSubnets: string[] = [];
   for (const local of locals) {
     const address = addressIn(family, local);
     if (address === '') continue;
@@ -175,16 +186,27 @@ function networkPart(
     routes.set(`main ${address}`, `dev ${link} scope link`);
     neighbours.set(`${link} ${address}`, containerMac(taskId, network.id));
     hairpin.set(`${address} . ${address}`, '');
+    for (const other of local.others ?? []) {
+      const own = addressIn(family, other);
+      if (own !== '') hairpin.set(`${own} . ${address}`, '');
+      otherSubnets.push(...(family.version === 4 ? other.subnets : (other.subnets6 ?? [])));
+    }
   }
+  const vips = vipElements(slice, family, memory, {
+    hairpin,
+    vtep,
+    subnets: elementsOf(disjoint(subnets)),
+    othersubnets: elementsOf(disjoint(otherSubnets)),
+    outbound: new Map(isNatDeferred ? [] : [[GATEWAY_LINK, nat]]),
+    ports: hostPortTargets(hostPorts, family),
+    ...countedElements(here),
+    ...(isGuarded(slice) && policyElements(slice, family, here)),
+  });
+  const published = ingress ? publishedElements(slice, family, memory) : undefined;
   return {
-    fingerprint: networkTableOf(slice, dnsPort, family).fingerprint,
-    ...vipElements(slice, family, memory, {
-      hairpin,
-      vtep,
-      subnets: elementsOf(disjoint(subnets)),
-      ...countedElements(here),
-      ...(isGuarded(slice) && policyElements(slice, family, here)),
-    }),
+    fingerprint: networkTableOf(slice, family).fingerprint,
+    sets: new Map([...vips.sets, ...(published?.sets ?? [])]),
+    slots: new Map([...vips.slots, ...(published?.slots ?? [])]),
   };
 }
 
@@ -192,6 +214,10 @@ export type HostInputs = Readonly<{
   networks: readonly Network[];
   hosts: ReadonlyMap<string, Host>;
   ingress: NetworkSlice | undefined;
+  /** By network id. */
+  natIndexes: ReadonlyMap<string, number>;
+  /** Ids of the networks that can have connections from before the host was converted. */
+  legacy?: ReadonlySet<string>;
   egressLinks: readonly EgressLink[];
   /** Subnet of the containers without networks. */
   egressPool: string;
@@ -201,11 +227,7 @@ export type HostInputs = Readonly<{
 }>;
 
 /** Our part of the host's own namespace. */
-export function planHost(
-  settings: HostSettings,
-  inputs: HostInputs,
-  memo: SlotMemo = new Map(),
-): NamespaceState {
+export function planHost(settings: HostSettings, inputs: HostInputs): NamespaceState {
   const { networks, hosts, egressLinks, egressPool } = inputs;
   const links = new Map<string, LinkState>();
   const ways: Ways = {
@@ -227,16 +249,14 @@ export function planHost(
   for (const { dataPathAddress } of hosts.values()) {
     if (isIpv4(dataPathAddress)) nodes.set(dataPathAddress, '');
   }
-  const seen = new Set<string>();
-  const table = hostPart(settings, inputs, IPV4, ways, { memo, seen }, [egressPool], {
+  const table = hostPart(settings, inputs, IPV4, ways, [egressPool], {
     nodes,
     ...countedElements(egressLinks),
   });
   const table6 =
     inputs.hasTable6 || networks.some(hasIpv6)
-      ? hostPart(settings, inputs, IPV6, ways, { memo, seen }, [], countedElements([]))
+      ? hostPart(settings, inputs, IPV6, ways, [], countedElements([]))
       : undefined;
-  forget(memo, seen);
   return { links, ...ways, forwarding: new Map(), table, ...(table6 && { table6 }) };
 }
 
@@ -244,49 +264,98 @@ function hostPart(
   settings: HostSettings,
   inputs: HostInputs,
   family: Family,
-  { addresses, routes, neighbours }: Ways,
-  memory: Memory,
+  { addresses, routes, neighbours, rules }: Ways,
   egress: string[],
   sets: Sets,
 ): TableState {
-  const { hostInner, networkInner, bits, version } = family;
+  const { hostInner, networkInner, bits, version, rulePrefix } = family;
   const closed = new Map<string, string>();
-  const loops = new Map<string, string>();
+  const ports = hostPortTargets(portsOn(inputs.hostPorts, EGRESS_NETWORK), family);
+  const legacy: string[] = [];
+  const legacyBackends: string[] = [];
   addresses.add(`lo ${hostInner}/${bits}`);
   for (const network of inputs.networks) {
     const subnets = subnetsOf(network, version);
-    if (subnets.length === 0) continue;
+    const natIndex = inputs.natIndexes.get(network.id);
+    if (subnets.length === 0 || natIndex === undefined) continue;
     const link = networkLink(network.id);
+    const nat = natAddress(family, natIndex);
+    const legacySubnets = inputs.legacy?.has(network.id) ? subnets : [];
     neighbours.set(`${link} ${networkInner}`, gatewayMac(network.id, 'network'));
-    loops.set(`${link} . ${link}`, '');
+    routes.set(`main ${nat}`, via(networkInner, link));
+    for (const subnet of legacySubnets) {
+      routes.set(`${LEGACY_TABLE} ${subnet}`, via(networkInner, link));
+      rules.add(`${rulePrefix}${LEGACY_RULE}`);
+      legacy.push(subnet);
+    }
     if (network.spec?.internal === true) closed.set(link, '');
-    for (const subnet of subnets) {
-      routes.set(`main ${subnet}`, via(networkInner, link));
-      if (network.spec?.internal !== true) egress.push(subnet);
+    else egress.push(`${nat}/${bits}`, ...legacySubnets);
+    for (const [key, targets] of portTargets(network, inputs, family)) {
+      // The network's namespace chooses the task.
+      ports.set(key, `${nat} . ${key.split(' . ')[1]}`);
+      if (legacySubnets.length === 0 || !key.startsWith('udp ')) continue;
+      legacyBackends.push(...targets.map((target) => `${key} . ${target}`));
     }
   }
-  if (version === 4) {
-    for (const { taskId } of inputs.egressLinks) {
-      loops.set(`${egressLink(taskId)} . ${egressLink(taskId)}`, '');
-    }
-  }
-  const ports = new Map<string, string>();
-  for (const port of inputs.hostPorts) {
-    const address = addressIn(family, port);
-    if (address !== '') {
-      ports.set(`${port.protocol} . ${port.published}`, `${address} . ${port.target}`);
-    }
-  }
+  const loops = version === 4 ? inputs.egressLinks.map(({ taskId }) => egressLink(taskId)) : [];
+  // Without IPv6 on the ingress network, its clients are nobody's to hold.
+  const isServed =
+    inputs.ingress !== undefined && familiesOf(inputs.ingress.network).includes(family);
+  const held = elementsOf(isServed ? heldPorts(inputs.ingress).keys() : []);
+  const own = {
+    // nft lists a single address without its length.
+    egress: elementsOf(disjoint(egress).map((subnet) => subnet.replace(`/${bits}`, ''))),
+    closed,
+    loops: elementsOf(loops.map((link) => `${link} . ${link}`)),
+    ports,
+    held,
+    knocks: held,
+    legacy: elementsOf(disjoint(legacy)),
+    [LEGACY_BACKENDS]: elementsOf(legacyBackends),
+  };
   return {
     fingerprint: hostTableOf(settings, family).fingerprint,
-    ...publishedElements(inputs, family, memory, {
-      ...sets,
-      egress: elementsOf(disjoint(egress)),
-      closed,
-      loops,
-      ports,
-    }),
+    sets: new Map(Object.entries({ ...sets, ...own })),
+    slots: new Map(),
   };
+}
+
+/** Returns the ports that lead into a network, each with its targets. A host-mode port takes precedence. */
+function portTargets(
+  network: Network,
+  { ingress, hostPorts }: HostInputs,
+  family: Family,
+): Map<string, string[]> {
+  const targets = new Map<string, string[]>();
+  if (ingress?.network.id === network.id) {
+    const taken = hostPortTargets(hostPorts, family);
+    for (const [key, backends] of publishedBackends(ingress, family)) {
+      if (!taken.has(key))
+        targets.set(
+          key,
+          backends.map(({ address }) => address),
+        );
+    }
+  }
+  for (const [key, target] of hostPortTargets(portsOn(hostPorts, network.id), family)) {
+    targets.set(key, [target]);
+  }
+  return targets;
+}
+
+export function portsOn(hostPorts: readonly HostPort[], networkId: string): HostPort[] {
+  return hostPorts.filter((port) => port.networkId === networkId);
+}
+
+/** Returns elements of the map `ports`: `tcp . 8080` -> `10.0.1.5 . 80`. */
+function hostPortTargets(hostPorts: readonly HostPort[], family: Family): Map<string, string> {
+  const ports = new Map<string, string>();
+  for (const port of hostPorts) {
+    const address = addressIn(family, port);
+    if (address === '') continue;
+    ports.set(`${port.protocol} . ${port.published}`, `${address} . ${port.target}`);
+  }
+  return ports;
 }
 
 type Elements = Pick<TableState, 'sets' | 'slots'>;
@@ -316,35 +385,45 @@ function vipElements(slice: NetworkSlice, family: Family, memory: Memory, sets: 
   return { sets: new Map(Object.entries({ ...sets, ...own })), slots };
 }
 
-function publishedElements(
-  inputs: HostInputs,
-  family: Family,
-  memory: Memory,
-  sets: Sets,
-): Elements {
-  const backends = readyByService(inputs.ingress?.endpoints ?? [], family);
-  const verdicts = new Map<string, string>();
-  const slots = new Map<string, readonly string[]>();
-  for (const vip of inputs.ingress?.vips ?? []) {
-    const ready = backends.get(vip.serviceId) ?? [];
-    if (ready.length === 0) continue;
-    const count = slotCountFor(ready.length);
+/** Returns the published ports that have ready tasks. The address of a backend includes the target port. */
+function publishedBackends(ingress: NetworkSlice, family: Family): Map<string, Backend[]> {
+  const ready = readyByService(ingress.endpoints, family);
+  const backends = new Map<string, Backend[]>();
+  for (const vip of ingress.vips) {
     for (const { key, targetPort } of publishedKeys(vip)) {
-      verdicts.set(key, `goto ${slotChain(count)}`);
-      const targets = ready.map(({ taskId, address }) => ({
-        taskId,
-        address: `${address} . ${targetPort}`,
-      }));
-      const memoKey = `${family.ip} ${key}`;
-      slots.set(`${slotMap(count)} ${key}`, remembered(memory, memoKey, key, targets));
+      const tasks = ready
+        .get(vip.serviceId)
+        ?.map(({ taskId, address }) => ({ taskId, address: `${address} . ${targetPort}` }));
+      if (tasks !== undefined) backends.set(key, tasks);
     }
   }
-  // Without IPv6 on the ingress network, its clients are nobody's to hold.
-  const isServed =
-    inputs.ingress !== undefined && familiesOf(inputs.ingress.network).includes(family);
-  const held = elementsOf(isServed ? heldPorts(inputs.ingress).keys() : []);
-  const own = { pub: verdicts, held, knocks: held };
-  return { sets: new Map(Object.entries({ ...sets, ...own })), slots };
+  return backends;
+}
+
+function publishedElements(ingress: NetworkSlice, family: Family, memory: Memory): Elements {
+  const pub = new Map<string, string>();
+  const slots = new Map<string, readonly string[]>();
+  for (const [key, backends] of publishedBackends(ingress, family)) {
+    const count = slotCountFor(backends.length);
+    pub.set(key, `goto ${slotChain(count, 'port')}`);
+    const assigned = remembered(memory, `${family.ip} ${key}`, key, backends);
+    slots.set(`${slotMap(count, 'port')} ${key}`, assigned);
+  }
+  const held = elementsOf(heldPorts(ingress).keys());
+  const targets = elementsOf(ingressTargets(ingress, family));
+  return { sets: new Map(Object.entries({ pub, held, targets })), slots };
+}
+
+/** Returns what tasks can reach on the ingress network: the target ports of each service, on its VIP and on its tasks. */
+function ingressTargets({ vips, endpoints }: NetworkSlice, family: Family): string[] {
+  const ports = new Map(vips.map(({ serviceId, ports }) => [serviceId, ports]));
+  return [...vips, ...endpoints].flatMap((item) => {
+    const address = addressIn(family, item);
+    if (address === '') return [];
+    return (ports.get(item.serviceId) ?? []).map(
+      ({ protocol, targetPort }) => `${address} . ${protocol || 'tcp'} . ${targetPort}`,
+    );
+  });
 }
 
 function remembered(

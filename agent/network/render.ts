@@ -20,7 +20,10 @@ export function tableTransactions(
     case 'none':
       return [];
     case 'replace':
-      return replacement(shape, desired, revision);
+      // Between the parts of a large table, services would have no backends.
+      return change.isInUse
+        ? [replacement(shape, desired, revision).join('\n')]
+        : replacement(shape, desired, revision);
     case 'update': {
       const lines = [
         ...elements('delete', shape, change.remove),

@@ -1,13 +1,15 @@
 import { type Family, IPV4 } from './family.ts';
 import { hash32 } from './hash.ts';
+import { legacyChains, legacySets } from './legacy-flows.ts';
 import {
   CONTAINER_LINK_PREFIX,
-  CONTAINER_NAMESERVER,
-  EGRESS_LINK_PREFIX,
   GATEWAY_LINK,
   HOST_LINK_PREFIX,
+  HOST_MARK,
   HOST_TABLE,
+  NETWORK_LINK_PREFIX,
   NETWORK_TABLE,
+  PROBE_PORT,
   VXLAN_LINK,
 } from './names.ts';
 import { policyChain, policySets } from './policies.ts';
@@ -40,17 +42,26 @@ const SEED = 'seed 0x5eed';
 const NUMBER = 'numgen inc mod 16';
 const DNAT_FLOWS = 'ct status dnat';
 
-/** Chain, and map, of a slot table: `s64` looks into `m64`. */
-export function slotChain(count: number): string {
-  return `s${count}`;
+/** Conntrack mark of a connection from a task to an outside address that lies in the ingress subnet. */
+const OUTBOUND_MARK = 2;
+const FROM_HOST = `iifname "${GATEWAY_LINK}"`;
+const TO_HOST = `oifname "${GATEWAY_LINK}"`;
+const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
+
+/** Slot tables exist for virtual addresses and, on the ingress network, for published ports. */
+export type SlotKind = 'vip' | 'port';
+
+/** Chain, and map, of a slot table: `s64` looks into `m64`, and `ps64` into `pm64`. */
+export function slotChain(count: number, kind: SlotKind = 'vip'): string {
+  return `${kind === 'port' ? 'p' : ''}s${count}`;
 }
-export function slotMap(count: number): string {
-  return `m${count}`;
+export function slotMap(count: number, kind: SlotKind = 'vip'): string {
+  return `${kind === 'port' ? 'p' : ''}m${count}`;
 }
 
 /**
- * The table of a network's namespace: VIPs to back-ends, hairpin, name server; on the ingress network also the
- * marks that send an answer back through the host which the client had asked.
+ * Returns the table of a network's namespace. It translates VIPs and published ports to backends, and outbound traffic to the
+ * network's NAT address. Replies are routed by mark, because a client's address may lie in the network's own subnet.
  *
  * The slot is a hash of the flow and not a random number: a flow whose conntrack entry was lost then mostly
  * finds its back-end again.
@@ -58,17 +69,18 @@ export function slotMap(count: number): string {
 export function networkTable(kind: {
   internal: boolean;
   ingress: boolean;
-  dnsPort: number;
   /** Some service there takes connections of certain others only. */
   guarded?: boolean;
   family?: Family;
 }): TableShape {
-  const { family = IPV4, guarded = false } = kind;
-  const { ip, addressType, icmp } = family;
+  const { family = IPV4, guarded = false, ingress } = kind;
+  const { ip, addressType, icmp, protocol, hostInner } = family;
   // Two addresses of IPv6 and the map's key are more than nft 1.0.6 has registers for.
   const service = family.version === 4 ? 'ip daddr' : 'th dport';
   const hash = (count: number) =>
     `${ip} daddr . jhash ${ip} saddr . th sport . ${service} mod ${count} ${SEED}`;
+  const published = `${FROM_HOST} fib daddr type local`;
+  const markReplies = `ct direction reply ct mark != { 0, ${OUTBOUND_MARK} } meta mark set ct mark`;
   return shape(
     NETWORK_TABLE,
     [
@@ -79,7 +91,11 @@ export function networkTable(kind: {
       `set empty { type ${addressType}; }`,
       `set hairpin { type ${addressType} . ${addressType}; }`,
       `set subnets { type ${addressType}; flags interval; }`,
+      `set othersubnets { type ${addressType}; flags interval; }`,
       'map vtep { type ether_addr : mark; }',
+      `map outbound { type ifname : ${addressType}; }`,
+      portsMap(family),
+      ...(ingress ? ingressSets(family) : []),
       ...heldAddressesSets(family),
       ...countedSets(family),
       ...(guarded ? policySets(family) : []),
@@ -96,39 +112,43 @@ export function networkTable(kind: {
           `reject with ${icmp} type port-unreachable`,
         ],
       },
-      ...(kind.ingress ? [apartByHost(family)] : []),
+      ...(ingress ? ingressChains(family) : []),
       {
         // Before dstnat, which cannot reject, and after conntrack, so that draining flows live on.
         name: 'guard',
         hook: 'type filter hook prerouting priority -150',
         rules: [
-          ...(kind.ingress
-            ? [
-                // With each packet, not the first only: a client's next flow from the same port may come by another host.
-                `iifname "${VXLAN_LINK}" ct direction original ${ip} saddr != @subnets ct mark set ether saddr map @vtep`,
-                `iifname "${GATEWAY_LINK}" ct direction original ct mark != 0 ct mark set 0`,
-                `iifname "${CONTAINER_LINK_PREFIX}*" ct direction reply ct mark != 0 meta mark set ct mark`,
-              ]
-            : []),
           // Where no setting of the kernel does it: a container sends with its own address.
-          ...(family.version === 6
-            ? [`iifname "${CONTAINER_LINK_PREFIX}*" fib saddr . iif oif missing drop`]
-            : []),
+          ...(family.version === 6 ? [`${FROM_TASK} fib saddr . iif oif missing drop`] : []),
+          `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
+          markReplies,
+          ...(ingress ? ingressGuards(family, published) : []),
           ...refuseOrHold('refuse', family),
         ],
       },
+      // ICMP errors of this namespace, such as "fragmentation needed", follow the replies.
+      { name: 'errors', hook: 'type route hook output priority -150', rules: [markReplies] },
       {
         name: 'pre',
         hook: 'type nat hook prerouting priority -100',
-        rules: [...toNameServer(family, kind.dnsPort), `${ip} daddr vmap @svc`],
+        rules: [
+          `${published} dnat ${ip} to ${protocol} . th dport map @ports`,
+          ...(ingress ? [`${published} ${protocol} . th dport vmap @pub`] : []),
+          `ct mark != ${OUTBOUND_MARK} ${ip} daddr vmap @svc`,
+        ],
       },
       {
         name: 'post',
         hook: 'type nat hook postrouting priority 100',
-        // A task that reaches itself through a VIP sees the VIP as its client: its own address would be answered
-        // inside, and one out of the network's subnet by another interface.
         rules: [
+          'snat to oifname map @outbound',
           newConnection(family),
+          // A task drops packets from its own addresses, which an outside client may have too.
+          `ct mark != 0 ${ip} saddr . ${ip} daddr @hairpin snat to ${hostInner}`,
+          // A UDP server would send its reply into its other network.
+          `ct mark != 0 meta l4proto udp oifname "${CONTAINER_LINK_PREFIX}*" ${ip} saddr @othersubnets snat to ${hostInner}`,
+          // A task that reaches itself through a VIP sees the VIP as its client: its own address would be answered
+          // inside, and one out of the network's subnet by another interface.
           `${ip} saddr . ${ip} daddr @hairpin snat to ct original ${ip} daddr`,
         ],
       },
@@ -137,16 +157,74 @@ export function networkTable(kind: {
       {
         name: 'transit',
         hook: 'type filter hook forward priority 0',
-        rules: kind.internal
-          ? [
-              `oifname "${GATEWAY_LINK}" ct state new ${ip} daddr ${family.hostInner} ${DNAT_FLOWS} accept`,
-              `oifname "${GATEWAY_LINK}" ct state new drop`,
-            ]
-          : [],
+        rules: [
+          // Invalid packets are not translated, and would reach the host with a task's address.
+          `${TO_HOST} ct state invalid drop`,
+          ...(ingress ? [rejectWithoutTask(family)] : []),
+          ...(kind.internal ? [`${TO_HOST} ct state new drop`] : []),
+        ],
       },
     ],
     ip,
   );
+}
+
+function portsMap({ addressType }: Family): string {
+  return `map ports { type inet_proto . inet_service : ${addressType} . inet_service; }`;
+}
+
+function ingressSets({ ip, addressType, protocol }: Family): string[] {
+  return [
+    ...SLOT_COUNTS.map(
+      (n) =>
+        `map ${slotMap(n, 'port')} { typeof ${protocol} . th dport . ${NUMBER} : ${ip} daddr . th dport; }`,
+    ),
+    'map pub { type inet_proto . inet_service : verdict; }',
+    'set held { type inet_proto . inet_service; }',
+    `set targets { type ${addressType} . inet_proto . inet_service; }`,
+  ];
+}
+
+function ingressChains(family: Family): TableShape['chains'] {
+  const { ip, protocol } = family;
+  const hash = (count: number) =>
+    `${protocol} . th dport . jhash ${ip} saddr . th sport . th dport mod ${count} ${SEED}`;
+  return [
+    ...SLOT_COUNTS.map((n) => ({
+      name: slotChain(n, 'port'),
+      rules: [`dnat ${ip} to ${hash(n)} map @${slotMap(n, 'port')}`],
+    })),
+    apartByHost(),
+    {
+      // Nobody chooses to be on the ingress network, so its subnet must not hide the site's servers from a task.
+      name: 'outside',
+      rules: [
+        `${ip} daddr . ${protocol} . th dport @targets return`,
+        `tcp dport ${PROBE_PORT} return`,
+        `ct mark set ${OUTBOUND_MARK}`,
+      ],
+    },
+  ];
+}
+
+function ingressGuards({ ip, protocol }: Family, published: string): string[] {
+  return [
+    // With each packet, not the first only: a client's next flow from the same port may come by another host.
+    `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
+    `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
+    `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
+    // The host holds the clients of this port, but its table is updated after this one.
+    `ct state new ${protocol} . th dport @held ${published} drop`,
+  ];
+}
+
+/**
+ * Replaces the `unreachable` route that other networks have for their subnet. With that route, the kernel could not send
+ * ICMP errors to clients whose address lies in the subnet.
+ */
+function rejectWithoutTask({ ip, icmp, version }: Family): string {
+  const type = version === 4 ? 'host-unreachable' : 'addr-unreachable';
+  return `${TO_HOST} ${ip} daddr @subnets meta mark != ${HOST_MARK} reject with ${icmp} type ${type}`;
 }
 
 /**
@@ -155,70 +233,53 @@ export function networkTable(kind: {
  * one flow, whose answers would all go by the host that was asked last. So each host's flows are tracked apart, in
  * their first direction only: in the other they meet, and the second gets another port towards the task.
  */
-function apartByHost({ ip }: Family): TableShape['chains'][number] {
+function apartByHost(): TableShape['chains'][number] {
   return {
     name: 'apart',
     hook: 'type filter hook prerouting priority -300', // before conntrack
     rules: [
-      `iifname "${VXLAN_LINK}" ${ip} saddr != @subnets ct original zone set jhash ether saddr mod 65535 ${SEED} offset 1`,
+      `iifname "${VXLAN_LINK}" ct original zone set jhash ether saddr mod 65535 ${SEED} offset 1`,
     ],
   };
 }
 
-/** Containers ask by IPv4, for names of both. */
-function toNameServer({ version }: Family, port: number, iifname = ''): string[] {
-  if (version === 6) return [];
-  return [
-    `${iifname}ip daddr ${CONTAINER_NAMESERVER} meta l4proto { tcp, udp } th dport 53 dnat to ${IPV4.hostInner}:${port}`,
-  ];
-}
-
 /**
- * The table of the host's own namespace: published ports, egress, and guards. Nothing but published ports
- * and answers enters a network; internal networks never leave the host; VXLAN packets are taken from the
- * cluster's hosts only.
+ * Returns the table of the host's own namespace. It forwards published ports to the NAT address of a network, or to a task without
+ * networks, and masquerades egress. Only published ports and replies enter a network. Internal networks never leave the host.
+ * VXLAN packets are accepted only from the cluster's hosts.
  */
-export function hostTable(kind: {
-  dataPathPort: number;
-  dnsPort: number;
-  family?: Family;
-}): TableShape {
+export function hostTable(kind: { dataPathPort: number; family?: Family }): TableShape {
   const { family = IPV4 } = kind;
   const { ip, addressType, protocol, hostInner, loopback } = family;
   // The hosts talk to each other by IPv4.
   const isUnderlay = family.version === 4;
-  const hash = (count: number) =>
-    `${protocol} . th dport . jhash ${ip} saddr . th sport . th dport mod ${count} ${SEED}`;
   const ours = `"${HOST_LINK_PREFIX}*"`;
   const toInner = `snat to ${hostInner}`;
   return shape(
     HOST_TABLE,
     [
-      ...SLOT_COUNTS.map(
-        (n) =>
-          `map ${slotMap(n)} { typeof ${protocol} . th dport . ${NUMBER} : ${ip} daddr . th dport; }`,
-      ),
-      'map pub { type inet_proto . inet_service : verdict; }',
-      `map ports { type inet_proto . inet_service : ${addressType} . inet_service; }`,
+      portsMap(family),
       ...(isUnderlay ? ['set nodes { type ipv4_addr; }'] : []),
       `set egress { type ${addressType}; flags interval; }`,
       'set loops { type ifname . ifname; }',
       'set closed { type ifname; }',
       ...HELD_PORTS_SETS,
       ...countedSets(family),
+      ...legacySets(family),
     ],
     [
-      ...SLOT_COUNTS.map((n) => ({
-        name: slotChain(n),
-        rules: [`dnat ${ip} to ${hash(n)} map @${slotMap(n)}`],
-      })),
+      ...legacyChains(family),
       // Tunnelled packets are tracked inside: outside, every flow would cost one entry on each side.
       ...(isUnderlay
         ? [
             {
               name: 'rawin',
               hook: 'type filter hook prerouting priority -300',
-              rules: [`udp dport ${kind.dataPathPort} notrack`],
+              rules: [
+                // These links have route_localnet, which turns off the kernel's own check.
+                `iifname ${ours} ip saddr ${loopback} drop`,
+                `udp dport ${kind.dataPathPort} notrack`,
+              ],
             },
           ]
         : []),
@@ -232,19 +293,13 @@ export function hostTable(kind: {
       },
       holdPorts(family),
       countChain(family),
-      {
-        name: 'published',
-        rules: [
-          `dnat ${ip} to ${protocol} . th dport map @ports`,
-          `${protocol} . th dport vmap @pub`,
-        ],
-      },
+      { name: 'published', rules: [`dnat ${ip} to ${protocol} . th dport map @ports`] },
       {
         name: 'pre',
         hook: 'type nat hook prerouting priority -100',
         rules: [
-          ...toNameServer(family, kind.dnsPort, `iifname "${EGRESS_LINK_PREFIX}*" `),
-          `${family.toThisHost} jump published`,
+          // Only the host itself can use published ports on a loopback address.
+          `${ip} daddr != ${loopback} ${family.toThisHost} jump published`,
         ],
       },
       {
@@ -259,11 +314,13 @@ export function hostTable(kind: {
           newConnection(family),
           // Where the answer would not come by this host, or could not be told from the host's own.
           `oifname ${ours} ${ip} saddr ${loopback} ${toInner}`,
+          // A NAT address means nothing on the host of the backend.
+          `iifname "${NETWORK_LINK_PREFIX}*" oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
           `iifname . oifname @loops ${DNAT_FLOWS} ${toInner}`,
           `oifname @closed ${DNAT_FLOWS} ${toInner}`,
           // A UDP server that shares another network with the client would answer by that one.
           `${protocol} udp iifname ${ours} oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
-          `oifname != ${ours} ${ip} saddr @egress masquerade`,
+          `iifname ${ours} oifname != ${ours} ${ip} saddr @egress masquerade`,
         ],
       },
       {
@@ -271,6 +328,7 @@ export function hostTable(kind: {
         hook: 'type filter hook forward priority 0',
         rules: [
           `iifname ${ours} ct state invalid drop`,
+          `oifname ${ours} ct state invalid,untracked drop`,
           `oifname ${ours} ct state new ct status ! dnat drop`,
           `iifname ${ours} oifname != ${ours} ${ip} saddr != @egress drop`,
         ],

@@ -35,8 +35,10 @@ export type Entry = {
 export type Surroundings = Readonly<{
   slices: readonly NetworkSlice[];
   mtu: number;
-  /** Read from the kernel: which addresses and ports a former run of this process gave to whom. */
+  /** Read from the kernel: which addresses a former run of this process gave to whom. */
   host: NamespaceState | undefined;
+  /** Returns the entries of the map `ports` in all namespaces. */
+  boundPorts: () => Iterable<readonly [string, string]>;
 }>;
 
 export type TaskTableDeps = Readonly<{
@@ -124,7 +126,8 @@ export class TaskTable {
       const { taskId, serviceId } = task;
       const counted = this.counted.has(taskId);
       const { address, address6, peer } = link;
-      links.push({ taskId, serviceId, address, address6, link: peer, counted });
+      const others = plan?.interfaces.filter((other) => other !== link) ?? [];
+      links.push({ taskId, serviceId, address, address6, link: peer, counted, others });
     }
     return links;
   }
@@ -150,9 +153,15 @@ export class TaskTable {
     const ports: HostPort[] = [];
     for (const { plan, hostPorts } of this.#entries.values()) {
       if (plan === undefined || plan.interfaces.length === 0) continue;
-      const addresses = portAddresses(plan);
-      for (const { protocol, publishedPort: published, targetPort: target } of hostPorts ?? []) {
-        ports.push({ protocol, published, ...addresses, target });
+      const wanted = portAddresses(plan);
+      // The addresses of the two families can be on different networks.
+      for (const { networkId, ...link } of plan.interfaces) {
+        const address = link.address === wanted.address ? link.address : '';
+        const address6 = link.address6 === wanted.address6 ? link.address6 : undefined;
+        if (address === '' && address6 === undefined) continue;
+        for (const { protocol, publishedPort: published, targetPort: target } of hostPorts ?? []) {
+          ports.push({ networkId, protocol, published, address, address6, target });
+        }
       }
     }
     return ports;
@@ -204,7 +213,7 @@ export class TaskTable {
       for (const port of entry.task.hostPorts) {
         const protocol = port.protocol || 'tcp';
         const target = `${address} . ${port.targetPort}`;
-        const known = boundPort(around.host, protocol, target, spoken);
+        const known = boundPort(around.boundPorts(), protocol, target, spoken);
         const wanted = port.publishedPort || known || 0;
         const taken = `port ${wanted}/${protocol} is already in use on this host`;
         if (wanted !== 0 && this.#isPublished(protocol, wanted, entry, around.slices)) {
@@ -258,13 +267,13 @@ export async function release(entry: Entry): Promise<void> {
 
 /** A published port that the kernel already leads to this target, other than those spoken for. */
 function boundPort(
-  host: NamespaceState | undefined,
+  bound: Iterable<readonly [string, string]>,
   protocol: string,
   target: string,
   spoken: ReadonlySet<number>,
 ): number | undefined {
   const prefix = `${protocol} . `;
-  for (const [key, value] of host?.table?.sets.get('ports') ?? []) {
+  for (const [key, value] of bound) {
     if (value !== target || !key.startsWith(prefix)) continue;
     const port = Number(key.slice(prefix.length));
     if (!spoken.has(port)) return port;

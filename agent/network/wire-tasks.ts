@@ -101,6 +101,7 @@ export class TaskWirer {
         slices: this.#namespaces.slices(),
         mtu: settings.mtu,
         host: this.#namespaces.hostState,
+        boundPorts: () => this.#namespaces.boundPorts(),
       });
       return entry.plan;
     } catch (error) {

@@ -13,7 +13,6 @@ export class FakeBridgeKernel implements BridgeKernel {
     vlans: new Map(),
     devices: new Set(['eth0']),
     subnets: [],
-    clusterSubnets: [],
     table: undefined,
   };
   readonly commands: string[] = [];

@@ -3,6 +3,7 @@ import { run } from '../../network/io/run.ts';
 import {
   CONTAINER_LINK_PREFIX,
   NETWORK_NAMESPACE_PREFIX,
+  PROBE_PORT,
   TASK_NAMESPACE_PREFIX,
   VXLAN_LINK,
 } from '../../network/names.ts';
@@ -37,7 +38,7 @@ export async function overlayPaths(): Promise<OverlayPath[]> {
   }
   return Promise.all(
     [...paths].map(async ([host, { from, to }]) => {
-      const url = `http://${to}:1/`;
+      const url = `http://${to}:${PROBE_PORT}/`;
       const curl = ['curl', '-s', '--connect-timeout', String(CONNECT_SECONDS), url];
       const { status } = await run('ip', ['netns', 'exec', from, ...curl]);
       return { host, isOpen: status !== TIMED_OUT };

@@ -183,7 +183,7 @@ export type DefinitionContext = Readonly<{
   pools: readonly PoolRange[];
   /** Subnets that something else on the host uses: none of them is chosen, but one may be asked for. */
   used: readonly string[];
-  /** Of the cluster's networks on this host: none of them can be had. */
+  /** Subnets that a network cannot have, even on request. */
   reserved: readonly string[];
 }>;
 

@@ -51,8 +51,6 @@ export type HostState = Readonly<{
   devices: ReadonlySet<string>;
   /** Destinations of the host's routes, ours left out. */
   subnets: readonly string[];
-  /** Those of them that lead to networks of the cluster. */
-  clusterSubnets: readonly string[];
   table: TableState | undefined;
 }>;
 

@@ -91,7 +91,7 @@ export class NetworkTable {
         networks: this.#networks,
         pools: this.#settings.pools,
         used: [...context.state.subnets, EGRESS_POOL],
-        reserved: [...context.state.clusterSubnets, EGRESS_POOL],
+        reserved: [EGRESS_POOL],
       },
     );
     await this.#replace([...this.#networks, network]);

@@ -1,4 +1,3 @@
-import { NETWORK_LINK_PREFIX } from '../names.ts';
 import { parseTable } from '../parse.ts';
 import { ruleCount } from '../tables.ts';
 import { type BridgeState, type HostState, type LinkState, parseAlias } from './links.ts';
@@ -69,7 +68,6 @@ export function parseHostState(dump: HostDump): HostState {
     vlans,
     devices: new Set(list<Link>(dump.links).map(({ ifname }) => ifname)),
     subnets: subnetsBy((device) => !own.has(device)),
-    clusterSubnets: subnetsBy((device) => device.startsWith(NETWORK_LINK_PREFIX)),
     table: parseTable(dump.table, ruleCount(BRIDGE_SHAPE)),
   };
 }

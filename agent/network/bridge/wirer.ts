@@ -1,6 +1,5 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { cidrsOverlap, formatCidr, parseCidr } from '../../../shared/model/cidr.ts';
 import { diffTable } from '../diff.ts';
 import { tableTransactions } from '../render.ts';
 import type { TableState } from '../state.ts';
@@ -172,13 +171,7 @@ export class BridgeWirer {
   ): Promise<void> {
     this.#table = state.table;
     this.#prepared = false; // settings of the host may have been loaded anew
-    const clashes = clashesOf(networks, state.clusterSubnets);
     for (const network of networks) {
-      if (clashes.has(network) && state.bridges.has(bridgePlan(network).name)) {
-        // As it is: two would take the way from each other in turns.
-        this.#bridged.set(network.id, network);
-        continue;
-      }
       await this.#mendBridge(network, state).catch((error) => {
         // The others shall not suffer; a container that needs this one tries again, and is told.
         const reason = messageOf(error);
@@ -187,7 +180,6 @@ export class BridgeWirer {
       });
     }
     if (networks.length > 0) await this.passForeign();
-    this.#warn([...this.#warnings, ...clashes.values()]);
     const namespaces = new Set(await this.#kernel.namespaces());
     await this.#mendLinks(state, containers, namespaces);
     const known = new Set(networks.map(({ id }) => id));
@@ -268,21 +260,4 @@ export class BridgeWirer {
 function commandsOf(container: Attached): string[] {
   const isShared = container.attachment.sharedNamespace !== undefined;
   return containerCommands(interfacesOf(container), isShared);
-}
-
-/** Bridges whose subnet a network of the cluster has since, with what to do about it. */
-function clashesOf(
-  networks: readonly HostNetwork[],
-  clusterSubnets: readonly string[],
-): ReadonlyMap<HostNetwork, string> {
-  const others = clusterSubnets.flatMap((subnet) => parseCidr(subnet) ?? []);
-  return new Map(
-    networks.flatMap((network) => {
-      const own = network.pools.flatMap(({ subnet }) => parseCidr(subnet) ?? []);
-      const other = others.find((each) => own.some((cidr) => cidrsOverlap(cidr, each)));
-      if (other === undefined) return [];
-      const warning = `network ${network.name} of this host and one of the cluster share ${formatCidr(other)}: make one of them anew with another subnet`;
-      return [[network, warning] as const];
-    }),
-  );
 }

@@ -2,18 +2,23 @@
 // running `nft` would add a process to every container start. Netlink headers use the host's byte order, which is little-endian on
 // all supported architectures. The numbers are from <linux/netlink.h>, <linux/rtnetlink.h> and <linux/netfilter/nf_tables.h>.
 import { CONTAINER_NAMESERVER } from '../names.ts';
+import {
+  attribute,
+  type Bytes,
+  bigEndian,
+  integer,
+  littleEndian,
+  message,
+  NLA_NESTED,
+} from '../netlink.ts';
 
 export type ListenerPorts = Readonly<{ udp: number; tcp: number }>;
-type Bytes = readonly number[];
 
 const TABLE = 'shoal_dns';
 const DNS_PORT = 53;
 const ADDRESS: Bytes = CONTAINER_NAMESERVER.split('.').map(Number);
 
-const FLAG = { request: 0x1, replace: 0x100, create: 0x400, append: 0x800 };
-const NLMSG_ERROR = 2;
-const NLA_NESTED = 0x8000;
-const HEADER_BYTES = 16;
+const FLAG = { replace: 0x100, create: 0x400, append: 0x800 };
 const AF_INET = 2;
 const NFTABLES = 10;
 const BATCH = { begin: 16, end: 17 };
@@ -86,13 +91,6 @@ export function legacyRouteReplacement(): Uint8Array {
   );
 }
 
-/** Returns the negative errno in a reply from the kernel, or 0 if the reply is not an error. */
-export function errnoOf(reply: Uint8Array): number {
-  if (reply.length < HEADER_BYTES + 4) return 0;
-  const view = new DataView(reply.buffer, reply.byteOffset, reply.byteLength);
-  return view.getUint16(4, true) === NLMSG_ERROR ? view.getInt32(HEADER_BYTES, true) : 0;
-}
-
 function rewriteRule(
   { name, addressOffset, portOffset }: typeof QUERIES,
   { number, checksumOffset }: (typeof PROTOCOLS)[number],
@@ -139,36 +137,10 @@ function nftMessage(command: number, flags: number, attributes: readonly Bytes[]
   return message((NFTABLES << 8) | command, flags, [AF_INET, 0, 0, 0].concat(...attributes));
 }
 
-function message(type: number, flags: number, body: Bytes): Bytes {
-  return littleEndian(HEADER_BYTES + body.length, 4).concat(
-    littleEndian(type, 2),
-    littleEndian(FLAG.request | flags, 2),
-    new Array(8).fill(0), // sequence number and port id
-    body,
-  );
-}
-
-function attribute(type: number, value: Bytes): Bytes {
-  const padding = new Array(-value.length & 3).fill(0);
-  return littleEndian(4 + value.length, 2).concat(littleEndian(type, 2), value, padding);
-}
-
 function nested(type: number, attributes: readonly Bytes[]): Bytes {
   return attribute(NLA_NESTED | type, attributes.flat());
 }
 
-function integer(type: number, value: number): Bytes {
-  return attribute(type, bigEndian(value, 4));
-}
-
 function cString(text: string): Bytes {
   return [...new TextEncoder().encode(text), 0];
-}
-
-function littleEndian(value: number, length: number): number[] {
-  return Array.from({ length }, (_, index) => (value >>> (8 * index)) & 0xff);
-}
-
-function bigEndian(value: number, length: number): Bytes {
-  return littleEndian(value, length).reverse();
 }

@@ -5,12 +5,12 @@ import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import {
-  errnoOf,
   type ListenerPorts,
   legacyRouteReplacement,
   redirectTransaction,
   tableRequest,
 } from '../dns/redirect.ts';
+import { errnoOf } from '../netlink.ts';
 import { onNftablesChange, openSockets, systemError } from './namespace-sockets.ts';
 
 /** Minimum time between two checks. It bounds the work for a container that changes its firewall constantly. */

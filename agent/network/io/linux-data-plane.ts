@@ -11,9 +11,6 @@ import { LinuxKernel } from './linux-kernel.ts';
 import { hasIpv6 } from './network-features.ts';
 import { WireGuard } from './wireguard.ts';
 
-/** On HOST_INNER_ADDRESS. Not 53: a name server of the host may have that port on all addresses. */
-const DNS_PORT = 5399;
-
 export type LinuxDataPlaneOptions = DnsResolversOptions &
   Readonly<{
     nodeId: string;
@@ -54,7 +51,6 @@ export class LinuxDataPlane extends NetworkController {
       ports,
       clock,
       log,
-      dnsPort: DNS_PORT,
       egressPool: options.egressPool ?? EGRESS_POOL,
       hostNamespace: String(process.pid),
       netnsDir: '/run/netns',

@@ -1,6 +1,6 @@
 import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
 import type { Clock } from '../../../shared/clock.ts';
-import { ShoalError } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Changes, CutFlow } from '../diff.ts';
 import { IPV4, IPV6 } from '../family.ts';
@@ -12,6 +12,7 @@ import {
   type Kernel,
   type Namespace,
 } from '../kernel.ts';
+import { LEGACY_RULE, LEGACY_TABLE } from '../legacy-flows.ts';
 import {
   GATEWAY_LINK,
   HOST_LINK_PREFIX,
@@ -25,6 +26,7 @@ import { ruleCount, type TableShape } from '../tables.ts';
 import { passForeignFilters, removeFromForeignFilters } from './foreign-filters.ts';
 import type { HostForwarding } from './forwarding.ts';
 import { removeOldHistory } from './old-history.ts';
+import { pinFlows } from './pin-flows.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
 
@@ -105,6 +107,8 @@ export class LinuxKernel implements Kernel {
       for (const link of links) {
         // Published ports on 127.0.0.1: see the rules that go with it in tables.ts.
         await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
+        // The reverse path of a legacy connection depends on its mark.
+        await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
         if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
       }
       if (ipv6 && (await this.#forwarding.enableIpv6())) await this.passForeign();
@@ -212,7 +216,19 @@ export class LinuxKernel implements Kernel {
     check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
     for (const transaction of transactions) await nft.apply(transaction);
     await this.#cut(namespace, changes.cut);
+    await this.#pin(changes.pinned ?? []);
     await this.#runIp(namespace, changes.after, GONE);
+  }
+
+  /** A failure interrupts old connections, but must not prevent the conversion. */
+  async #pin(subnets: readonly string[]): Promise<void> {
+    if (subnets.length === 0) return;
+    this.#log.info('removing overlay subnets from the routing table of the host', {
+      subnets: subnets.join(' '),
+    });
+    await pinFlows(subnets).catch((error: unknown) => {
+      this.#log.warn('cannot keep the open connections of tasks', { error: messageOf(error) });
+    });
   }
 
   /** Lines that name IPv6 as `ip` wants it have a process of their own. */
@@ -245,6 +261,9 @@ export class LinuxKernel implements Kernel {
       ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
     check(lines, await ip.run(lines), GONE);
+    // Most hosts have neither, so the exit status is of no interest.
+    const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
+    for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
     await removeFromForeignFilters(OVERLAY_LINKS);
   }
 
@@ -348,6 +367,8 @@ cd /proc/sys/net
 echo 1 > ipv4/ip_forward
 echo 0 > ipv4/conf/all/rp_filter
 echo 1 > ipv4/conf/default/rp_filter
+echo 0 > ipv4/conf/all/src_valid_mark
+echo 0 > ipv4/conf/default/src_valid_mark
 echo 0 > ipv4/conf/all/send_redirects
 echo 0 > ipv4/conf/default/send_redirects
 for link in ${VXLAN_LINK} ${GATEWAY_LINK}; do

@@ -13,6 +13,7 @@ import {
   unmetPeers,
   wireguardConfig,
 } from '../encryption.ts';
+import { MIN_IPV6_MTU } from '../facts.ts';
 import { ENCRYPTED_NAMESPACE } from '../names.ts';
 import { isNamespace } from './linux-kernel.ts';
 import { run, TOOL_ENV } from './run.ts';
@@ -123,7 +124,8 @@ export class WireGuard implements EncryptedWay {
     // Its socket stays in the host's namespace, where it was made.
     const lines = [
       'link set lo up',
-      `link set ${DEVICE} mtu ${mtu} addrgenmode none`,
+      // A link without IPv6 rejects `addrgenmode`.
+      `link set ${DEVICE} mtu ${mtu}${mtu < MIN_IPV6_MTU ? '' : ' addrgenmode none'}`,
       `addr replace ${address}/32 dev ${DEVICE}`,
       `link set ${DEVICE} up`,
       `route replace default dev ${DEVICE}`,

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import type { Wiring } from '../../../agent/network/types.ts';
-import { ask, names, resolve, serve, sources } from './support/clients.ts';
+import { ask, names, resolve, serve, sources, transfer } from './support/clients.ts';
 import { CallError, sh, UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
@@ -281,7 +281,7 @@ test.serial(
       'via',
       `${UNDERLAY}.1`,
     );
-    t.deepEqual(await ask(underlay.client, 'tcp', '10.80.1.11', 8000, 1, SILENCE_MS), ['TIMEOUT']);
+    t.deepEqual(await ask(underlay.client, 'tcp', '10.80.1.11', 8000), ['ENETUNREACH']);
   },
 );
 
@@ -505,23 +505,9 @@ test.serial(
 
 test.serial('megabytes pass whole, to another host and by a published port', async (t) => {
   // Through VXLAN with its smaller packets: what is lost or mangled on the way shows here.
-  const code = `const [host, port] = process.argv.slice(1);
-    const socket = require('net').connect({ host, port: Number(port) });
-    const size = 4 << 20;
-    const sent = require('crypto').randomBytes(size);
-    const parts = [];
-    let length = -1;
-    socket.on('data', (chunk) => {
-      if (length < 0) { length = 0; chunk = chunk.subarray(chunk.indexOf(10) + 1); socket.write(sent); }
-      parts.push(chunk); length += chunk.length;
-      if (length >= size) { console.log(Buffer.concat(parts).equals(sent)); process.exit(); }
-    });
-    setTimeout(() => { console.log('only ' + length); process.exit(); }, 20000);`;
-  const transfer = async (netns: string, address: string, port: number) =>
-    (await sh('nsenter', `--net=${netns}`, NODE, '-e', code, address, String(port))).trim();
-  t.is(await transfer(container('web1').netns, '10.80.1.12', 8000), 'true');
+  t.true(await transfer(container('web1').netns, '10.80.1.12', 8000));
   for (let i = 0; i < 3; i++) {
-    t.is(await transfer(underlay.client, `${UNDERLAY}.1`, 8080), 'true');
+    t.true(await transfer(underlay.client, `${UNDERLAY}.1`, 8080));
   }
 });
 

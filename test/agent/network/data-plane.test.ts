@@ -73,7 +73,6 @@ async function make(
     ports,
     clock,
     log: silentLog,
-    dnsPort: 5399,
     egressPool: '172.26.0.0/29',
     hostNamespace: '1',
     netnsDir: '/run/netns',
@@ -141,7 +140,7 @@ test('a host that cannot encrypt serves its other networks, and says why', async
   world.plane.setView(view(both));
   const wiring = await attached(world, task('web1', '10.0.1.11'));
   t.is(wiring.interfaces[0]?.address, '10.0.1.11/24');
-  t.true(world.kernel.space(undefined).routes.has('main 10.0.1.0/24'));
+  t.true(world.kernel.space(undefined).routes.has('main 169.254.112.1'));
   t.false(world.kernel.space('sw-n-secret00').links.has('vx'), 'nothing leaves in clear');
   t.deepEqual([...new Set(faults)], ['nothing was to be encrypted']);
 });
@@ -243,7 +242,8 @@ test('detach() takes all away, and is no error when it is gone already', async (
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11', [8080]));
   t.true(world.ports.taken.has('tcp/8080'));
-  t.is(world.kernel.space(undefined).sets?.get('ports')?.get('tcp . 8080'), '10.0.1.11 . 80');
+  t.is(world.kernel.space(undefined).sets?.get('ports')?.get('tcp . 8080'), '169.254.112.1 . 8080');
+  t.is(world.kernel.space(NS).sets?.get('ports')?.get('tcp . 8080'), '10.0.1.11 . 80');
   const gone = world.plane.detach('web1');
   await world.run();
   await gone;

@@ -15,12 +15,12 @@ const SETTINGS = {
   nodeId: 'node1',
   hostAddress: '192.0.2.1',
   dataPathPort: 4789,
-  dnsPort: 5399,
   mtu: 1450,
 };
 const INGRESS = 'netingress';
+const NAT_INDEXES = new Map([[INGRESS, 0]]);
 const HOST_SHAPE = hostTable(SETTINGS);
-const INGRESS_KIND = { internal: false, ingress: true, dnsPort: 5399 };
+const INGRESS_KIND = { internal: false, ingress: true };
 const INGRESS_SHAPE = networkTable(INGRESS_KIND);
 type Shapes = readonly [TableShape, TableShape];
 
@@ -89,8 +89,16 @@ const worlds = fc
         link: `c${id}`,
         counted: (i + wired) % 2 === 0,
       }));
+    const hostPorts = locals.map(({ address, address6 }, i) => ({
+      networkId: INGRESS,
+      protocol: 'tcp',
+      published: 9000 + i,
+      address,
+      address6,
+      target: 80,
+    }));
     return {
-      network: planNetwork(settings, { slice, hosts: view.hosts, locals }),
+      network: planNetwork(settings, { slice, hosts: view.hosts, locals, hostPorts, natIndex: 0 }),
       host: planHost(settings, {
         networks: [slice.network],
         hosts: view.hosts,
@@ -101,13 +109,9 @@ const worlds = fc
           counted,
         })),
         egressPool: '172.26.0.0/16',
-        hostPorts: locals.map(({ address, address6 }, i) => ({
-          protocol: 'tcp',
-          published: 9000 + i,
-          address,
-          address6,
-          target: 80,
-        })),
+        hostPorts,
+        natIndexes: NAT_INDEXES,
+        legacy: new Set(wired % 3 === 0 ? [INGRESS] : []),
       }),
     };
   });
@@ -227,8 +231,19 @@ const plans = (plain: PlainView) => {
   if (slice === undefined) throw new Error('no slice');
   const common = { hosts: view.hosts, egressLinks: [], egressPool: '172.26.0.0/16', hostPorts: [] };
   return {
-    network: planNetwork(SETTINGS, { slice, hosts: view.hosts, locals: [] }),
-    host: planHost(SETTINGS, { ...common, networks: [slice.network], ingress: slice }),
+    network: planNetwork(SETTINGS, {
+      slice,
+      hosts: view.hosts,
+      locals: [],
+      hostPorts: [],
+      natIndex: 0,
+    }),
+    host: planHost(SETTINGS, {
+      ...common,
+      networks: [slice.network],
+      ingress: slice,
+      natIndexes: NAT_INDEXES,
+    }),
   };
 };
 
@@ -239,10 +254,9 @@ test('diff() cuts the UDP flows of a back-end that left, on the VIP and on the p
   const after = plans(less);
   t.deepEqual(diff(before.network, after.network, 'vx').cut, [
     { key: '10.80.1.1', backend: '10.80.2.1' },
-  ]);
-  t.deepEqual(diff(before.host, after.host, 'vx').cut, [
     { key: 'udp . 53', backend: '10.80.2.1 . 5353' },
   ]);
+  t.deepEqual(diff(before.host, after.host, 'vx').cut, []);
 });
 
 test('diff() cuts what the host itself had answered when a UDP port gets its first back-end', (t) => {
@@ -251,7 +265,9 @@ test('diff() cuts what the host itself had answered when a UDP port gets its fir
   t.deepEqual(diff(plans(none).host, plans(base()).host, 'vx').cut, [
     { key: 'udp . 53', backend: '' },
   ]);
-  t.deepEqual(diff(plans(none).network, plans(base()).network, 'vx').cut, []);
+  t.deepEqual(diff(plans(none).network, plans(base()).network, 'vx').cut, [
+    { key: 'udp . 53', backend: '' },
+  ]);
 });
 
 test('diff() cuts the UDP flows of a host-mode port that is added, moved or removed', (t) => {
@@ -303,6 +319,6 @@ test('diff() makes a VXLAN device anew when the underlay address changed, and wh
 test('diff() replaces the whole table when its chains are not ours', (t) => {
   const { network } = plans(base());
   const table = network.table === undefined ? undefined : { ...network.table, fingerprint: 1 };
-  t.deepEqual(diff({ ...network, table }, network, 'vx').table, { kind: 'replace' });
+  t.deepEqual(diff({ ...network, table }, network, 'vx').table, { kind: 'replace', isInUse: true });
   t.deepEqual(diff({ ...network, table: undefined }, network, 'vx').table, { kind: 'replace' });
 });

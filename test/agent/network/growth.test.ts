@@ -25,7 +25,6 @@ test('a data plane does not grow from day to day', async (t) => {
     ports: { hold: async (_protocol, port) => ({ port, release: async () => undefined }) },
     clock,
     log: silentLog,
-    dnsPort: 5399,
     egressPool: '172.26.0.0/29',
     hostNamespace: '1',
     netnsDir: '/run/netns',

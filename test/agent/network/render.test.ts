@@ -4,7 +4,7 @@ import { makeGateway, makeVxlan, tableTransactions } from '../../../agent/networ
 import { hostTable, networkTable } from '../../../agent/network/tables.ts';
 import { ModelNamespace } from './support/model-kernel.ts';
 
-const shape = networkTable({ internal: false, ingress: false, dnsPort: 5399 });
+const shape = networkTable({ internal: false, ingress: false });
 const table = (services: number) => ({
   fingerprint: shape.fingerprint,
   sets: new Map([
@@ -50,8 +50,16 @@ test('a whole table is one transaction, so that its hooks are never away', (t) =
   t.is(model.state().table?.fingerprint, shape.fingerprint);
 });
 
+test('a very large table that is in use is replaced in one transaction', (t) => {
+  const texts = tableTransactions(shape, table(200), { kind: 'replace', isInUse: true }, 9);
+  t.is(texts.length, 1);
+  const model = new ModelNamespace();
+  model.nft(texts[0] ?? '');
+  t.deepEqual(model.state().table?.slots, table(200).slots);
+});
+
 test('a very large table is never without its policies, which would let everybody in', (t) => {
-  const guarded = networkTable({ internal: false, ingress: false, dnsPort: 5399, guarded: true });
+  const guarded = networkTable({ internal: false, ingress: false, guarded: true });
   const large = table(200);
   const sets = new Map([...large.sets, ['guarded', new Map([['10.1.0.1', '7']])]]);
   const [first = ''] = tableTransactions(guarded, { ...large, sets }, { kind: 'replace' }, 9);
@@ -74,11 +82,10 @@ test('a very large table comes in parts: slots, then what leads to them, then th
 test('tables of another kind have another fingerprint', (t) => {
   const all = [
     shape,
-    networkTable({ internal: true, ingress: false, dnsPort: 5399 }),
-    networkTable({ internal: false, ingress: true, dnsPort: 5399 }),
-    networkTable({ internal: false, ingress: false, dnsPort: 53 }),
-    hostTable({ dataPathPort: 4789, dnsPort: 5399 }),
-    hostTable({ dataPathPort: 4790, dnsPort: 5399 }),
+    networkTable({ internal: true, ingress: false }),
+    networkTable({ internal: false, ingress: true }),
+    hostTable({ dataPathPort: 4789 }),
+    hostTable({ dataPathPort: 4790 }),
   ];
   t.is(new Set(all.map(({ fingerprint }) => fingerprint)).size, all.length);
 });

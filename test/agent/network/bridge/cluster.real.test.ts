@@ -80,12 +80,12 @@ test('a host’s own containers and those of the cluster reach each other by pub
 
   await host.call('networks.adopt', []);
   t.regex(await host.run('nft', 'list', 'set', 'inet', 'shoal_bridge', 'subnets'), /10\.80\.0\.0/);
-  t.deepEqual(await host.call('networks.warnings'), [
-    'network early of this host and one of the cluster share 10.80.0.0/24: make one of them anew with another subnet',
-  ]);
-  await t.throwsAsync(host.call('networks.create', { ...spec, name: 'late' }), {
-    message: /overlaps/,
-  });
+  // The bridge `early` overlaps the ingress subnet. Neither affects the other.
+  t.deepEqual(await host.call('networks.warnings'), []);
+  const early = await host.attachHere({ name: 'early', endpoints: [{ network: 'early' }] });
+  await serve(early.netns, 'early');
+  t.deepEqual(await ask(`/run/netns/${host.netns}`, '10.80.0.2', 8000), ['early 10.80.0.1']);
+  t.regex(String(await ask(early.netns, HOST, 8080)), /^task\d /);
 
   await host.call('removeAll');
   t.deepEqual(

@@ -11,7 +11,6 @@ const EMPTY: HostState = {
   vlans: new Map(),
   devices: new Set(),
   subnets: [],
-  clusterSubnets: [],
   table: undefined,
 };
 const bridged = (address: string, more: Partial<HostState> = {}): HostState => ({

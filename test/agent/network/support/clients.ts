@@ -40,3 +40,26 @@ export async function serve(
   const child = underlay.start(netns, NODE, support('echo.mjs'), name, String(port), address);
   await new Promise((ready) => child.stdout?.once('data', ready));
 }
+
+/** Reports whether `bytes` of data come back unchanged from an `echo.mjs`. */
+export async function transfer(
+  netns: string,
+  address: string,
+  port: number,
+  bytes = 4 << 20,
+): Promise<boolean> {
+  const code = `const [host, port] = process.argv.slice(1);
+    const socket = require('net').connect({ host, port: Number(port) });
+    const size = ${bytes};
+    const sent = require('crypto').randomBytes(size);
+    const parts = [];
+    let length = -1;
+    socket.on('data', (chunk) => {
+      if (length < 0) { length = 0; chunk = chunk.subarray(chunk.indexOf(10) + 1); socket.write(sent); }
+      parts.push(chunk); length += chunk.length;
+      if (length >= size) { console.log(Buffer.concat(parts).equals(sent)); process.exit(); }
+    });
+    setTimeout(() => { console.log('only ' + length); process.exit(); }, 20000);`;
+  const output = await sh('nsenter', `--net=${netns}`, NODE, '-e', code, address, String(port));
+  return output.trim() === 'true';
+}

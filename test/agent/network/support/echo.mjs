@@ -12,5 +12,5 @@ const server = net.createServer((socket) => {
 server.listen({ port: Number(port), host }, () => {
   const udp = dgram.createSocket(host.includes(':') ? 'udp6' : 'udp4');
   udp.on('message', (_, from) => udp.send(say(from.address), from.port, from.address));
-  udp.bind(Number(port), () => console.log('ready'));
+  udp.bind(Number(port), host, () => console.log('ready'));
 });

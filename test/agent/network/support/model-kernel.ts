@@ -40,7 +40,9 @@ export class ModelNamespace {
           ['2', '0'],
         ]),
       );
-      for (const count of SLOT_COUNTS) model.sets.set(`m${count}`, new Map());
+      for (const count of SLOT_COUNTS) {
+        for (const map of ['m', 'pm']) model.sets.set(`${map}${count}`, new Map());
+      }
       for (const [name, slots] of state.table.slots) {
         const [map = '', key = ''] = split(name);
         const elements = model.sets.get(map) ?? new Map<string, string>();
@@ -57,7 +59,7 @@ export class ModelNamespace {
     const sets = new Map<string, Map<string, string>>();
     const slots = new Map<string, string[]>();
     for (const [name, elements] of this.sets ?? []) {
-      const size = /^m(\d+)$/.exec(name)?.[1];
+      const size = /^p?m(\d+)$/.exec(name)?.[1];
       if (size === undefined) {
         if (name !== 'gen') sets.set(name, new Map(elements));
         continue;

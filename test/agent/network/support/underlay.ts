@@ -28,7 +28,8 @@ export class Underlay {
   readonly hosts: TestHost[] = [];
   readonly #processes = new Set<ChildProcess>();
 
-  async up(count: number): Promise<void> {
+  /** `program` is the `host-process.ts` of another version. */
+  async up(count: number, program?: string): Promise<void> {
     const ul = `${this.prefix}-ul`;
     // So that run.sh finds the namespaces of a test that was ended.
     await mkdir(join(tmpdir(), this.prefix));
@@ -40,7 +41,7 @@ export class Underlay {
     for (let i = 1; i <= count; i++) {
       const host = new TestHost(this, `node${i}`, `${this.prefix}-h${i}`, `${UNDERLAY}.${i}`);
       this.hosts.push(host);
-      await host.start();
+      await host.start(program);
     }
   }
 
@@ -141,7 +142,7 @@ export class TestHost {
   }
 
   /** The first start makes the host's mount namespace, which outlives the data plane's process. */
-  async start(): Promise<void> {
+  async start(program = HOST_PROCESS): Promise<void> {
     if (this.#keeper === undefined) {
       const script =
         'mount -t tmpfs tmpfs /run && mkdir /run/netns && echo ready && exec sleep 100000';
@@ -164,7 +165,7 @@ export class TestHost {
         '--net',
         '--mount',
         process.execPath,
-        HOST_PROCESS,
+        program,
         this.nodeId,
         this.address,
         forwarder,

@@ -1,0 +1,41 @@
+// Encoding of netlink messages. Headers use the host's byte order, which is little-endian on all supported architectures.
+
+export type Bytes = readonly number[];
+
+export const NLA_NESTED = 0x8000;
+export const HEADER_BYTES = 16;
+const NLM_F_REQUEST = 0x1;
+const NLMSG_ERROR = 2;
+
+/** Returns the negative errno in a reply from the kernel, or 0 if the reply is not an error. */
+export function errnoOf(reply: Uint8Array): number {
+  if (reply.length < HEADER_BYTES + 4) return 0;
+  const view = new DataView(reply.buffer, reply.byteOffset, reply.byteLength);
+  return view.getUint16(4, true) === NLMSG_ERROR ? view.getInt32(HEADER_BYTES, true) : 0;
+}
+
+export function message(type: number, flags: number, body: Bytes): Bytes {
+  return littleEndian(HEADER_BYTES + body.length, 4).concat(
+    littleEndian(type, 2),
+    littleEndian(NLM_F_REQUEST | flags, 2),
+    new Array(8).fill(0), // sequence number and port id
+    body,
+  );
+}
+
+export function attribute(type: number, value: Bytes): Bytes {
+  const padding = new Array(-value.length & 3).fill(0);
+  return littleEndian(4 + value.length, 2).concat(littleEndian(type, 2), value, padding);
+}
+
+export function integer(type: number, value: number): Bytes {
+  return attribute(type, bigEndian(value, 4));
+}
+
+export function littleEndian(value: number, length: number): number[] {
+  return Array.from({ length }, (_, index) => (value >>> (8 * index)) & 0xff);
+}
+
+export function bigEndian(value: number, length: number): Bytes {
+  return littleEndian(value, length).reverse();
+}
