@@ -110,7 +110,7 @@ if [ "${1:-}" = --test ]; then
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
   bash test/support/prometheus.sh
-  bash test/support/released-version.sh
+  for commit in faa161a b03e9246; do bash test/support/released-version.sh $commit; done
 fi
 [ -n "$is_host" ] || exit 0
 

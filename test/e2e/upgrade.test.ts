@@ -1,83 +1,108 @@
-// Three managers of a released version become this one, host by host, under requests; and one goes back.
+// Upgrades three managers of an earlier version host by host, under requests, and then downgrades one of them.
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-/** Made by test/support/released-version.sh. */
-const RELEASED = `${ROOT}.cache/versions/faa161a`;
-const isThere = existsSync(`${RELEASED}/.complete`);
-const cluster = new TestCluster('e2e-upg');
-test.after.always(() => cluster.down());
 
-(isThere ? test : test.skip)(
-  `a cluster of faa161a becomes this version without a lost request${isThere ? '' : ': its commit is not in this clone'}`,
-  async (t) => {
-    await cluster.up(3, 3, '--root', RELEASED);
-    const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
-    // A daemon that takes long to start, on a busy machine, is no host that is lost.
-    await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 5m');
-    await cluster.ok(h1, 'secret create key /etc/hostname');
-    await cluster.ok(h1, 'network create -d overlay inner');
-    const mounts = '--mount type=volume,src=data,dst=/data --secret key --network inner';
-    await cluster.create(h1, 'web', `-d --replicas 6 --publish 8090:80 ${mounts}`);
-    await cluster.running(h1, 'web', 6);
-    const containersOf = async (host: Host) => (await cluster.ok(host, 'ps -q')).split('\n').sort();
-    for (const host of cluster.hosts) {
-      const [id] = await containersOf(host);
-      await cluster.ok(host, `exec ${id} sh -c`, 'echo old >/data/kept');
-      await until(`${host.name} to answer`, () =>
-        cluster.fetchFrom(h1, `http://${host.address}:8090${PAGE}`),
-      );
-    }
+/** Requests `web` by its virtual IP over the overlay, and prints one line for each result. */
+const OVERLAY_CLIENT = `
+  until vip=$(nslookup -type=a web. | awk '/^Name/ { getline; print $2 }') && [ -n "$vip" ]; do sleep 0.2; done
+  while usleep 50000; do timeout 30 wget -q -O /dev/null http://$vip${PAGE} 2>&1 && echo ok || echo failed; done`;
 
-    const restart = async (host: Host, root: string) => {
-      const startedMs = Date.now();
-      await cluster.local('restart', '--host', host.name, '--root', root);
-      await cluster.ready(host, 3);
-      t.log(`${host.name}: ${Date.now() - startedMs} ms`);
-    };
-    const underRequests = async (work: () => Promise<unknown>) => {
-      const end = await askHosts(cluster, h1, cluster.hosts, `8090${PAGE}`);
-      await work();
-      const { asked, failed } = await end();
-      t.log(`asked ${asked} times`);
-      t.deepEqual(failed, []);
-    };
-    const before = await Promise.all([h1, h2].map(containersOf));
-    await underRequests(async () => {
-      await restart(h1, ROOT);
-      await restart(h2, ROOT);
-    });
-    t.deepEqual(await Promise.all([h1, h2].map(containersOf)), before, 'containers run on');
+for (const commit of ['faa161a', 'b03e9246']) {
+  /** Created by test/support/released-version.sh. */
+  const released = `${ROOT}.cache/versions/${commit}`;
+  const isThere = existsSync(`${released}/.complete`);
+  const cluster = new TestCluster(`e2e-up${commit.slice(0, 2)}`);
+  test.after.always(`remove the cluster of ${commit}`, () => cluster.down());
+  (isThere ? test.serial : test.serial.skip)(
+    `a cluster of ${commit} is upgraded without a lost request${isThere ? '' : ': its commit is not in this clone'}`,
+    async (t) => {
+      await upgrade(t, cluster, released);
+      await cluster.down();
+    },
+  );
+}
 
-    // The released version ends its tasks by itself; what follows is this one's part.
-    await cluster.ok(h1, 'node update --availability drain h3');
-    await until('h3 to be drained', async () => (await containersOf(h3)).join() === '');
-    await cluster.running(h1, 'web', 6);
-    await underRequests(async () => {
-      await restart(h3, ROOT);
-      await cluster.ok(h1, 'node update --availability active h3');
-      await cluster.ok(h1, 'service update -d --force --update-order start-first web');
-      await until('the update to be completed', async () => {
-        const state = await cluster.ok(h1, 'service inspect web -f {{.UpdateStatus.State}}');
-        return state === 'completed';
-      });
-    });
-
-    for (const host of cluster.hosts) {
-      const kept = await cluster.ok(host, 'run --rm -v data:/data', IMAGE, 'cat', '/data/kept');
-      t.is(kept, 'old', 'the image and the volume of before');
-    }
-    t.regex(await cluster.ok(h3, 'secret ls'), /key/);
-
-    // What this version wrote is what the released one reads, as long as nothing new is in it.
-    await restart(h3, RELEASED);
-    await cluster.writeConfig(h3, 'by-the-released');
-    await until('h1 to have it', async () =>
-      (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
+async function upgrade(t: ExecutionContext, cluster: TestCluster, released: string) {
+  await cluster.up(3, 3, '--root', released);
+  const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+  // On a busy machine, a restart can take longer than the default three heartbeats.
+  await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 5m');
+  await cluster.ok(h1, 'secret create key /etc/hostname');
+  await cluster.ok(h1, 'network create -d overlay inner');
+  const mounts = '--mount type=volume,src=data,dst=/data --secret key --network inner';
+  await cluster.create(h1, 'web', `-d --replicas 6 --publish 8090:80 ${mounts}`);
+  await cluster.running(h1, 'web', 6);
+  const containersOf = async (host: Host, name = 'web') =>
+    (await cluster.ok(host, `ps -q -f name=${name}`)).split('\n').sort();
+  for (const host of cluster.hosts) {
+    const [id] = await containersOf(host);
+    await cluster.ok(host, `exec ${id} sh -c`, 'echo old >/data/kept');
+    await until(`${host.name} to answer`, () =>
+      cluster.fetchFrom(h1, `http://${host.address}:8090${PAGE}`),
     );
-  },
-);
+  }
+  const placed = '-d --network inner --constraint node.hostname==h2';
+  await cluster.create(h1, 'client', placed, 'sh', '-c', OVERLAY_CLIENT);
+  await cluster.running(h1, 'client', 1);
+  const [client] = await containersOf(h2, 'client');
+  const overlayResults = async () => (await cluster.ok(h2, `logs ${client}`)).split('\n');
+  await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
+
+  const restart = async (host: Host, root: string) => {
+    const startedMs = Date.now();
+    await cluster.local('restart', '--host', host.name, '--root', root);
+    await cluster.ready(host, 3);
+    t.log(`${host.name}: ${Date.now() - startedMs} ms`);
+  };
+  const underRequests = async (work: () => Promise<unknown>) => {
+    const overlayBefore = (await overlayResults()).length;
+    const end = await askHosts(cluster, h1, cluster.hosts, `8090${PAGE}`);
+    await work();
+    const { asked, failed } = await end();
+    const overlay = (await overlayResults()).slice(overlayBefore);
+    t.log(`${asked} requests to the published port, ${overlay.length} over the overlay`);
+    t.deepEqual(failed, []);
+    t.deepEqual([...new Set(overlay)], ['ok']);
+  };
+  const before = await Promise.all([h1, h2].map((host) => containersOf(host)));
+  await underRequests(async () => {
+    await restart(h1, ROOT);
+    await restart(h2, ROOT);
+  });
+  const after = await Promise.all([h1, h2].map((host) => containersOf(host)));
+  t.deepEqual(after, before, 'containers keep running');
+  const page = await cluster.ok(h2, `exec ${client} wget -q -O - http://web${PAGE}`);
+  t.regex(page, /^Hello from/, 'a container of the earlier version still resolves names');
+
+  // The earlier version stops these tasks, so requests are not counted meanwhile.
+  await cluster.ok(h1, 'node update --availability drain h3');
+  await until('h3 to be drained', async () => (await containersOf(h3)).join() === '');
+  await cluster.running(h1, 'web', 6);
+  await underRequests(async () => {
+    await restart(h3, ROOT);
+    await cluster.ok(h1, 'node update --availability active h3');
+    await cluster.ok(h1, 'service update -d --force --update-order start-first web');
+    await until('the update to be completed', async () => {
+      const state = await cluster.ok(h1, 'service inspect web -f {{.UpdateStatus.State}}');
+      return state === 'completed';
+    });
+  });
+
+  for (const host of cluster.hosts) {
+    const kept = await cluster.ok(host, 'run --rm -v data:/data', IMAGE, 'cat', '/data/kept');
+    t.is(kept, 'old', 'the image and the volume are kept');
+  }
+  t.regex(await cluster.ok(h3, 'secret ls'), /key/);
+
+  // The earlier version can read this version's state as long as no new feature is in use.
+  await restart(h3, released);
+  await cluster.writeConfig(h3, 'by-the-released');
+  await until('h1 to have the config', async () =>
+    (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
+  );
+}

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Unpacks an earlier version of Shoal from the repository's history, ready to run, for tests of upgrades:
-#   .cache/versions/faa161a
+#   released-version.sh COMMIT    writes .cache/versions/COMMIT
 # It gets the npm packages of its own lock file, linked where this version has the same ones. Says nothing when all is
 # there, and warns in a clone without that history: then the test of upgrades reports that it was skipped.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-commit=faa161a
+commit=${1:?usage: released-version.sh COMMIT}
 folder=.cache/versions/$commit
 [ ! -e "$folder/.complete" ] || exit 0
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
@@ -31,6 +31,5 @@ else
 fi
 mkdir -p "$folder/node_modules/.bin"
 ln -sf ../../../../../node_modules/.bin/node "$folder/node_modules/.bin/node"
-sh "$folder/agent/runtime/logger/build.sh" "$folder/node_modules/.cache/shoal"
-sh "$folder/shared/io/malloc-trim/build.sh" "$folder/node_modules/.cache/shoal"
+find "$folder/agent" "$folder/shared" -name build.sh -print0 | xargs -0 -I{} sh {} "$PWD/$folder/node_modules/.cache/shoal"
 touch "$folder/.complete"
