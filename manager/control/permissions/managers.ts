@@ -1,4 +1,5 @@
 // Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
+import { STACK_LABEL } from '../../../shared/compose/spec.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -38,7 +39,7 @@ export function metricSource(_: string, context: ServiceContext, source: Source)
   const where =
     addresses.map(({ host, port }) => `${host}:${port}`).join(', ') || 'an invalid address';
   const reason = `a connection from the managers to ${where}, which is not the full name of a service in the scope, such as shop_redis`;
-  return [setting('hosts', reason, requestOf(source))];
+  return [setting('hosts', reason, requestOf(source, context))];
 }
 
 /** The secret is bound to the request that it was set up for. */
@@ -52,7 +53,7 @@ export function sourceSecret(
     name,
     context,
     `the secret ${name} for a metric`,
-    source && requestOf(source),
+    source && requestOf(source, context),
   );
 }
 
@@ -183,8 +184,10 @@ function parseAddresses(text: string, isRedis: boolean): Address[] {
 }
 
 /** Returns everything that determines what a manager sends and reads. */
-function requestOf(source: Source): unknown {
-  return { ...source, target: undefined };
+function requestOf(source: Source, { spec }: ServiceContext): unknown {
+  // A name without dots is first looked up in the service's own stack.
+  const isRelative = addressesOf(source).some(({ host }) => !/[.:]/.test(host));
+  return { ...source, target: undefined, stack: isRelative ? spec.labels[STACK_LABEL] : undefined };
 }
 
 function secretsIn(auth: SourceAuth | undefined): string[] {

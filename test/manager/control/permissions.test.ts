@@ -1,8 +1,10 @@
 import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { JudgedControl } from '../../../manager/control/judged-control.ts';
+import { own, type Table } from '../../../manager/control/permissions/rules.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import type { Named } from '../../../shared/access/scope.ts';
 import {
   GetRequest,
   RemoveRequest,
@@ -363,6 +365,15 @@ test('a scoped operator deploys an ordinary stack', async (t) => {
   );
 });
 
+// The type check fails if one of these incomplete tables compiles.
+type Nested = Table<{ name: string; items: { size?: number }[] }, Named>;
+// @ts-expect-error A field has no rule.
+({ items: { size: own } }) satisfies Nested;
+// @ts-expect-error An optional field of a nested message has no rule.
+({ name: own, items: {} }) satisfies Nested;
+// @ts-expect-error One rule cannot cover a whole message.
+({ name: own, items: own }) satisfies Nested;
+
 test('a field without a rule is denied', async (t) => {
   const the = await setUp();
   const wanted = service();
@@ -387,6 +398,15 @@ test("an operator cannot redirect an administrator's metric or its secret", asyn
     await t.throwsAsync(the.update(operator, { labels: changed }), DENIED);
   }
   await the.update(operator, { labels: { ...labels, 'autoscale.http.per-replica': '5' } });
+});
+
+test("an operator cannot redirect an administrator's metric by joining a stack", async (t) => {
+  const the = await setUp();
+  const labels = metric('http://jobs/', { 'autoscale.http.token-secret': 'ops' });
+  await the.create(service({ name: 'jobs', ...port(8080) }));
+  await the.create(service({ labels }));
+  await the.by(operator).create({ object: service({ name: 'shop_jobs', ...port(8081) }) });
+  await t.throwsAsync(the.update(operator, { labels: { ...labels, [STACK]: 'shop' } }), DENIED);
 });
 
 test("an operator cannot remove a log option to send the host's token", async (t) => {
