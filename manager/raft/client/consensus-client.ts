@@ -18,35 +18,41 @@ import { PendingCalls } from './pending-calls.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import { StateWriter } from './state-writer.ts';
 
-/** One transaction: Swarm's 1.5 MiB, for the same reason: a log entry must not hold up heartbeats. */
+/** Maximum size of one transaction. Like Swarm, Shoal uses 1.5 MiB so that an entry cannot delay heartbeats. */
 const LARGEST_PROPOSAL_BYTES = 1_536 << 10;
 const MAX_PROPOSALS = 8_192;
 const MAX_PROPOSAL_BYTES = 16 << 20;
 const MAX_ORDERS = 256;
 /**
- * The node is told what is applied with the next batch that goes there, and without one after so long:
- * it needs to know for its window and for snapshots, and nobody's answer waits for it.
+ * The applied index is sent to the node with the next batch, or after this delay if there is none. The node needs it
+ * only for flow control and snapshots, so no request waits for it.
  */
 const TELL_APPLIED_MS = 20;
-/** Well within the window of what the node hands out, so that this never waits for the time above. */
+/**
+ * The applied index is sent immediately after this many bytes. This is well below the node's apply window, so applying
+ * never stalls on TELL_APPLIED_MS.
+ */
 const TELL_APPLIED_BYTES = 256 << 10;
-/** A long batch or restore is reported while it goes on, this often: a leader that stands still is replaced. */
+/** Interval of progress reports during a long batch or restore. A leader that makes no progress is replaced. */
 const TELL_PROGRESS_MS = 1_000;
 
 export type ClientPorts = Readonly<{
   stateMachine: StateMachine;
   clock: Clock;
-  /** Runs `fn` once the present turn of the event loop is over. */
+  /** Runs `fn` after the current turn of the event loop. */
   defer: (fn: () => void) => void;
-  /** The node cannot go on, or the state machine threw: state and log part ways. End the program. */
+  /**
+   * Called if the node fails or the state machine throws. The state may then differ from the log, so the process must
+   * exit.
+   */
   fatal: (error: Error) => void;
   pulse: Pick<Pulse, 'silentMs'>;
   readTimeoutMs?: number;
 }>;
 
 /**
- * Consensus as the rest of the manager sees it, beside its state machine; the node is at the other
- * end of a link. All calls of one turn leave as one batch.
+ * Implements `Consensus` in the state machine's thread and talks to the Raft node over a link. All calls made in one
+ * turn of the event loop are sent as one batch.
  */
 export class ConsensusClient implements Consensus {
   readonly #ports: ClientPorts;
@@ -58,7 +64,7 @@ export class ConsensusClient implements Consensus {
   #outbox: ToNode[] = [];
   #proposals: { firstId: number; data: Uint8Array[] } | undefined;
   #flushDue = false;
-  #nextId = 1; // 0 is the node's own
+  #nextId = 1; // id 0 is reserved for the node
   #appliedIndex = 0;
   #toldApplied = 0;
   #untoldBytes = 0;
@@ -90,26 +96,26 @@ export class ConsensusClient implements Consensus {
     });
   }
 
-  /** Resolves with the raft id when the log is loaded and the state restored from its snapshot. */
+  /** Resolves with the Raft id once the log is loaded and the state is restored from its snapshot. */
   get started(): Promise<string> {
     return this.#started.promise;
   }
 
-  /** Takes what the node posted. */
+  /** Processes a batch of events from the node. */
   take(batch: readonly FromNode[]): void {
     this.#progressToldMs = this.#ports.clock.monotonicMs();
     try {
       for (const event of batch) this.#takeOne(event);
     } catch (error) {
       const failure = error instanceof Error ? error : new Error(messageOf(error));
-      this.ended(failure); // nobody is to be answered from a state that is not the log's
+      this.ended(failure); // never serve requests from a state that differs from the log
       this.#ports.fatal(failure);
       return;
     }
     this.#tellIfChanged();
   }
 
-  // -------------------------------------------------------------------------------- the public face
+  // ------------------------------------------------------------------------------------- public API
 
   status(): ConsensusStatus {
     const node = this.#node;
@@ -140,7 +146,7 @@ export class ConsensusClient implements Consensus {
         `a write has ${data.length} bytes, 1 to ${LARGEST_PROPOSAL_BYTES} are allowed: split it`,
       );
     }
-    // What is known already need not travel; the node knows better than this, but later.
+    // Fail early based on the cached status, which saves a round trip. The node checks again.
     if (this.#node?.role !== 'leader') throw new NotLeaderError(this.#leaderNodeId());
     const tooMany = this.#writes.size >= MAX_PROPOSALS;
     if (tooMany || this.#writes.bytes + data.length > MAX_PROPOSAL_BYTES) {
@@ -181,14 +187,15 @@ export class ConsensusClient implements Consensus {
     return () => this.#listeners.delete(listener);
   }
 
-  /** From now on: how often to take snapshots, as the cluster's spec says. */
+  /** Sets how often snapshots are taken, as configured in the cluster spec. */
   setCompaction(policy: CompactionPolicy): void {
     this.#send({ kind: 'compaction', policy });
   }
 
   /**
-   * The key that opens the log from now on; undefined for one that lies beside it. Another key takes its place in
-   * two steps: with the first order both open the log, with the same again the one before does not any more.
+   * Sets the key encryption key (KEK) of the log. Undefined selects a key stored next to the log. Rotation takes two
+   * calls. After the first, both keys unlock the log. After a second call with the same key, the old key no longer
+   * does.
    */
   setKek(kek: Uint8Array | undefined): void {
     this.#send({ kind: 'set-kek', kek });
@@ -205,7 +212,7 @@ export class ConsensusClient implements Consensus {
     await this.#ended.promise;
   }
 
-  /** The other end is gone: nothing more will come. `error`: why, when it was not asked to. */
+  /** Called when the node has stopped. `error` is the cause if the stop was not requested. */
   ended(error?: Error): void {
     const why = error ?? new ShoalError('unavailable', 'this manager is stopping');
     this.#stateWriter.stop();
@@ -315,7 +322,7 @@ export class ConsensusClient implements Consensus {
   }
 
   #takeStatus(status: NodeStatus): void {
-    if (this.#leads()) this.#heardAtMs = this.#ports.clock.monotonicMs(); // itself, until now
+    if (this.#leads()) this.#heardAtMs = this.#ports.clock.monotonicMs(); // this node was the leader until now
     this.#node = status;
     if (status.leaderSilentMs === undefined) return;
     const heardAtMs = this.#ports.clock.monotonicMs() - status.leaderSilentMs;
@@ -335,7 +342,7 @@ export class ConsensusClient implements Consensus {
     return member === undefined || member.nodeId === '' ? undefined : member.nodeId;
   }
 
-  /** Indexes and times move always and are not news. */
+  /** Notifies the listeners if the status changed. Indexes and timestamps change constantly and are ignored. */
   #tellIfChanged(): void {
     const status = this.status();
     if (this.#told !== undefined && sameNews(this.#told, status)) return;
@@ -386,7 +393,7 @@ export class ConsensusClient implements Consensus {
     const batch = this.#outbox;
     this.#outbox = [];
     if (this.#appliedIndex > this.#toldApplied) {
-      // First: what follows, a snapshot say, may be of this index.
+      // Send the applied index first, because later messages, such as a snapshot, may refer to it.
       batch.unshift({ kind: 'applied', index: this.#appliedIndex });
       this.#toldApplied = this.#appliedIndex;
       this.#untoldBytes = 0;

@@ -1,29 +1,32 @@
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 
-/** What the rest of the manager sees of consensus. The core, log and peer links run in a worker. */
+/** The manager's interface to Raft. The core, log and peer connections run in a worker thread. */
 export interface Consensus {
   status(): ConsensusStatus;
   /**
-   * Appends one entry. Resolves with its index after it is committed and handed to the state machine.
-   * Throws NotLeaderError or ShoalError `resource-exhausted` when it was not appended, and
-   * `unknown-outcome` when leadership was lost after it was.
+   * Appends one entry and resolves with its index once it is committed and applied. Throws NotLeaderError or ShoalError
+   * `resource-exhausted` if the entry was not appended, and `unknown-outcome` if leadership was lost after it was
+   * appended.
    */
   propose(data: Uint8Array, signal?: AbortSignal): Promise<number>;
   /**
-   * Resolves once this replica has applied everything that was committed when the call came: what is
-   * read then is linearizable. Throws ShoalError `unavailable` when no leader answers in time.
+   * Resolves once this replica has applied everything that was committed at the time of the call, which makes
+   * subsequent reads linearizable. Throws ShoalError `unavailable` if no leader responds in time.
    */
   readBarrier(signal?: AbortSignal): Promise<number>;
   /**
-   * Leader only. The new member is a learner until it has caught up, then it is promoted by itself. One that is a
-   * member already keeps its place; its addresses are those given.
+   * Adds a member as a learner, which is promoted automatically once it has caught up. For an existing member, this
+   * keeps the role and updates the addresses. Leader only.
    */
   addMember(member: RaftMember, signal?: AbortSignal): Promise<void>;
-  /** Leader only. Refused (`failed-precondition`) when the members left could not form a quorum. */
+  /** Removes a member. Throws `failed-precondition` if the remaining members could not form a quorum. Leader only. */
   removeMember(raftId: string, signal?: AbortSignal): Promise<void>;
-  /** Hands leadership to `raftId`, or to the member most up to date. */
+  /** Transfers leadership to `raftId`, or by default to the most up-to-date member. */
   transferLeadership(raftId?: string, signal?: AbortSignal): Promise<void>;
-  /** Called with the last state first, then at each change; no change is lost, the last is always told. */
+  /**
+   * Calls `listener` with the current status and then on every change, without skipping any. Returns a function that
+   * unsubscribes.
+   */
   onStatus(listener: (status: ConsensusStatus) => void): () => void;
   close(): Promise<void>;
 }
@@ -31,32 +34,35 @@ export interface Consensus {
 export type ConsensusStatus = Readonly<{
   raftId: string;
   term: number;
-  /** True from the moment the first entry of this term is applied here: then the store is up to date. */
+  /** True once this leader has applied the first entry of its term, so its store is up to date. */
   isLeader: boolean;
   leaderRaftId: string | undefined;
   members: readonly MemberStatus[];
   appliedIndex: number;
   commitIndex: number;
-  /** When the leader was heard last, monotonic milliseconds; now, on the leader. */
+  /** Time of the last contact with the leader, in monotonic milliseconds. On the leader, it is the current time. */
   leaderHeardAtMs: number;
-  /** Set once this member was removed from the group: it must not come back under this raft id. */
+  /** Set once this member has been removed from the cluster. It must not rejoin under this Raft id. */
   removed?: true;
-  /** Set while the disk of this member is full: it takes no part, so that it knows of no leader. */
+  /** Set while this member's disk is full. The member does not take part in Raft and has no leader. */
   withoutRoom?: true;
 }>;
 
 export type MemberStatus = Readonly<{
   member: RaftMember;
   learner: boolean;
-  /** Known to the leader only; followers say true of the leader and of themselves. */
+  /** Only the leader tracks activity. A follower reports true for the leader and for itself. */
   active: boolean;
   matchIndex: number;
 }>;
 
-/** The state machine behind consensus. Calls come one at a time, in log order. */
+/** The replicated state machine. Its methods are called one at a time, in log order. */
 export interface StateMachine {
   apply(index: number, data: Uint8Array): void;
-  /** State as of the last applied entry, in chunks below 1 MiB; encoded lazily, must not see later changes. */
+  /**
+   * Returns the state as of the last applied entry, in chunks smaller than 1 MiB. The chunks are encoded lazily but
+   * must not reflect later changes.
+   */
   snapshot(): Iterable<Uint8Array>;
   restore(index: number, chunks: Iterable<Uint8Array>): void;
 }

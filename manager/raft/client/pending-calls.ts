@@ -6,7 +6,7 @@ type Call = Readonly<{
   settle: () => void;
 }>;
 
-/** Calls that have left and whose outcome has not come yet, by their ids. */
+/** Tracks the calls that were sent to the node and are awaiting their outcome, by id. */
 export class PendingCalls {
   readonly #calls = new Map<number, Call>();
   #bytes = 0;
@@ -14,12 +14,12 @@ export class PendingCalls {
   get size(): number {
     return this.#calls.size;
   }
-  /** Payload of all of them. */
+  /** Total payload size of the pending calls. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whoever aborts learns nothing of the outcome: it is on its way. */
+  /** Waits for a call's outcome. Aborting rejects with `unknown-outcome`, because the call may still take effect. */
   wait(id: number, bytes: number, signal: AbortSignal | undefined): Promise<number> {
     const { promise, resolve, reject } = Promise.withResolvers<number>();
     const onAbort = () =>

@@ -2,35 +2,38 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { NO_ROOM_WORDS } from '../node/full-disk.ts';
 
-/** Between two tries of a read that no leader answered. */
+/** Delay before retrying a dropped read. */
 const RETRY_MS = 50;
 const MAX_WAITING = 16_384;
 
 export type ReadPorts = Readonly<{
   clock: Clock;
   timeoutMs: number;
-  /** Asks the core for a read; the answer names the same context. */
+  /** Sends a ReadIndex request to the core. The reply carries the same context. */
   ask: (context: number) => void;
-  /** Whether this member's disk has room; without, it takes no part, and no leader is to be heard. */
+  /**
+   * Reports whether this member's disk has free space. A member with a full disk does not take part in Raft and cannot
+   * reach a leader.
+   */
   hasRoom?: () => boolean;
 }>;
 
 type Waiter = {
   settle: (outcome: number | Error) => void;
-  /** Undefined once it is settled. */
+  /** Undefined once the waiter has settled. */
   group: Group | undefined;
 };
-/** Reads that share one question to the leader. Nobody joins one that was already asked. */
+/** Reads that share one ReadIndex request. No read can join after the request has been sent. */
 type Group = { waiters: Set<Waiter>; index: number | undefined };
 
 /**
- * Linearizable reads: those of one turn share a question; one that is dropped is asked again, under a
- * new context, as an old answer must never confirm a later read.
+ * Implements linearizable reads. Reads from the same turn of the event loop share one ReadIndex request. A dropped
+ * request is retried with a new context, because an old reply must never confirm a later read.
  */
 export class ReadBarriers {
   readonly #ports: ReadPorts;
   readonly #asked = new Map<number, Group>();
-  /** Answered, waiting until so much is applied. */
+  /** Groups that have their read index and are waiting for it to be applied. */
   #answered: Group[] = [];
   #open: Group | undefined;
   #retry: Group = { waiters: new Set(), index: undefined };
@@ -41,7 +44,7 @@ export class ReadBarriers {
     this.#ports = ports;
   }
 
-  /** Resolves with an index that is applied and covers everything committed before the call. */
+  /** Resolves with an applied index that covers everything committed before the call. */
   wait(signal: AbortSignal | undefined): Promise<number> {
     if (this.#waiting >= MAX_WAITING) {
       return Promise.reject(
@@ -139,7 +142,7 @@ export class ReadBarriers {
     this.#ports.ask(context);
   }
 
-  /** What was asked until now has left: whoever comes from here on needs a question of their own. */
+  /** Closes the current group after its request has been sent. Later reads need a new request. */
   sent(): void {
     this.#open = undefined;
   }

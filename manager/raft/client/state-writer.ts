@@ -3,22 +3,22 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { ToNode } from '../node/protocol.ts';
 import type { StateMachine } from './consensus.ts';
 
-/** Of this thread's time, for a state that is written out while others want to write. */
+/** Fraction of this thread's time spent on encoding a snapshot. The rest is left for writes. */
 const SHARE = 0.125;
-/** A thread that has to wait for a core seems to have worked all the time. */
+/** Limits the pause, because time spent waiting for a CPU is also measured as work. */
 const LONGEST_PAUSE_MS = 50;
 
 export type StateWriterPorts = Readonly<{
   stateMachine: StateMachine;
   clock: Clock;
   send: (message: ToNode) => void;
-  /** The state machine threw. */
+  /** Called if the state machine throws. */
   fatal: (error: Error) => void;
 }>;
 
 /**
- * Writes out the state for a snapshot beside the daily work: a chunk, then time for all else. All
- * members come to it at the same entry, so that each that hurries holds up the same writes.
+ * Encodes the state for a snapshot in the background and pauses after each chunk. All members take a snapshot at the
+ * same index, so encoding at full speed would delay the same writes on all of them.
  */
 export class StateWriter {
   readonly #ports: StateWriterPorts;
@@ -28,7 +28,7 @@ export class StateWriter {
     this.#ports = ports;
   }
 
-  /** The state as it is now, which is that of `index`. */
+  /** Starts a snapshot of the current state, which must correspond to `index`. */
   begin(index: number): void {
     this.stop();
     const chunks = this.#ports.stateMachine.snapshot()[Symbol.iterator]();
@@ -50,7 +50,7 @@ export class StateWriter {
         send({ kind: 'snapshot-end', ok: true });
         return;
       }
-      // In memory of its own: it is handed over, and may be a view into something larger.
+      // Copy the chunk, because its buffer is transferred and it may be a view into a larger one.
       send({ kind: 'snapshot-chunk', chunk: new Uint8Array(value) });
     } catch (error) {
       send({ kind: 'snapshot-end', ok: false });

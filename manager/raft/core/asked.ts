@@ -12,13 +12,13 @@ import type {
   ReadIndexReply,
 } from './types.ts';
 
-/** Request ids start below this: room for 2^52 more before numbers lose precision. */
+/** Request ids start below this value, which leaves 2^52 more ids before numbers lose precision. */
 const ID_START_RANGE = 2 ** 52;
 
-/** Where to ask: the leader of `term`, when one is known. */
+/** The leader of `term`, if this node has identified one. */
 export type LeaderKnown = Readonly<{ leader: RaftId | undefined; term: number }>;
 
-/** What a node that does not lead has asked its leader for, and what became of it. */
+/** Tracks the reads and proposals that this node has forwarded to its leader. */
 export class Asked {
   readonly #id: RaftId;
   readonly #maxBytes: number;
@@ -35,7 +35,7 @@ export class Asked {
     this.#proposals = new ForwardedProposals(firstId, options);
   }
 
-  /** Something waits for an answer, or for its time to run out. */
+  /** Reports whether a forwarded request is waiting for a reply or a timeout. */
   get isWaiting(): boolean {
     return this.#reads.isWaiting || this.#proposals.isWaiting;
   }
@@ -77,12 +77,12 @@ export class Asked {
     this.#proposals.onReply(reply, this.#output);
   }
 
-  /** Entries up to `index` are handed out for applying. */
+  /** Resolves the forwarded proposals up to `index`, which have been handed out for applying. */
   handedOut(index: number, log: RaftLog): void {
     this.#proposals.handedOut(index, log, this.#output);
   }
 
-  /** Nobody will answer any more what was asked of the old one. */
+  /** Fails the requests that the previous leader has not answered, because it never will. */
   leaderChanged(): void {
     for (const context of this.#reads.drain()) this.#output.dropRead(context, 'leader-changed');
     this.#proposals.leaderChanged(this.#output);

@@ -1,10 +1,10 @@
 /**
- * Bytes of what Raft sends and stores: by hand and not by protobuf, as an append with its entries is
- * the one message that is encoded tens of thousands of times a second. Numbers are varints; an
- * entry's index is implied by its place. The first byte is the format's version.
+ * Binary encoding of Raft messages and stored values. The codec is custom rather than protobuf because appends are
+ * encoded tens of thousands of times per second. Numbers are varints, and an entry's index is implied by its position.
+ * The first byte is the format version.
  *
- * What is decoded points into the bytes given: hand in memory that is not reused, and that is not
- * much larger than the message (entries keep all of it alive).
+ * Decoded values are views into the input. Pass a buffer that is not reused and is not much larger than the message,
+ * because the entries keep the whole buffer alive.
  */
 import { unreachable } from '../../../shared/unreachable.ts';
 import { readConfState, writeConfState } from './conf-codec.ts';
@@ -29,7 +29,7 @@ import {
   Writer,
 } from './wire.ts';
 
-/** Wire numbers are places in these lists: add at the end only. */
+/** The wire value is the position in these lists, so only add new items at the end. */
 const MESSAGE_TYPES: readonly MessageType[] = [
   'pre-vote',
   'vote',
@@ -58,7 +58,7 @@ const DROP_REASONS: readonly DropReason[] = [
   'not-a-member',
 ];
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];
-/** Type, term and length of an empty entry. */
+/** Encoded size of an empty entry: one byte each for the type, term and length. */
 const LEAST_ENTRY_BYTES = 3;
 const LARGEST_HEADER_BYTES = 128;
 
@@ -66,7 +66,7 @@ const typeNumbers = new Map(MESSAGE_TYPES.map((type, i) => [type, i]));
 
 // --------------------------------------------------------------------------------------- messages
 
-/** `room`: bytes that are left for the caller to fill in, before the message. */
+/** Encodes a message. `room` is the number of bytes reserved before it for the caller to fill in. */
 export function encodeMessage(message: Message, room = 0): Uint8Array {
   let sizeHint = room;
   if (message.type === 'append') {
@@ -142,7 +142,7 @@ export function encodeMessage(message: Message, room = 0): Uint8Array {
   return writer.finish();
 }
 
-/** Throws ShoalError `invalid-argument` for anything that `encodeMessage` does not write. */
+/** Decodes a message. Throws ShoalError `invalid-argument` if the input is malformed. */
 export function decodeMessage(bytes: Uint8Array): Message {
   const reader = openReader(bytes);
   const type = pick(MESSAGE_TYPES, reader.byte());
@@ -254,7 +254,7 @@ function readEntry(reader: Reader, index: number): Entry {
 
 // ----------------------------------------------------------------------------------- stored values
 
-/** One entry as a record of a log on disk; its index is the record's key. */
+/** Encodes one entry for the on-disk log. The index is omitted because it is the record's key. */
 export function encodeEntry(entry: Entry): Uint8Array {
   const writer = new Writer(entryBytes(entry));
   writer.byte(FORMAT_VERSION);

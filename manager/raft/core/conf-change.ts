@@ -12,7 +12,7 @@ export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
 
-/** In either half of a joint configuration. */
+/** Reports whether `id` is a voter. In a joint configuration, both halves count. */
 export function isVoter(conf: ConfState, id: RaftId): boolean {
   return conf.voters.includes(id) || conf.votersOutgoing.includes(id);
 }
@@ -21,12 +21,12 @@ export function isMember(conf: ConfState, id: RaftId): boolean {
   return isVoter(conf, id) || conf.learners.includes(id);
 }
 
-/** Each member once: voters of both halves, then learners. */
+/** Returns all members without duplicates: the voters of both halves, then the learners. */
 export function members(conf: ConfState): readonly RaftId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners])];
 }
 
-/** Leaves a member where it is, for the sake of its context: it has moved to another address. */
+/** Reports whether the change only updates a member's context (its address) and keeps its role. */
 export function isMove(conf: ConfState, change: ConfTransition): boolean {
   if (isJoint(conf)) return false;
   if (change.kind !== 'add-voter' && change.kind !== 'add-learner') return false;
@@ -34,7 +34,7 @@ export function isMove(conf: ConfState, change: ConfTransition): boolean {
   return place.includes(change.id) && change.context.length > 0;
 }
 
-/** The changes of single members that a transition is made of. */
+/** Returns the single-member changes that make up a transition. */
 export function changesOf(transition: ConfTransition): readonly ConfChange[] {
   switch (transition.kind) {
     case 'enter-joint':
@@ -47,12 +47,13 @@ export function changesOf(transition: ConfTransition): readonly ConfChange[] {
 }
 
 /**
- * The configuration after a change, or the same object when the change does nothing or may not be:
- * it would leave no voter, or a joint configuration is in the way, or there is none to leave. Decided
- * from values alone, so that all members come to the same, also where a leader should have refused.
+ * Returns the configuration after a change. Returns the same object if the change is a no-op or is invalid, which means
+ * that it would leave no voter, is blocked by a joint configuration, or leaves a joint configuration that does not
+ * exist. The result depends only on the arguments, so all members agree even on a change that the leader should have
+ * rejected.
  *
- * Old and new majorities always overlap: a simple change moves one voter at most, and a joint
- * configuration asks the majorities of both its halves.
+ * Old and new majorities always overlap, because a simple change affects at most one voter and a joint configuration
+ * requires a majority of both halves.
  */
 export function changeConf(conf: ConfState, change: ConfTransition): ConfState {
   switch (change.kind) {
@@ -68,7 +69,10 @@ export function changeConf(conf: ConfState, change: ConfTransition): ConfState {
   }
 }
 
-/** One member's place changed, whatever is left; the same object when it has that place already. */
+/**
+ * Applies a single-member change without checking that a voter remains. Returns the same object if the change is a
+ * no-op.
+ */
 function changed(conf: ConfState, { kind, id }: ConfChange): ConfState {
   const voters = conf.voters.filter((voter) => voter !== id);
   const learners = conf.learners.filter((learner) => learner !== id);
@@ -94,7 +98,7 @@ function enterJoint(conf: ConfState, { changes, autoLeave }: EnterJoint): ConfSt
   return {
     voters: target.voters,
     votersOutgoing: conf.voters,
-    // A voter of the old half stays one until that half is gone.
+    // A demoted voter remains a voter of the outgoing half until the joint configuration ends.
     learners: target.learners.filter((id) => !wasVoter(id)),
     learnersNext: target.learners.filter(wasVoter),
     autoLeave,

@@ -1,21 +1,21 @@
-/** Changes of members and configurations as bytes; conventions as in codec.ts. */
+/** Binary encoding of configurations and membership changes. See codec.ts for the conventions. */
 import { EMPTY_CONF } from './conf-change.ts';
 import type { ConfChange, ConfState, ConfTransition, RaftId } from './types.ts';
 import { FORMAT_VERSION, openReader, pick, type Reader, readId, Writer } from './wire.ts';
 
-/** Numbers are places in these lists: add at the end only. */
+/** The wire value is the position in these lists, so only add new items at the end. */
 const CHANGE_KINDS: readonly ConfChange['kind'][] = ['add-voter', 'add-learner', 'remove'];
 const TRANSITION_KINDS: readonly ConfTransition['kind'][] = [
   ...CHANGE_KINDS,
   'enter-joint',
   'leave-joint',
 ];
-/** The length byte of an id. */
+/** Minimum encoded size of an id, which is its length byte. */
 const LEAST_ID_BYTES = 1;
-/** Kind, and the lengths of id and context. */
+/** Minimum encoded size of a change: its kind and the lengths of its id and context. */
 const LEAST_CHANGE_BYTES = 3;
 
-/** The data of a `conf-change` entry. */
+/** Encodes the payload of a `conf-change` entry. */
 export function encodeConfChange(change: ConfTransition): Uint8Array {
   const writer = new Writer();
   writer.byte(FORMAT_VERSION);
@@ -73,7 +73,7 @@ function readChange(reader: Reader, kind: ConfChange['kind']): ConfChange {
   return { kind, id, context: reader.blob() };
 }
 
-/** Only a joint configuration has the last two lists. */
+/** Encodes a configuration. `learnersNext` and `autoLeave` are written only if it is joint. */
 export function writeConfState(writer: Writer, conf: ConfState): void {
   writeIds(writer, conf.voters);
   writeIds(writer, conf.learners);

@@ -27,32 +27,32 @@ import type {
 export type RaftStart = Readonly<{
   options: RaftOptions;
   random: Random;
-  /** Holds what `DurableLog.load` gave. */
+  /** The log, initialized from the result of `DurableLog.load`. */
   log: LogView;
   hardState: HardState;
-  /** Configuration as of `applied`: that of the snapshot which the state was restored from. */
+  /** The configuration as of `applied`, taken from the snapshot that the state was restored from. */
   confState: ConfState;
-  /** Up to where the state machine is; 0 for a node without any state. */
+  /** Last index applied to the state machine, or 0 for a node without state. */
   applied: number;
 }>;
 
-/** What the outstanding `Ready` carries to disk. */
+/** Describes the data that the outstanding `Ready` writes to disk. */
 type Outstanding = Readonly<{
   lastIndex: number;
   lastTerm: number;
   hasEntries: boolean;
   snapshot: SnapshotMeta | undefined;
-  /** Term in which this node voted for itself, when that vote is in this `Ready`. */
+  /** The term in which this node voted for itself, if this `Ready` persists that vote. */
   ownVoteTerm: number | undefined;
 }>;
 
 /**
- * One member's consensus: Raft with pre-vote, check of the quorum, learners, ReadIndex and leadership
- * transfer (Ongaro's dissertation, chapters 3, 4, 6 and 9). It decides and never does: what is to be
- * done comes out of `ready()`, whose documentation states the order that must be kept.
+ * The Raft state machine of one member, with pre-vote, CheckQuorum, learners, ReadIndex and leadership transfer
+ * (Ongaro's dissertation, chapters 3, 4, 6 and 9). It performs no I/O. `ready()` returns the work for the caller, and
+ * the `Ready` type documents the required order.
  *
- * Here are `Ready` and the order around it. Terms, roles and messages are in `Roles`, what only a
- * leader has in `Leadership`, the entries in `RaftLog`.
+ * This class implements the `Ready` cycle. `Roles` handles terms, roles and messages, `Leadership` holds the
+ * leader-only state, and `RaftLog` holds the entries.
  */
 export class RaftCore implements Raft {
   readonly #id: RaftId;
@@ -119,7 +119,7 @@ export class RaftCore implements Raft {
     this.#roles.leadership?.stalled();
   }
 
-  // ------------------------------------------------------------------------- the leader's own face
+  // ------------------------------------------------------------------------------ leader operations
 
   propose(data: readonly Uint8Array[]): ProposeResult {
     return this.#roles.leadership?.propose(data) ?? { kind: 'dropped', reason: 'not-leader' };

@@ -1,63 +1,67 @@
-/** The two ports around the core: the log as it is read (`LogView`), and as it is kept (`DurableLog`). */
+/** The core's two storage interfaces: `LogView` reads the log and `DurableLog` persists it. */
 import type { Entry, HardState, SnapshotMeta } from './types.ts';
 
 /**
- * The durable part of the log, read synchronously from memory. Index `firstIndex() - 1` is the
- * snapshot's: its term is known, its entry is gone.
+ * A synchronous, in-memory view of the durable part of the log. Index `firstIndex() - 1` is the compaction point. Its
+ * term is available, but its entry is not.
  */
 export interface LogView {
   firstIndex(): number;
-  /** `firstIndex() - 1` when the log is empty. */
+  /** Returns the last index, or `firstIndex() - 1` if the log is empty. */
   lastIndex(): number;
-  /** For `firstIndex() - 1 <= index <= lastIndex()`; undefined outside. */
+  /** Returns the term if `firstIndex() - 1 <= index <= lastIndex()`, and undefined otherwise. */
   term(index: number): number | undefined;
   /**
-   * Entries of [low, high), stopping before `maxBytes` are exceeded but never before the first one.
-   * The range lies within [firstIndex, lastIndex + 1).
+   * Returns the entries in [low, high), limited to `maxBytes` but always at least one. The range must lie within
+   * [firstIndex, lastIndex + 1).
    */
   entries(low: number, high: number, maxBytes: number): readonly Entry[];
-  /** The newest snapshot that can be sent now; undefined while there is none. */
+  /** Returns the latest snapshot that can be sent, or undefined if there is none. */
   snapshot(): SnapshotMeta | undefined;
 }
 
-/** Bytes of a snapshot in order; any chunking. */
+/** The bytes of a snapshot in order. Chunk boundaries are arbitrary. */
 export type SnapshotBody = Iterable<Uint8Array>;
 
 export type LoadedState = Readonly<{
   hardState: HardState;
-  /** Undefined for a node that has never been given a state: it waits for a leader to send one. */
+  /** Undefined if the node has never had any state and is waiting for a leader to send it. */
   snapshot: SnapshotMeta | undefined;
-  /** Contiguous; the first follows the log's compaction point, not necessarily the snapshot. */
+  /** Contiguous entries that start after the compaction point, which may precede the snapshot. */
   entries: readonly Entry[];
-  /** Index and term just before `entries[0]`, or of the end of an empty log. */
+  /** Index and term of the entry before `entries[0]`, or of the end of an empty log. */
   compacted: Readonly<{ index: number; term: number }>;
 }>;
 
 export type DurableBatch = Readonly<{
   hardState?: HardState;
-  /** Installs it and forgets the whole log before it; `entries` then start right after it. */
+  /** A snapshot that replaces the whole log. `entries` must start directly after it. */
   snapshot?: Readonly<{ meta: SnapshotMeta; body: SnapshotBody }>;
-  /** Replaces whatever is stored from `entries[0].index` on. */
+  /** Entries that replace everything stored from `entries[0].index` onwards. */
   entries: readonly Entry[];
 }>;
 
-/** Log, hard state and snapshots on disk. After any thrown error it is unusable: stop the node. */
+/**
+ * Stores the log, hard state and snapshots on disk. If any method throws, the object is unusable and the node must
+ * stop.
+ */
 export interface DurableLog {
   /**
-   * Throws (`failed-precondition`) when what is stored contradicts itself: a gap, a bad checksum, a
-   * commit past the end. Such a node must rejoin under a new id; never is it cut short silently.
+   * Loads the stored state. Throws `failed-precondition` if it is inconsistent, for example because of a gap, a bad
+   * checksum or a commit index past the end. The log is never truncated silently. Such a node must rejoin under a new
+   * id.
    */
   load(): LoadedState;
-  /** All or nothing, and on disk when it returns, unless `lazy` (see `Ready.mustSync`). */
+  /** Writes a batch atomically. It is durable on return unless `lazy` is set (see `Ready.mustSync`). */
   append(batch: DurableBatch, options?: Readonly<{ lazy: boolean }>): void;
   /**
-   * Keeps a snapshot of this node's own applied state, durable on return. The log stays as it is.
-   * `meta.confState` is the configuration as of `meta.index`, as `applyConfChange` returned it.
+   * Durably stores a snapshot of this node's applied state without changing the log. `meta.confState` must be the
+   * configuration as of `meta.index`, as returned by `applyConfChange`.
    */
   saveSnapshot(meta: SnapshotMeta, body: SnapshotBody): void;
-  /** Body of the newest snapshot, to restore from or to send. */
+  /** Returns the latest snapshot, for restoring the state or sending to a peer. */
   readSnapshot(): Readonly<{ meta: SnapshotMeta; body: SnapshotBody }> | undefined;
-  /** Drops entries up to and including `toIndex`, which a stored snapshot covers. */
+  /** Drops entries up to and including `toIndex`. A stored snapshot must cover them. */
   compact(toIndex: number): void;
   close(): void;
 }

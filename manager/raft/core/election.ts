@@ -2,7 +2,7 @@ import { type Random, randomInt } from '../../../shared/random.ts';
 import { type VoteResult, voteResult } from './quorum.ts';
 import type { ConfState, RaftId } from './types.ts';
 
-/** One node's election timer and, while it stands, its count of votes. */
+/** A node's election timer and, during a campaign, its vote tally. */
 export class Election {
   readonly #electionTicks: number;
   readonly #random: Random;
@@ -16,7 +16,7 @@ export class Election {
     this.#timeout = this.#draw();
   }
 
-  /** Ticks since a leader was heard, a vote was given, or a campaign began. */
+  /** Ticks since this node last heard from a leader, granted a vote or started a campaign. */
   get elapsed(): number {
     return this.#elapsed;
   }
@@ -33,7 +33,10 @@ export class Election {
     return this.#elapsed >= this.#timeout;
   }
 
-  /** A leader heard in this time makes a voter refuse others, see judgeVote. */
+  /**
+   * Reports whether the minimum election timeout is still running. A voter that heard from its leader within this time
+   * ignores other candidates (see judgeVote).
+   */
   withinShortestTimeout(): boolean {
     return this.#elapsed < this.#electionTicks;
   }
@@ -42,7 +45,10 @@ export class Election {
     this.#elapsed = 0;
   }
 
-  /** Drawn anew for each term and campaign, or two candidates in step would split votes for ever. */
+  /**
+   * Picks a new random timeout. This happens for every term and campaign, so that two candidates with the same timeout
+   * do not split the vote forever.
+   */
   redraw(): void {
     this.#timeout = this.#draw();
   }
@@ -51,7 +57,10 @@ export class Election {
     this.#votes.clear();
   }
 
-  /** The first answer of a member stands: repeated ones may come of an older campaign. */
+  /**
+   * Records a vote and returns the result so far. Only a member's first reply counts, because a repeated reply may
+   * belong to an earlier campaign.
+   */
   record(id: RaftId, granted: boolean, conf: ConfState): VoteResult {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     return voteResult(conf, this.#votes);

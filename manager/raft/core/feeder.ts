@@ -4,7 +4,9 @@ import type { Output } from './output.ts';
 import { type Progress, SEND_ALWAYS, SEND_NOTHING } from './progress.ts';
 import type { RaftId, RaftOptions } from './types.ts';
 
-/** Composes a leader's appends and snapshots: what each member is owed, within its window. */
+/**
+ * Builds the appends and snapshot messages that a leader sends to each member, within the member's flow control window.
+ */
 export class Feeder {
   readonly #options: RaftOptions;
   readonly #term: number;
@@ -34,18 +36,18 @@ export class Feeder {
     return progress.next <= this.#log.lastIndex() || this.#tellsCommit(progress);
   }
 
-  /** Whether even an empty append would move the member's commit index, as far as is known. */
+  /** Reports whether an empty append would advance the member's last known commit index. */
   #tellsCommit(progress: Progress): boolean {
     return Math.min(this.#log.commit, progress.next - 1) > progress.sentCommit;
   }
 
-  /** One append, or a snapshot in its place. False when nothing (more) is to be sent. */
+  /** Sends one append, or a snapshot if the entries are compacted. Returns false if there is nothing more to send. */
   #sendAppend(to: RaftId, progress: Progress, evenEmpty: boolean): boolean {
     if (progress.isPaused()) return false;
     const prevIndex = progress.next - 1;
     const prevTerm = this.#log.term(prevIndex);
     if (prevTerm === undefined) return this.#sendSnapshot(to, progress);
-    // A full window lets only empty appends through, see Leadership.onHeartbeatReply.
+    // When the window is full, only empty appends are sent. See Leadership.onHeartbeatReply.
     const full = progress.state === 'replicate' && progress.inflights.full();
     const high = full ? progress.next : this.#log.lastIndex() + 1;
     const entries = this.#log.slice(progress.next, high, this.#options.maxMessageBytes);
@@ -69,7 +71,7 @@ export class Feeder {
   }
 
   #sendSnapshot(to: RaftId, progress: Progress): boolean {
-    // Not into the dark: a member that is down would hold up a snapshot's worth of buffers.
+    // Skip inactive members. A member that is down would tie up buffers for a whole snapshot.
     if (!progress.recentActive) return false;
     const snapshot = this.#log.newestSnapshot();
     if (snapshot === undefined) {

@@ -3,14 +3,14 @@ import type { Membership } from './membership.ts';
 import type { LogAnswer, Messenger } from './messenger.ts';
 import type { AppendRequest, Heartbeat, SnapshotMeta, SnapshotRequest } from './types.ts';
 
-/** To a leader of an older term: what counts is the newer term in the envelope. */
+/** The reply to a leader of an older term. Only the newer term in the envelope matters. */
 export const OLD_TERM: LogAnswer = { index: 0, rejected: true, hintIndex: 0, hintTerm: 0 };
 
 function accepted(index: number): LogAnswer {
   return { index, rejected: false, hintIndex: 0, hintTerm: 0 };
 }
 
-/** What a follower does with its leader's messages. They are of the present term. */
+/** Handles the leader's messages on a follower. The messages must be from the current term. */
 export class Follower {
   readonly #log: RaftLog;
   readonly #membership: Membership;
@@ -37,14 +37,14 @@ export class Follower {
   }
 }
 
-/** A follower's side of AppendEntries (figure 2). */
+/** Implements the receiver's side of AppendEntries (Raft paper, figure 2). */
 function takeAppend(log: RaftLog, request: AppendRequest): LogAnswer {
   const { prevIndex, prevTerm, commit, entries } = request;
-  // Overtaken: what it carries is committed here, so nothing in it can be news or differ.
+  // The append is stale because it starts below the commit index. Report the commit index instead.
   if (prevIndex < log.commit) return accepted(log.commit);
   const agreed = log.tryAppend(prevIndex, prevTerm, entries);
   if (agreed !== undefined) {
-    // Not further than this append reached: what the log holds beyond may be another leader's.
+    // Commit only up to the end of this append. Later entries may come from another leader.
     log.commitTo(Math.min(commit, agreed));
     return accepted(agreed);
   }
@@ -52,12 +52,12 @@ function takeAppend(log: RaftLog, request: AppendRequest): LogAnswer {
   return { index: prevIndex, rejected: true, hintIndex: hint.index, hintTerm: hint.term };
 }
 
-/** A snapshot that the leader sent because its own log no longer reaches back far enough. */
+/** Handles a snapshot, which the leader sends if it has compacted entries that this node needs. */
 function takeSnapshot(log: RaftLog, membership: Membership, snapshot: SnapshotMeta): LogAnswer {
   const { index, term } = snapshot;
   if (index <= log.commit || !membership.accepts(snapshot)) return accepted(log.commit);
   if (log.matches(index, term)) {
-    // The log reaches that far already: committing it is cheaper than starting over.
+    // The log already contains that entry, and committing it is cheaper than restoring.
     log.commitTo(index);
     return accepted(index);
   }

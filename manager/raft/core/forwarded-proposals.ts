@@ -2,20 +2,20 @@ import type { RaftLog } from './log.ts';
 import type { Output } from './output.ts';
 import type { ProposeReply, RaftId, RaftOptions } from './types.ts';
 
-/** In election timeouts: a leader that is well commits in a fraction of one. */
+/** Timeout of a forwarded proposal, in election timeouts. A healthy leader commits in a fraction of one. */
 const PATIENCE = 4;
 
 type Pending = {
   readonly deadline: number;
-  /** Where the leader of `term` put them, once it said so. */
+  /** The log position that the leader of `term` assigned. Undefined until the leader replies. */
   place: Readonly<{ term: number; first: number; last: number }> | undefined;
 };
 
 /**
- * Proposals that this node sent to its leader. Each ends in one of three ways, and only what is
- * certain is said: `committed` when the log shows the very entries, `refused` when they are in no log
- * and never will be, `unknown` for the rest: the order or its answer may have been lost, and asking
- * again may do it twice (but see Sessions).
+ * Tracks the proposals that this node forwarded to its leader. Each has one of three outcomes:
+ * - `committed`: the committed log contains exactly those entries.
+ * - `refused`: the entries are in no log and never will be.
+ * - `unknown`: the request or its reply may have been lost, so a retry may apply the proposal twice (but see Sessions).
  */
 export class ForwardedProposals {
   readonly #max: number;
@@ -34,7 +34,7 @@ export class ForwardedProposals {
     return this.#pending.size > 0;
   }
 
-  /** Undefined when too many are pending. */
+  /** Registers a proposal and returns its request id, or undefined if too many are pending. */
   add(): number | undefined {
     if (this.#spread() >= this.#max) return undefined;
     const requestId = this.#nextId++;
@@ -43,7 +43,10 @@ export class ForwardedProposals {
     return requestId;
   }
 
-  /** Ids from the oldest pending one on: never more than a leader's SeenRequests remembers. */
+  /**
+   * Returns the number of ids issued since the oldest pending one. This must not exceed the number that the leader's
+   * SeenRequests retains.
+   */
   #spread(): number {
     for (const oldest of this.#pending.keys()) return this.#nextId - oldest;
     return 0;
@@ -52,7 +55,7 @@ export class ForwardedProposals {
   tick(output: Output): void {
     this.#now++;
     for (const [requestId, { deadline }] of this.#pending) {
-      if (deadline > this.#now) break; // in the order they were added
+      if (deadline > this.#now) break; // the map is ordered by deadline
       this.#pending.delete(requestId);
       output.forwarded({ requestId, outcome: 'unknown', reason: 'timed-out' });
     }
@@ -60,7 +63,7 @@ export class ForwardedProposals {
 
   onReply({ requestId, result }: ProposeReply, output: Output): void {
     const pending = this.#pending.get(requestId);
-    // Answered before: the order came twice on its way, and the second one counts for itself.
+    // Ignore a second reply. The request was duplicated in transit and the copy was handled separately.
     if (pending === undefined || pending.place !== undefined) return;
     if (result.kind === 'accepted') {
       pending.place = result;
@@ -70,7 +73,10 @@ export class ForwardedProposals {
     output.forwarded({ requestId, outcome: 'refused', reason: result.reason });
   }
 
-  /** Also for entries that a snapshot stands for: what it holds of them cannot be told. */
+  /**
+   * Resolves the proposals placed at or below `index`. If a snapshot has replaced their entries, the outcome cannot be
+   * determined and is `unknown`.
+   */
   handedOut(index: number, log: RaftLog, output: Output): void {
     for (const [requestId, { place }] of this.#pending) {
       if (place === undefined || place.last > index) continue;
@@ -86,7 +92,10 @@ export class ForwardedProposals {
     }
   }
 
-  /** Those with a place in the log wait on: the log will tell. */
+  /**
+   * Fails unanswered proposals as `unknown`. Proposals that have a log position keep waiting, because the log
+   * determines their outcome.
+   */
   leaderChanged(output: Output): void {
     for (const [requestId, { place }] of this.#pending) {
       if (place !== undefined) continue;
@@ -97,9 +106,9 @@ export class ForwardedProposals {
 }
 
 /**
- * A leader's memory of its members' requests, of the last term in which it led and was asked, also
- * when it does not lead in it any more: whatever it answers to the first copy, a second one that is
- * still on its way must be neither appended nor refused, or `refused` would not be certain.
+ * Deduplicates forwarded proposals. It holds the request ids from the last term in which this node received one as
+ * leader, and keeps them after the node steps down. A duplicate that is still in transit must be neither appended nor
+ * refused, or `refused` would not be a reliable outcome.
  */
 export class SeenRequests {
   readonly #maxEach: number;
@@ -116,7 +125,10 @@ export class SeenRequests {
     this.#seen.clear();
   }
 
-  /** False also for a term of which nothing is remembered: this node may have started anew since. */
+  /**
+   * Records a request and reports whether it is new. Returns false for an untracked term, because this node may have
+   * restarted since then.
+   */
   isNew(term: number, from: RaftId, requestId: number): boolean {
     if (term !== this.#term) return false;
     const seen = this.#seen.get(from) ?? new Set();

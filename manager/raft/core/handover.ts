@@ -2,8 +2,8 @@ import { isVoter } from './conf-change.ts';
 import type { ConfState, RaftId, RaftOptions, TransferResult } from './types.ts';
 
 /**
- * To whom a leader is handing its leadership, if to anybody (dissertation 3.10). While it lasts no
- * proposal is taken, so it lasts an election timeout at most.
+ * Tracks the target of a leadership transfer (dissertation 3.10). The leader rejects proposals during a transfer, so a
+ * transfer is limited to one election timeout.
  */
 export class Handover {
   readonly #options: RaftOptions;
@@ -29,10 +29,10 @@ export class Handover {
 
   tick(): void {
     if (this.#to === undefined || ++this.#ticks < this.#options.electionTicks) return;
-    this.#to = undefined; // it did not take over in time: proposals work again
+    this.#to = undefined; // the transfer timed out, so accept proposals again
   }
 
-  /** Removed or demoted, it can not take over any more. */
+  /** Cancels the transfer if its target has been removed or demoted. */
   setConf(conf: ConfState): void {
     if (this.#to !== undefined && !isVoter(conf, this.#to)) this.#to = undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * Appends sent to one member and not acknowledged, oldest first: a ring of (last index, bytes). Full
- * at `maxCount` appends or once `maxBytes` are reached; one append larger than that still goes alone.
+ * A ring buffer of the unacknowledged appends to one member, stored as (last index, bytes), oldest first. It is full at
+ * `maxCount` appends or `maxBytes` bytes. A single append may exceed `maxBytes`.
  */
 export class Inflights {
   readonly #maxCount: number;
@@ -33,7 +33,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Forgets every append that ends at or below `index`. */
+  /** Releases every append that ends at or below `index`. */
   freeTo(index: number): void {
     while (this.#count > 0 && (this.#indexes[this.#start] as number) <= index) {
       this.#bytes -= this.#sizes[this.#start] as number;
@@ -48,7 +48,7 @@ export class Inflights {
     this.#bytes = 0;
   }
 
-  /** Doubles, so that a member that never has much in flight costs little. */
+  /** Doubles the capacity. Growing on demand saves memory for members with few appends in flight. */
   #grow(): void {
     const old = this.#indexes.length;
     const indexes: number[] = new Array(Math.max(8, old * 2)).fill(0);

@@ -1,8 +1,8 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
 /**
- * A promise of Raft does not hold: data was lost below this node, or a caller broke the order of
- * `Ready`. Going on could lose what was acknowledged, so nobody catches this: the node stops.
+ * Returns the error for a violated Raft invariant, caused by lost data or by a caller that broke the order of `Ready`.
+ * Continuing could lose acknowledged writes, so this error must not be caught and the node must stop.
  */
 export function broken(what: string): ShoalError {
   return new ShoalError('internal', `raft: ${what}; this node must stop`);

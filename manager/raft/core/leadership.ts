@@ -32,9 +32,9 @@ const NO_DATA = new Uint8Array(0);
 const LEAVE_JOINT = encodeConfChange({ kind: 'leave-joint' });
 
 /**
- * One node's leadership of one term: it begins with the election and is thrown away with the role,
- * so that nothing of an old term can leak into a new one. It takes in proposals and answers, and
- * sends at `flush` only, once per `Ready`: all that came in between travels in one append per member.
+ * The leader's state for one term. It is created on election and discarded when the node steps down, so no state leaks
+ * into a later term. Proposals and replies are collected and sent by `flush` once per `Ready`, which batches them into
+ * one append per member.
  */
 export class Leadership {
   readonly #options: RaftOptions;
@@ -46,11 +46,11 @@ export class Leadership {
   readonly #lease: LeaderLease;
   readonly #feeder: Feeder;
   readonly #uncommitted: UncommittedBytes;
-  // Made once: it is asked at every answer.
+  // A property rather than a closure per call, because it is used for every reply.
   readonly #readAckOf = (id: RaftId): number =>
     id === this.#options.id ? this.#reads.seq : (this.#progress.get(id)?.readAck ?? 0);
   #conf: ConfState;
-  /** No second change before this index is applied. */
+  /** No further membership change is accepted until this index is applied. */
   #pendingConfIndex: number;
   readonly #handover: Handover;
   #heartbeatTicks = 0;
@@ -68,11 +68,11 @@ export class Leadership {
     this.#handover = new Handover(options);
     this.#feeder = new Feeder(options, term, log, output);
     this.#uncommitted = new UncommittedBytes(options.maxUncommittedBytes, term);
-    // Changes of earlier leaders may be anywhere in the log that is not applied yet.
+    // Any unapplied entry could be a membership change from an earlier leader.
     this.#pendingConfIndex = log.lastIndex();
     this.#progress.sync(this.#conf);
     this.#own().match = log.stableIndex();
-    // Figure 8: entries of earlier terms become committed only by one of this term after them.
+    // Append a no-op. Entries of earlier terms commit only with an entry of this term (figure 8).
     this.#append([NO_DATA], 'normal');
   }
 
@@ -82,7 +82,10 @@ export class Leadership {
 
   // ---------------------------------------------------------------------------------------- time
 
-  /** False when a quorum has not been heard from for an election timeout: step down. */
+  /**
+   * Advances time by one tick. Returns false if the leader must step down because a quorum has not responded for an
+   * election timeout.
+   */
   tick(): boolean {
     this.#lease.tick();
     this.#handover.tick();
@@ -105,14 +108,17 @@ export class Leadership {
     return Math.max(1, leftTicks);
   }
 
-  /** The quorum is checked with a heartbeat, so that no thread wakes for it alone; reads put heartbeats off. */
+  /**
+   * Returns the tick by which the quorum check must run. The check normally runs with a heartbeat to avoid an extra
+   * wake-up, but reads can postpone the periodic heartbeat.
+   */
   #latestCheckTick(): number {
     return this.#options.electionTicks + this.#options.heartbeatTicks - 1;
   }
 
   #sendHeartbeats(): void {
     this.#heartbeatTicks = 0;
-    if (this.#options.readMode === 'lease') this.#reads.skipPosition(); // one for each round
+    if (this.#options.readMode === 'lease') this.#reads.skipPosition(); // new seq for each round
     this.#lease.sent(this.#reads.seq);
     for (const [id, progress] of this.#progress.all) {
       if (id === this.#options.id) continue;
@@ -122,7 +128,7 @@ export class Leadership {
         from: this.#options.id,
         to: id,
         term: this.#term,
-        // Not beyond what is known to be there: the log after that may still be another one.
+        // Cap the commit index at `match`. Beyond it, the member's log may still differ.
         commit: Math.min(progress.match, this.#log.commit),
         readSeq: this.#reads.seq,
       });
@@ -137,7 +143,7 @@ export class Leadership {
     return this.#append(data, 'normal');
   }
 
-  /** A batch that another member forwards, for the first time. */
+  /** Appends a batch that another member forwarded. The caller must filter out duplicates. */
   proposeFor(from: RaftId, data: readonly Uint8Array[]): ProposeResult {
     if (!this.#progress.all.has(from)) return { kind: 'dropped', reason: 'not-a-member' };
     return this.propose(data);
@@ -153,8 +159,8 @@ export class Leadership {
 
   #whyNot(change: ConfTransition): DropReason | undefined {
     if (this.transferee !== undefined) return 'transferring';
-    // Without this, changes of two leaders that know nothing of each other could both take effect
-    // with majorities that do not overlap (Ongaro, raft-dev, 2015).
+    // Without this check, changes from two leaders that are unaware of each other could both take effect with
+    // majorities that do not overlap (Ongaro, raft-dev, 2015).
     if (!this.#committedInTerm()) return 'not-committed-in-term';
     if (this.#pendingConfIndex > this.#log.applied) {
       return 'conf-change-pending';
@@ -167,7 +173,7 @@ export class Leadership {
       : undefined;
   }
 
-  /** A voter far behind holds up every commit that needs it. */
+  /** Reports whether the change promotes a lagging learner, which would delay every commit that needs its vote. */
   #promotesTooEarly({ kind, id }: ConfChange): boolean {
     if (kind !== 'add-voter' || !this.#conf.learners.includes(id)) return false;
     return !hasCaughtUp(this.#progress.matchOf(id), this.#log.lastIndex());
@@ -179,9 +185,9 @@ export class Leadership {
   }
 
   /**
-   * A joint configuration to be left by itself, applied, and nobody is leaving it yet: a second
-   * `leave-joint` would have nothing to leave. Asked before each `Ready`, so that what is in the way
-   * now (a transfer) only delays it, and a new leader goes on where its predecessor fell.
+   * Reports whether the leader must propose `leave-joint`, because an `autoLeave` configuration is applied and no other
+   * change is pending. This is checked before each `Ready`, so a leadership transfer only delays the proposal and a new
+   * leader finishes what its predecessor started.
    */
   #owesLeave(): boolean {
     return (
@@ -212,9 +218,12 @@ export class Leadership {
     this.#uncommitted.handedOut(entries);
   }
 
-  // ------------------------------------------------------------------------------------- answers
+  // ------------------------------------------------------------------------------------- replies
 
-  /** This node's own log is durable up to `RaftLog.stableIndex`: only now does its copy count. */
+  /**
+   * Called when the local log is durable up to `RaftLog.stableIndex`. Only then does the leader's own copy count
+   * towards the quorum.
+   */
   persisted(): void {
     if (this.#own().update(this.#log.stableIndex())) this.#commitByCounting();
   }
@@ -228,7 +237,7 @@ export class Leadership {
   }
 
   #onRejected(progress: Progress, reply: AppendReply): void {
-    // Entries above the hint's term differ; below it, those of a higher term than the hint's do.
+    // Skip back past the hint's index and past all entries with a higher term. They cannot match.
     const hint =
       reply.hintTerm > 0
         ? this.#log.findConflict(reply.hintIndex, reply.hintTerm).index
@@ -246,7 +255,7 @@ export class Leadership {
         if (progress.mayReplicate()) progress.becomeReplicate();
         break;
       case 'snapshot':
-        // Any snapshot that lets the log take over will do, not only the one that was sent.
+        // Any snapshot from which log replication can resume is enough, not just the one sent.
         if (progress.match + 1 >= this.#log.firstIndex()) progress.becomeReplicate();
         break;
       case 'replicate':
@@ -264,7 +273,7 @@ export class Leadership {
     if (progress === undefined) return;
     progress.recentActive = true;
     progress.paused = false;
-    // If a whole window was lost nobody will ever answer it. An append, empty if need be, asks.
+    // If a whole window of appends was lost, no reply will come. Probe with an append, even an empty one.
     if (progress.match < this.#log.lastIndex() || progress.state === 'probe') {
       progress.want(SEND_ALWAYS);
     }
@@ -272,8 +281,8 @@ export class Leadership {
       progress.readAck = reply.readSeq;
       this.#confirmReads();
     }
-    // The order to stand may have been lost, or have come before the target had applied a change of
-    // members that is committed, and may not stand yet.
+    // Resend `timeout-now`. It may have been lost, or may have arrived while the target could not campaign because it
+    // had not yet applied a committed membership change.
     if (reply.from === this.transferee) this.#maybeHandOver();
   }
 
@@ -287,11 +296,13 @@ export class Leadership {
     if (progress?.state !== 'snapshot') return;
     if (!ok) progress.pendingSnapshot = 0;
     progress.becomeProbe();
-    // Arrived: its acknowledgement starts the log. Failed: try again after the next heartbeat.
+    // After a success, wait for the acknowledgement. After a failure, retry after the next heartbeat.
     progress.paused = true;
   }
 
-  /** Figure 2, rules for leaders: a majority has it, and it is of this term (figure 8 is why). */
+  /**
+   * Commits the highest index that a majority has stored, if its entry is from this term (Raft paper, figures 2 and 8).
+   */
   #commitByCounting(): void {
     const index = quorumReached(this.#conf, this.#progress.matchOf);
     if (index <= this.#log.commit || !this.#log.matches(index, this.#term)) return;
@@ -305,23 +316,26 @@ export class Leadership {
 
   // --------------------------------------------------------------------------------------- reads
 
-  /** Time passed that no tick counted: the members that acknowledged may have counted it. */
+  /** Invalidates the lease after a stall. Time passed without ticks here, but the other members may have counted it. */
   stalled(): void {
     this.#lease.lapse();
   }
 
-  /** False when too many are pending. */
+  /** Queues a read. Returns false if too many are pending. */
   read(from: RaftId, key: number): boolean {
     return this.#reads.add({ from, key });
   }
 
-  /** Contexts of this node's own reads, when leadership ends. Other nodes drop theirs themselves. */
+  /**
+   * Drops all pending reads when leadership ends and returns the contexts of the local ones. Other nodes drop their
+   * forwarded reads themselves.
+   */
   drainReads(): number[] {
     const reads = this.#reads.drain();
     return reads.filter(({ from }) => from === this.#options.id).map(({ key }) => key);
   }
 
-  /** Reads wait for the first commit of the term: until then the commit index may be an old one. */
+  /** Reads must wait for the first commit of the term, because the commit index may be stale until then. */
   #canRead(): boolean {
     return this.#reads.hasWaiting() && this.#committedInTerm();
   }
@@ -334,7 +348,7 @@ export class Leadership {
     }
     this.#reads.startRound(this.#log.commit);
     this.#sendHeartbeats();
-    this.#confirmReads(); // at once when this node is a quorum by itself
+    this.#confirmReads(); // confirms immediately if this node alone is a quorum
   }
 
   #confirmReads(): void {
@@ -354,12 +368,12 @@ export class Leadership {
 
   // ------------------------------------------------------------------------- members and transfer
 
-  /** A change of members has been applied. */
+  /** Called after a membership change has been applied. */
   setConf(conf: ConfState): void {
     this.#conf = conf;
     this.#progress.sync(this.#conf);
     this.#handover.setConf(conf);
-    // A smaller quorum may have been reached already, for entries and for reads.
+    // If the quorum shrank, pending entries and reads may already have reached it.
     this.#commitByCounting();
     this.#confirmReads();
   }
@@ -373,11 +387,14 @@ export class Leadership {
     return result;
   }
 
-  /** The target has the whole log, and no proposal can make it longer: it may stand at once. */
+  /**
+   * Tells the transfer target to campaign once it has the whole log. Proposals are blocked during a transfer, so the
+   * log cannot grow.
+   */
   #maybeHandOver(): void {
     const to = this.transferee;
     if (to === undefined || this.#progress.get(to)?.match !== this.#log.lastIndex()) return;
-    // It may arrive at any later time of this term and overrides every voter's lease.
+    // `timeout-now` can arrive at any later time in this term and overrides every voter's lease.
     this.#lease.giveUp();
     this.#output.send({ type: 'timeout-now', from: this.#options.id, to, term: this.#term });
   }
@@ -391,14 +408,16 @@ export class Leadership {
     return false;
   }
 
-  /** Composes what is due to each member. Called once per `Ready`, before entries are taken from the log. */
+  /**
+   * Builds the pending messages for each member. Called once per `Ready`, before the entries are taken from the log.
+   */
   flush(): void {
     this.#leaveJoint();
     this.#serveReads();
     for (const [id, progress] of this.#progress.all) this.#feeder.feed(id, progress);
   }
 
-  /** Kept for this node also when it is no voter (any more): the log's owner is always in step. */
+  /** Returns this node's own progress, which is tracked even if the node is no longer a voter. */
   #own(): Progress {
     const progress = this.#progress.get(this.#options.id);
     if (progress === undefined) throw broken('a leader is not among its own members');

@@ -1,20 +1,21 @@
 import type { RaftOptions } from './types.ts';
 
 /**
- * Subtracted from the election timeout: one tick because ticks of two nodes are not in phase, one
- * for clocks that drift apart (10 % of the usual timeout of 10 ticks).
+ * Safety margin subtracted from the election timeout. One tick covers nodes whose ticks are out of phase, and one
+ * covers clock drift (10% of the usual timeout of 10 ticks).
  */
 const MARGIN_TICKS = 2;
 
 /**
- * A leader's lease (dissertation 6.4.1), with `readMode: 'lease'` only. It is held while a quorum
- * has acknowledged a heartbeat that was SENT less than an election timeout ago: each of them refuses
- * every candidate for that long after it arrived. (That members were active at some time since the
- * last check of the quorum says less: it would stretch to twice the election timeout.)
+ * A leader lease (dissertation 6.4.1), used only with `readMode: 'lease'`. The lease is held while a quorum has
+ * acknowledged a heartbeat that was *sent* less than an election timeout ago. Each of those members rejects all
+ * candidates for an election timeout after receiving it.
+ *
+ * Activity since the last quorum check would not be enough, because it can be up to two election timeouts old.
  */
 export class LeaderLease {
   readonly #lengthTicks: number;
-  /** Rounds of heartbeats not yet acknowledged by a quorum, oldest first. */
+  /** Heartbeat rounds that a quorum has not yet acknowledged, oldest first. */
   #rounds: { seq: number; sentAt: number }[] = [];
   #now = 0;
   #heldUntil = 0;
@@ -30,7 +31,7 @@ export class LeaderLease {
 
   sent(seq: number): void {
     if (this.#lengthTicks <= 0) return;
-    // A round that old could not extend the lease any more.
+    // Drop rounds that are too old to extend the lease.
     this.#rounds = this.#rounds.filter(({ sentAt }) => sentAt + this.#lengthTicks > this.#now);
     this.#rounds.push({ seq, sentAt: this.#now });
   }
@@ -44,13 +45,13 @@ export class LeaderLease {
     }
   }
 
-  /** Until a round that is sent from now on is acknowledged. */
+  /** Invalidates the lease until a quorum acknowledges a round sent after this call. */
   lapse(): void {
     this.#heldUntil = this.#now;
     this.#rounds = [];
   }
 
-  /** For the rest of the term: somebody may be elected in spite of it, at any time. */
+  /** Gives up the lease for the rest of the term, because another leader may be elected at any time. */
   giveUp(): void {
     this.#givenUp = true;
   }

@@ -2,7 +2,7 @@ import type { LogView } from './durable-log.ts';
 import { broken } from './invariant.ts';
 import type { Entry, SnapshotMeta } from './types.ts';
 
-/** Counted for each entry besides its data: about what its frame costs on the wire and in memory. */
+/** Approximate size of an entry on the wire and in memory, excluding its payload. */
 export const ENTRY_OVERHEAD_BYTES = 24;
 
 export function entryBytes(entry: Entry): number {
@@ -16,8 +16,8 @@ export function sumBytes(entries: readonly Entry[]): number {
 }
 
 /**
- * `entries[from..to)`, ending before `maxBytes` are exceeded, but with at least one entry: a big one
- * must get through alone.
+ * Returns `entries[from..to)`, limited to `maxBytes`. At least one entry is returned, so that an oversized entry can
+ * still be sent.
  */
 export function sliceBytes(
   entries: readonly Entry[],
@@ -34,22 +34,24 @@ export function sliceBytes(
 }
 
 /**
- * The whole log of one node: what `LogView` has on disk, and the unstable rest that the next `Ready`
- * will write. `snapshot <= ... <= applied <= applying <= commit <= last`, and nothing at or below
- * `commit` is ever cut off or replaced.
+ * A node's complete log, made up of the durable entries in `LogView` and the unstable entries that the next `Ready`
+ * writes.
+ *
+ * Invariants: `snapshot <= ... <= applied <= applying <= commit <= last`, and no entry at or below `commit` is ever
+ * truncated or replaced.
  */
 export class RaftLog {
   readonly #view: LogView;
-  /** Entries not known to be durable; the first has index `#offset`. They shadow the view. */
+  /** Entries that may not be durable yet, starting at index `#offset`. They shadow the view. */
   #unstable: Entry[] = [];
   #offset: number;
-  /** Received and not yet durable: while there is one, the view's content is void. */
+  /** A received snapshot that is not durable yet. While it is set, the view's content is obsolete. */
   #snapshot: SnapshotMeta | undefined;
   #commit: number;
-  /** Handed out for applying. */
+  /** Highest index handed out for applying. */
   #applying: number;
   #applied: number;
-  /** What was handed out and not reported: last index and bytes of each batch, oldest first. */
+  /** Last index and size of each batch that was handed out but not reported as applied, oldest first. */
   readonly #batches: { last: number; bytes: number }[] = [];
   #applyingBytes = 0;
 
@@ -93,12 +95,12 @@ export class RaftLog {
     return term;
   }
 
-  /** Everything up to here is on this node's disk. */
+  /** Returns the highest index that is durable on this node. */
   stableIndex(): number {
     return this.#snapshot === undefined ? this.#offset - 1 : 0;
   }
 
-  /** Undefined for an index that is compacted or not there. */
+  /** Returns the term of an entry, or undefined if the index is compacted or past the end. */
   term(index: number): number | undefined {
     if (index >= this.#offset) return this.#unstable[index - this.#offset]?.term;
     const snapshot = this.#snapshot;
@@ -110,13 +112,16 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Section 5.4.1: whether a log that ends with (lastIndex, lastTerm) has all that this one has. */
+  /**
+   * Reports whether a log that ends at (lastIndex, lastTerm) is at least as up to date as this one (Raft paper, section
+   * 5.4.1).
+   */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     const ownTerm = this.lastTerm();
     return lastTerm > ownTerm || (lastTerm === ownTerm && lastIndex >= this.lastIndex());
   }
 
-  /** Entries of [low, high) within `maxBytes`; undefined when `low` is compacted. */
+  /** Returns the entries in [low, high), limited to `maxBytes`, or undefined if `low` is compacted. */
   slice(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low >= high) return [];
     if (low < this.firstIndex()) return undefined;
@@ -131,15 +136,15 @@ export class RaftLog {
     return sliceBytes(both, 0, both.length, maxBytes);
   }
 
-  /** A leader's own entries, to follow the last index. */
+  /** Appends entries that directly follow the last index. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) this.#unstable.push(entry);
   }
 
   /**
-   * A follower's side of an append (figure 2): undefined when the log does not hold (prevIndex,
-   * prevTerm), else the index up to which it now agrees with the leader. Entries that agree already
-   * are left alone, also those past the end of this append: it may be an old one.
+   * Appends a leader's entries on a follower (figure 2). Returns the index up to which the log now matches the
+   * leader's, or undefined if the log does not contain (prevIndex, prevTerm). Unless there is a conflict, existing
+   * entries are kept even past the end of this append, because the append may be stale.
    */
   tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
     if (!this.matches(prevIndex, prevTerm)) return undefined;
@@ -158,11 +163,14 @@ export class RaftLog {
     return last;
   }
 
-  /** The last index at or below `index` whose term is not above `term`, and its term (0 if gone). */
+  /**
+   * Returns the last index at or below `index` whose term is at most `term`, along with that entry's term (0 if it is
+   * compacted).
+   */
   findConflict(index: number, term: number): { index: number; term: number } {
     for (let at = index; at > 0; at--) {
       const own = this.term(at);
-      // Compacted: that far both logs agree anyway, being committed.
+      // Compacted entries are committed, so both logs match up to this index.
       if (own === undefined) return { index: at, term: 0 };
       if (own <= term) return { index: at, term: own };
     }
@@ -179,7 +187,7 @@ export class RaftLog {
     this.#commit = index;
   }
 
-  /** Takes the state of a snapshot in place of the whole log. */
+  /** Replaces the whole log with a snapshot. */
   restore(snapshot: SnapshotMeta): void {
     if (snapshot.index <= this.#commit) throw broken('a snapshot would turn the commit index back');
     this.#snapshot = snapshot;
@@ -210,7 +218,7 @@ export class RaftLog {
     return this.#unstable.length > 0 || this.#snapshot !== undefined;
   }
 
-  /** The snapshot handed out is durable. A newer one may have replaced it meanwhile. */
+  /** Marks a snapshot that was handed out as durable. A newer snapshot may have replaced it since. */
   snapshotStable(snapshot: SnapshotMeta): void {
     if (this.#view.term(snapshot.index) !== snapshot.term) {
       throw broken(`advance() before the snapshot at ${snapshot.index} was put into the log view`);
@@ -219,8 +227,8 @@ export class RaftLog {
   }
 
   /**
-   * Everything up to (index, term) is durable. Entries replaced since then have another term there
-   * and stay unstable: what the disk holds at their index is not what the log says.
+   * Marks the log as durable up to (index, term). Entries that were replaced after being handed out have a different
+   * term and remain unstable, because the disk holds the old versions.
    */
   stableTo(index: number, term: number): void {
     if (this.#snapshot !== undefined) return;
@@ -237,7 +245,10 @@ export class RaftLog {
     return this.#applying < this.#commitAndStable() && this.#applyingBytes < maxBytes;
   }
 
-  /** The next committed entries, durable here, so that no more than `maxBytes` wait to be applied. */
+  /**
+   * Returns the next entries that are committed and locally durable, so that at most `maxBytes` are waiting to be
+   * applied.
+   */
   handOutCommitted(maxBytes: number): readonly Entry[] {
     if (!this.hasCommittedToHandOut(maxBytes)) return [];
     const high = this.#commitAndStable() + 1;
@@ -251,7 +262,7 @@ export class RaftLog {
   }
 
   appliedTo(index: number): void {
-    if (index <= this.#applied) return; // from before a snapshot was restored, or said twice
+    if (index <= this.#applied) return; // a duplicate, or predates a snapshot restore
     if (index > this.#applying)
       throw broken(`${index} applied, but only ${this.#applying} given out`);
     this.#applied = index;
@@ -263,7 +274,9 @@ export class RaftLog {
     }
   }
 
-  /** What may be applied: committed alone is not enough, see rule 5 at `Ready`. */
+  /**
+   * Returns the highest index that can be applied. It must be committed and locally durable (see rule 5 of `Ready`).
+   */
   #commitAndStable(): number {
     return Math.min(this.#commit, this.stableIndex());
   }
@@ -273,7 +286,7 @@ export class RaftLog {
       this.#unstable.length = index - this.#offset;
       this.append(entries);
     } else {
-      // The durable ones from `index` on are shadowed until the next batch overwrites them.
+      // Durable entries from `index` onwards are shadowed until the next batch overwrites them.
       this.#unstable = entries.slice();
       this.#offset = index;
     }

@@ -4,19 +4,19 @@ import { broken } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { ConfState, Entry, RaftId, SnapshotMeta } from './types.ts';
 
-/** When looking for changes among committed entries, so much of the log at a time. */
+/** Page size for scanning committed entries for membership changes. */
 const SCAN_BYTES = 1 << 20;
 
 /**
- * Who the members are, as of the last change that was applied: a change counts from then on, not
- * from when it was appended. (So a change that is never committed needs no taking back.)
+ * The cluster configuration as of the last applied membership change. A change takes effect when it is applied rather
+ * than when it is appended, so an uncommitted change never has to be rolled back.
  */
 export class Membership {
   readonly #id: RaftId;
   #conf: ConfState;
-  /** The last index whose effect `#conf` includes. */
+  /** Index of the last entry reflected in `#conf`. */
   #index: number;
-  /** Indexes of changes handed out and not yet applied. */
+  /** Indexes of the membership changes that were handed out but not yet applied. */
   #out: number[] = [];
 
   constructor(id: RaftId, conf: ConfState, index: number) {
@@ -34,8 +34,8 @@ export class Membership {
   }
 
   /**
-   * False while a committed change is not applied: it decides who the voters are. To count with the
-   * old configuration could elect a second leader beside one that was elected by the new.
+   * Reports whether all committed membership changes have been applied. Counting votes with an outdated configuration
+   * could elect a second leader alongside one elected by the new configuration.
    */
   isCurrent(log: RaftLog): boolean {
     if (this.#out.length > 0) return false;
@@ -53,7 +53,7 @@ export class Membership {
     for (const entry of entries) if (isConfChange(entry)) this.#out.push(entry.index);
   }
 
-  /** False when a restored snapshot includes it. */
+  /** Applies a membership change. Returns false if a restored snapshot already includes it. */
   apply(entry: Entry): boolean {
     if (!isConfChange(entry)) throw broken(`entry ${entry.index} changes no members`);
     if (entry.index <= this.#index) return false;
@@ -74,8 +74,9 @@ export class Membership {
   }
 
   /**
-   * Whether a snapshot may replace this node's state. A member that its leader still feeds cannot
-   * have been removed, so one without it is refused; a newcomer may be in no snapshot yet.
+   * Reports whether a snapshot can replace this node's state. A member that the leader still replicates to has not been
+   * removed, so it rejects a snapshot that omits it. A joining node accepts any snapshot, because it may not be in one
+   * yet.
    */
   accepts(snapshot: SnapshotMeta): boolean {
     return !isMember(this.#conf, this.#id) || isMember(snapshot.confState, this.#id);

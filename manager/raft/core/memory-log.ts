@@ -3,9 +3,12 @@ import { broken } from './invariant.ts';
 import { sliceBytes } from './log.ts';
 import type { Entry, SnapshotMeta } from './types.ts';
 
-/** The durable log's mirror in memory: what was written to disk is put in here, then `advance`d. */
+/**
+ * An in-memory mirror of the durable log. The caller adds data here after writing it to disk and before calling
+ * `advance`.
+ */
 export class MemoryLog implements LogView {
-  /** The first has index `#compacted.index + 1`. */
+  /** The first entry has index `#compacted.index + 1`. */
   #entries: Entry[];
   #compacted: { index: number; term: number };
   #snapshot: SnapshotMeta | undefined;
@@ -47,7 +50,7 @@ export class MemoryLog implements LogView {
     return this.#snapshot;
   }
 
-  /** As `DurableLog.append`: replaces everything from the first entry's index on. */
+  /** Replaces everything from the first entry's index onwards, like `DurableLog.append`. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -58,14 +61,14 @@ export class MemoryLog implements LogView {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** A snapshot received: it replaces the whole log. */
+  /** Replaces the whole log with a snapshot received from the leader. */
   install(snapshot: SnapshotMeta): void {
     this.#entries = [];
     this.#compacted = { index: snapshot.index, term: snapshot.term };
     this.#snapshot = snapshot;
   }
 
-  /** A snapshot of this node's own state: the log stays until `compact`. */
+  /** Records a snapshot of this node's own state. The entries remain until `compact` is called. */
   setSnapshot(snapshot: SnapshotMeta): void {
     if (this.term(snapshot.index) !== snapshot.term) {
       throw broken(`a snapshot at ${snapshot.index} does not lie on the log`);
@@ -80,7 +83,8 @@ export class MemoryLog implements LogView {
     }
     const term = this.term(toIndex);
     if (term === undefined) throw broken(`compacting to ${toIndex}, not in the log`);
-    // A copy of what stays, which is little, and seldom; what goes may be large, however few they are.
+    // Copy the remaining entries so that the dropped ones, which may be large, are freed at once. The copy is cheap
+    // because few entries remain and compaction is rare.
     this.#entries = this.#entries.slice(this.#position(toIndex) + 1);
     this.#compacted = { index: toIndex, term };
   }

@@ -10,10 +10,10 @@ import type {
   VoteRequest,
 } from './types.ts';
 
-/** What a follower says of its log; the envelope is the caller's. */
+/** The body of a follower's append reply, without the envelope. */
 export type LogAnswer = Pick<AppendReply, 'index' | 'rejected' | 'hintIndex' | 'hintTerm'>;
 
-/** Composes what a node says to others; what a leader says of its own accord is in Leadership. */
+/** Builds vote requests and replies. Messages that a leader initiates are built in Leadership. */
 export class Messenger {
   readonly #id: RaftId;
   readonly #log: RaftLog;
@@ -25,7 +25,7 @@ export class Messenger {
     this.#output = output;
   }
 
-  /** Of each voter once, whichever half of a joint configuration it is in. */
+  /** Sends one vote request to each other voter, in both halves of a joint configuration. */
   requestVotes(type: VoteRequest['type'], term: number, transfer: boolean, conf: ConfState): void {
     const lastIndex = this.#log.lastIndex();
     const lastTerm = this.#log.lastTerm();
@@ -73,7 +73,7 @@ export function comesFromLeader(message: Message): boolean {
   return message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
 }
 
-/** It speaks of a term that nobody is in yet, and must not bring it about. */
+/** Reports whether the message is a granted pre-vote. It carries a future term, which the receiver must not adopt. */
 export function isGrantedPreVote(message: Message): boolean {
   return message.type === 'pre-vote-reply' && message.granted;
 }

@@ -9,9 +9,9 @@ import type {
 } from './types.ts';
 
 /**
- * Whether a message may leave before this node's state is on disk. All others vouch for something
- * that a crash must not take back: a vote, entries, a term. That goes for vote requests too: they
- * claim a last index, and the votes they win may arrive after the crash that lost those entries.
+ * Reports whether a message can be sent before this node's state is on disk. The other messages confirm a vote, entries
+ * or a term, which must survive a crash. This includes vote requests, because they claim a last index and the votes
+ * they win could arrive after a crash has lost those entries.
  */
 function mayLeaveBeforeSync(message: Message): boolean {
   switch (message.type) {
@@ -43,7 +43,7 @@ type Taken = Pick<
   'messages' | 'messagesAfterSync' | 'readStates' | 'droppedReads' | 'forwarded'
 >;
 
-/** What has piled up for the next `Ready`. */
+/** Collects the output for the next `Ready`. */
 export class Output {
   #messages: Message[] = [];
   #messagesAfterSync: Message[] = [];
@@ -84,7 +84,7 @@ export class Output {
     const readStates = this.#readStates;
     const droppedReads = this.#droppedReads;
     const forwarded = this.#forwarded;
-    // Most are empty most of the time: those stay, and something that never changes is given out.
+    // Most lists are usually empty. To avoid allocations, keep those and return a shared constant.
     if (messages.length > 0) this.#messages = [];
     if (messagesAfterSync.length > 0) this.#messagesAfterSync = [];
     if (readStates.length > 0) this.#readStates = [];

@@ -1,46 +1,47 @@
 import { Inflights } from './inflights.ts';
 import type { ConfState, ProgressState, ProgressView, RaftId, RaftOptions } from './types.ts';
 
-/** What the next flush owes to a member. */
+/** The SEND_* levels specify what the next flush sends to a member. */
 export const SEND_NOTHING = 0;
-/** New entries or news of the commit index, when there are any. */
+/** Send an append if there are new entries or the commit index has advanced. */
 export const SEND_NEWS = 1;
-/** An append even when it is empty: its answer tells where that member really is. */
+/** Send an append even if it is empty, because the reply reveals the member's log position. */
 export const SEND_ALWAYS = 2;
 type Send = typeof SEND_NOTHING | typeof SEND_NEWS | typeof SEND_ALWAYS;
 
 /**
- * In a heartbeat's time. Each may cost a window sent again, whose appends, out of order, may each be
- * refused again: without a bound, messages that overtake each other can multiply.
+ * Maximum number of fallbacks from `replicate` to `probe` per heartbeat interval. Each fallback can resend a whole
+ * window of appends, and each of those can be rejected again if it arrives out of order. Without a limit, reordering
+ * could multiply the traffic.
  */
 const MAX_SETBACKS = 2;
 
 /**
- * What a leader knows of one member's log, and how it feeds it.
+ * The leader's replication state for one member.
  *
- * - `probe`: where the logs meet is not known; one append at a time, the next after an answer or a
- *   heartbeat's answer.
- * - `replicate`: appends are sent ahead of their answers, within the window of `inflights`.
- * - `snapshot`: a snapshot is on its way; nothing else until it is reported or acknowledged.
+ * - `probe`: the point where the logs match is unknown. The leader sends one append and waits for an append reply or
+ *   heartbeat reply before sending the next.
+ * - `replicate`: appends are pipelined, limited by the `inflights` window.
+ * - `snapshot`: a snapshot is being sent. No appends are sent until it is reported or acknowledged.
  *
- * Always `match < next`; everything below `next` was sent, everything up to `match` is on its disk.
+ * `match < next` always holds. Entries below `next` have been sent, and entries up to `match` are on the member's disk.
  */
 export class Progress {
   state: ProgressState = 'probe';
   match = 0;
   next: number;
-  /** Index of the snapshot being sent, while in `snapshot`. */
+  /** Index of the snapshot being sent in the `snapshot` state. */
   pendingSnapshot = 0;
-  /** Heard from since the last check of the quorum. */
+  /** Whether the member has responded since the last quorum check. */
   recentActive = false;
-  /** Nothing more until an answer of any kind: a probe is out, or the window is full. */
+  /** Set while a probe is outstanding or the window is full. A reply resumes sending. */
   paused = false;
-  /** Highest commit index that an append has told it. */
+  /** Highest commit index sent to the member in an append. */
   sentCommit = 0;
-  /** Newest read position that it acknowledged. */
+  /** Highest read sequence number that the member has acknowledged. */
   readAck = 0;
   send: Send = SEND_NOTHING;
-  /** Refusals since the last heartbeat while appends were sent ahead. */
+  /** Number of rejections in the `replicate` state since the last heartbeat. */
   setbacks = 0;
   readonly inflights: Inflights;
 
@@ -53,7 +54,10 @@ export class Progress {
     if (send > this.send) this.send = send;
   }
 
-  /** False while its refusals come too fast: one append at a time will do until the next heartbeat. */
+  /**
+   * Reports whether pipelining can resume. After too many rejections, the member stays in `probe` until the next
+   * heartbeat.
+   */
   mayReplicate(): boolean {
     return this.setbacks < MAX_SETBACKS;
   }
@@ -63,7 +67,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // After a snapshot the probe starts behind it: it may have arrived although nobody said so.
+    // Probe from the end of a pending snapshot, which may have arrived without being acknowledged.
     const after = this.state === 'snapshot' ? this.pendingSnapshot : 0;
     this.#reset('probe');
     this.next = Math.max(this.match, after) + 1;
@@ -82,7 +86,7 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** An acknowledgement of everything up to `index`. False when it says nothing new. */
+  /** Records an acknowledgement of all entries up to `index`. Returns false if it is stale. */
   update(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -92,13 +96,13 @@ export class Progress {
   }
 
   /**
-   * A refusal of the append that followed `rejected`, with the best guess of where logs can meet.
-   * False when it is old: it answers an append that another answer has already overtaken.
+   * Handles the rejection of an append whose `prevIndex` was `rejected`. `hint` is the best guess of where the logs
+   * match. Returns false if the rejection is stale.
    */
   decrease(rejected: number, hint: number): boolean {
     if (this.state === 'replicate') {
-      // `next` runs ahead here, so it does not tell which append was refused; but one at or before
-      // `match` was acknowledged since, and one past `next` belongs to an earlier pipeline.
+      // With pipelining, `next` does not identify the rejected append. An index at or below `match` has since been
+      // acknowledged, and an index at or past `next` belongs to an earlier pipeline.
       if (rejected <= this.match || rejected >= this.next) return false;
       this.setbacks++;
       this.next = this.match + 1;
@@ -111,7 +115,10 @@ export class Progress {
     return true;
   }
 
-  /** An append with `count` entries, `bytes` long, telling `commit`, was sent from `next` on. */
+  /**
+   * Records a sent append of `count` entries and `bytes` bytes that starts at `next` and carries the commit index
+   * `commit`.
+   */
   sent(count: number, bytes: number, commit: number): void {
     const last = this.next - 1 + count;
     if (this.state === 'replicate') {
@@ -121,7 +128,7 @@ export class Progress {
       }
       this.paused = this.inflights.full();
     } else {
-      // Also after an empty probe: else each commit would send another one into the dark.
+      // Pause even after an empty probe. Otherwise every commit would send another unanswered probe.
       this.paused = true;
     }
     this.sentCommit = Math.max(this.sentCommit, Math.min(commit, last));

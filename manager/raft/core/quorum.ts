@@ -2,12 +2,12 @@ import type { ConfState, RaftId } from './types.ts';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** Reused between calls: the highest values of one group, descending. Never outlives a call. */
+/** Scratch array for one group's values in descending order, reused between calls. */
 const sorted: number[] = [];
 
 /**
- * The highest value that a majority of `voters` has reached. An empty group binds nobody, so that
- * the empty half of a configuration that is not joint never holds a commit back.
+ * Returns the highest value that a majority of `voters` has reached. An empty group returns infinity, so that the empty
+ * half of a non-joint configuration never blocks a commit.
  */
 export function majorityReached(
   voters: readonly RaftId[],
@@ -16,7 +16,7 @@ export function majorityReached(
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   sorted.length = 0;
   for (const id of voters) {
-    // Insertion: groups have 1 to 7 members.
+    // Insertion sort is fast enough for groups of 1 to 7 members.
     const value = reachedBy(id);
     let at = sorted.length;
     sorted.push(value);
@@ -28,7 +28,7 @@ export function majorityReached(
   return sorted[voters.length >> 1] as number;
 }
 
-/** The highest value that both halves of a configuration agree on (dissertation 4.3). */
+/** Returns the highest value that a majority of both halves has reached (dissertation 4.3). */
 export function quorumReached(conf: ConfState, reachedBy: (id: RaftId) => number): number {
   const incoming = majorityReached(conf.voters, reachedBy);
   if (conf.votersOutgoing.length === 0) return incoming;
@@ -49,7 +49,7 @@ function majorityVote(voters: readonly RaftId[], votes: ReadonlyMap<RaftId, bool
   return granted + missing >= needed ? 'pending' : 'lost';
 }
 
-/** Outcome of an election so far. Votes of members that are not voters (any more) do not count. */
+/** Returns the result of an election so far. Votes from members that are not voters are ignored. */
 export function voteResult(conf: ConfState, votes: ReadonlyMap<RaftId, boolean>): VoteResult {
   const incoming = majorityVote(conf.voters, votes);
   if (conf.votersOutgoing.length === 0) return incoming;

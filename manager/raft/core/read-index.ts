@@ -1,14 +1,16 @@
 import type { RaftId } from './types.ts';
 
-/** A read on its way through a leader: `from` asked, under its own `key` (a context or request id). */
+/**
+ * A read that is waiting at the leader. `from` is the requesting node, and `key` is that node's context or request id.
+ */
 export type PendingRead = Readonly<{ from: RaftId; key: number }>;
 export type ConfirmedRead = PendingRead & Readonly<{ index: number }>;
 
 /**
- * A leader's linearizable reads (dissertation 6.4). A read waits for a round: the round notes the
- * commit index and takes a position that no heartbeat has carried before, so that only answers to
- * heartbeats sent AFTER the read came can confirm it. A retry is a new read: it gets a new position.
- * (With the position of the first try, an old answer could confirm the new one.)
+ * The leader's queue of linearizable reads (ReadIndex, dissertation 6.4). Each read waits for a heartbeat round. The
+ * round records the commit index and uses a new sequence number, so only replies to heartbeats sent *after* the read
+ * arrived can confirm it. A retry counts as a new read and gets a new sequence number, because otherwise an old reply
+ * could confirm it.
  */
 export class ReadQueue {
   readonly #max: number;
@@ -20,7 +22,7 @@ export class ReadQueue {
     this.#max = max;
   }
 
-  /** Position of the newest round; it goes out with each heartbeat. */
+  /** Sequence number of the latest round. Every heartbeat carries it. */
   get seq(): number {
     return this.#seq;
   }
@@ -29,19 +31,19 @@ export class ReadQueue {
     return this.#waiting.length > 0;
   }
 
-  /** False when too many reads are pending. */
+  /** Queues a read. Returns false if too many are pending. */
   add(read: PendingRead): boolean {
     if (this.#waiting.length + this.#confirming.length >= this.#max) return false;
     this.#waiting.push(read);
     return true;
   }
 
-  /** A new position that no read waits for. */
+  /** Advances the sequence number without assigning any reads to it. */
   skipPosition(): void {
     this.#seq++;
   }
 
-  /** A new position, to be sent to all members now; reads that waited are bound to it. */
+  /** Starts a round for the waiting reads. The caller must then send heartbeats to all members. */
   startRound(commit: number): void {
     this.#seq++;
     for (const read of this.#waiting) {
@@ -50,21 +52,21 @@ export class ReadQueue {
     this.#waiting = [];
   }
 
-  /** Reads answered without a round, on the strength of a lease or of being the only voter. */
+  /** Removes and returns the waiting reads, to be answered without a round because the leader holds a lease. */
   takeWaiting(commit: number): ConfirmedRead[] {
     const reads = this.#waiting.map((read) => ({ ...read, index: commit }));
     this.#waiting = [];
     return reads;
   }
 
-  /** Reads up to position `seq`, which a quorum has acknowledged. */
+  /** Removes and returns the reads up to sequence number `seq`, which a quorum has acknowledged. */
   takeConfirmed(seq: number): readonly ConfirmedRead[] {
     let count = 0;
     while (count < this.#confirming.length && (this.#confirming[count]?.seq ?? 0) <= seq) count++;
     return count === 0 ? [] : this.#confirming.splice(0, count);
   }
 
-  /** All that is pending, when leadership ends. */
+  /** Removes and returns all pending reads. Called when leadership ends. */
   drain(): PendingRead[] {
     const reads = [...this.#confirming, ...this.#waiting];
     this.#confirming = [];
@@ -74,8 +76,8 @@ export class ReadQueue {
 }
 
 /**
- * Reads that this node asked a leader for. Each has a fresh request id; the ids start at random, so
- * that a late answer from before a restart finds no read that it could answer too early.
+ * Tracks the reads that this node forwarded to its leader. Each read has a unique request id. The ids start at a random
+ * value, so that a late reply from before a restart cannot confirm a newer read.
  */
 export class ForwardedReads {
   readonly #max: number;
@@ -94,7 +96,7 @@ export class ForwardedReads {
     return this.#pending.size > 0;
   }
 
-  /** Undefined when too many are pending. */
+  /** Registers a read and returns its request id, or undefined if too many are pending. */
   add(context: number): number | undefined {
     if (this.#pending.size >= this.#max) return undefined;
     const requestId = this.#nextId++;
@@ -102,26 +104,26 @@ export class ForwardedReads {
     return requestId;
   }
 
-  /** The context of an answered request; undefined for one dropped before. */
+  /** Removes an answered request and returns its context, or undefined if it was already dropped. */
   take(requestId: number): number | undefined {
     const read = this.#pending.get(requestId);
     this.#pending.delete(requestId);
     return read?.context;
   }
 
-  /** One tick; gives the contexts of reads that nobody answered in time. */
+  /** Advances time by one tick and returns the contexts of the reads that timed out. */
   tick(): number[] {
     this.#now++;
     const expired: number[] = [];
     for (const [requestId, { context, deadline }] of this.#pending) {
-      if (deadline > this.#now) break; // in the order they were added
+      if (deadline > this.#now) break; // the map is ordered by deadline
       expired.push(context);
       this.#pending.delete(requestId);
     }
     return expired;
   }
 
-  /** Contexts of all that is pending: the leader that was asked is none any more. */
+  /** Removes all pending reads and returns their contexts. Called when the leader changes. */
   drain(): number[] {
     const contexts = [...this.#pending.values()].map(({ context }) => context);
     this.#pending.clear();

@@ -3,11 +3,11 @@ import type { RaftLog } from './log.ts';
 import type { Entry, HardState, Message, RaftId, Ready } from './types.ts';
 
 /**
- * Holds every `Ready` against what its documentation promises, before it is given out: a core that
- * would lose or invent data must stop instead. What the owner has to keep is checked where it comes
- * in: `advance` (RaftLog.stableTo, snapshotStable), `applied` (RaftLog.appliedTo, Membership).
+ * Checks every `Ready` against its documented rules before it is returned, so that a bug in the core stops the node
+ * instead of corrupting data. The caller's obligations are checked elsewhere, in `advance` (RaftLog.stableTo and
+ * snapshotStable) and `applied` (RaftLog.appliedTo and Membership).
  *
- * Costs a comparison for each entry and message; nothing is allocated.
+ * The checks cost one comparison per entry and message, and allocate nothing.
  */
 export class ReadyContract {
   readonly #log: RaftLog;
@@ -35,7 +35,10 @@ export class ReadyContract {
     this.#checkCommitted(ready);
   }
 
-  /** Terms and commits never go back, and there is one vote a term. True when term or vote moved. */
+  /**
+   * Checks that the term and commit index never decrease and that there is one vote per term. Returns true if the term
+   * or vote changed.
+   */
   #checkHardState(next: HardState | undefined): boolean {
     if (next === undefined) return false;
     const { term, vote, commit } = next;
@@ -55,7 +58,7 @@ export class ReadyContract {
     return votesMoved;
   }
 
-  /** Rule 1: nothing that leaves now vouches for what a crash could still take back. */
+  /** Checks rule 1: a message sent before the sync must not confirm state that a crash could lose. */
   #checkBeforeSync(message: Message, votesMoved: boolean): void {
     switch (message.type) {
       case 'append-reply':
@@ -74,10 +77,11 @@ export class ReadyContract {
   }
 
   /**
-   * Rule 3: what is vouched for is in this `Ready` or on disk already. Not so for an answer to the
-   * leader of an earlier term, when the next leader has replaced the entries in the same turn. That
-   * does no harm: the next leader lacks them, so its voters had not acknowledged them before they
-   * voted, and those who had are no majority.
+   * Checks rule 3: whatever a message confirms is in this `Ready` or already on disk.
+   *
+   * Replies to the leader of an earlier term are exempt, because the next leader may have replaced the entries in the
+   * same turn. This is safe. The next leader lacks those entries, so its voters had not acknowledged them before
+   * voting, and the members that had cannot form a majority.
    */
   #checkAfterSync(message: Message): void {
     this.#checkTerm(message);
@@ -92,12 +96,12 @@ export class ReadyContract {
   }
 
   #checkTerm({ type, term }: Message): void {
-    // Pre-votes speak of a term that nobody is in yet.
+    // Pre-votes carry a future term.
     if (type === 'pre-vote' || type === 'pre-vote-reply') return;
     if (term > this.#term) throw broken(`a ${type} of term ${term}, stored is ${this.#term}`);
   }
 
-  /** Rule 2: one piece of log without gaps, which replaces nothing that may have been applied. */
+  /** Checks rule 2: the entries are contiguous and replace nothing that may have been applied. */
   #checkEntries({ entries, snapshot }: Ready): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -110,7 +114,9 @@ export class ReadyContract {
     this.#checkRun(entries, first.index, this.#log.lastIndex());
   }
 
-  /** Rule 5: in order, each once, committed, and durable here. */
+  /**
+   * Checks rule 5: entries are handed out in order, exactly once, and only when they are committed and locally durable.
+   */
   #checkCommitted({ committedEntries, snapshot }: Ready): void {
     if (snapshot !== undefined) this.#handedOut = snapshot.index;
     const last = this.#handedOut + committedEntries.length;

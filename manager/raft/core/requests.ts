@@ -13,10 +13,10 @@ import type {
   ReadIndexRequest,
 } from './types.ts';
 
-/** Who leads, as this node knows it: itself, another, or nobody. */
+/** This node's view of the leader. `leadership` is set if this node is the leader. */
 type Leading = LeaderKnown & Readonly<{ leadership: Leadership | undefined }>;
 
-/** Reads and proposals: answered by this node while it leads, asked of the leader while it does not. */
+/** Serves reads and proposals while this node is the leader, and forwards them otherwise. */
 export class Requests {
   readonly asked: Asked;
   readonly #id: RaftId;
@@ -43,7 +43,10 @@ export class Requests {
     if (reason !== undefined) this.#output.dropRead(context, reason);
   }
 
-  /** One that finds no leader or no room gets no answer: the asking node's timeout tells it. */
+  /**
+   * Queues a forwarded read. If this node is not the leader or the queue is full, it sends no reply and the request
+   * times out on the sender.
+   */
   onRead({ from, requestId }: ReadIndexRequest, leadership: Leadership | undefined): void {
     leadership?.read(from, requestId);
   }
@@ -54,9 +57,9 @@ export class Requests {
   }
 
   /**
-   * In the term that the asking member knows, or a later one has ended it: see Roles.step(). So this
-   * node led in this term, and may have appended an earlier copy of the request: whatever it can not
-   * tell to be the first gets no answer, for `refused` must be certain.
+   * Handles a forwarded proposal. Roles.step() has already filtered out requests from older terms, so this node was the
+   * leader in this term and may have appended an earlier copy. Because `refused` must be reliable, it replies only to a
+   * request that is certainly the first copy.
    */
   onPropose({ from, requestId, data }: ProposeRequest, { leadership, term }: Leading): void {
     if (leadership !== undefined) this.#seen.ledIn(term);
@@ -68,7 +71,7 @@ export class Requests {
     this.#messenger.answerProposal(from, term, requestId, result);
   }
 
-  /** This node leads no more: its reads, and those that others asked it for, get no answer. */
+  /** Drops all pending reads, both local and forwarded, when this node steps down. */
   leadershipEnded(leadership: Leadership): void {
     for (const context of leadership.drainReads()) {
       this.#output.dropRead(context, 'leader-changed');

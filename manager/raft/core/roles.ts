@@ -22,8 +22,8 @@ import type {
 import { judgeVote } from './vote.ts';
 
 /**
- * Terms, roles and elections of one member, and what each message does to them. What only a leader
- * has is in `Leadership`; that object exists exactly while the role is `leader`.
+ * Manages a member's term, role and elections, and dispatches incoming messages. Leader-only state is in `Leadership`,
+ * which exists exactly while the role is `leader`.
  */
 export class Roles {
   readonly #id: RaftId;
@@ -40,9 +40,12 @@ export class Roles {
   #role: Role = 'follower';
   #leader: RaftId | undefined;
   #leadership: Leadership | undefined;
-  /** Set by a campaign until this node's own vote is on its way to the disk. */
+  /** Set from the start of a campaign until a `Ready` picks up this node's own vote for writing. */
   #ownVoteTerm: number | undefined;
-  /** With leases: after a start nobody knows whom this node promised what, so it grants nothing so long. */
+  /**
+   * Ticks during which this node grants no votes after a start in lease mode. It may have acknowledged a leader's lease
+   * before it restarted.
+   */
   #silentTicks: number;
 
   constructor(
@@ -98,8 +101,8 @@ export class Roles {
     this.#election.tick();
     if (this.#election.isDue()) {
       this.#election.restart();
-      // Also when this node may not stand: a leader that it no longer hears must not make it refuse
-      // those who may, and the restarted timer would say that it was heard just now.
+      // Clear the leader even if this node cannot campaign. Otherwise the restarted timer would make the silent leader
+      // look active, and this node would ignore other candidates.
       this.#setLeader(undefined);
       this.#stand();
     }
@@ -112,19 +115,19 @@ export class Roles {
 
   forgetLeader(): void {
     if (this.#role !== 'follower' || this.#options.readMode === 'lease') return;
-    this.#setLeader(undefined); // the timer runs on: nobody was heard
+    this.#setLeader(undefined); // the election timer keeps running
   }
 
   campaign(): void {
     const { readMode } = this.#options;
-    // Another leader may be answering reads on the strength of this node's promise.
+    // The current leader may be serving reads under a lease that this node acknowledged.
     if (readMode === 'lease' && (this.#inLease() || this.#silentTicks > 0)) return;
     this.#stand();
   }
 
   // ----------------------------------------------------------------------------------- elections
 
-  /** Stands for election, if this node may. */
+  /** Starts a campaign if this node is eligible. */
   #stand(): void {
     if (this.#role === 'leader' || !this.#mayStand()) return;
     if (this.#options.preVote) this.#askPreVotes();
@@ -153,7 +156,7 @@ export class Roles {
     this.#setTerm(this.#term + 1);
     this.#setLeader(undefined);
     this.#vote = this.#id;
-    // Counted by advance(), when it is on disk. The requests also wait for that.
+    // advance() counts this vote once it is on disk. The vote requests also wait for the sync.
     this.#ownVoteTerm = this.#term;
     this.#beginCampaign();
     this.#messenger.requestVotes('vote', this.#term, transfer, this.#membership.conf);
@@ -170,7 +173,7 @@ export class Roles {
       case 'pending':
         break;
       case 'lost':
-        // Keeps the term: it may be a refusal by one that is merely ahead of an election.
+        // Keep the term, because a rejection may come from a member that is only one election ahead.
         this.#becomeFollower(this.#term, undefined);
         break;
       case 'won':
@@ -192,7 +195,10 @@ export class Roles {
     );
   }
 
-  /** Does not restart the election timer, unless a campaign or leadership ends: see the callers. */
+  /**
+   * Switches to the follower role. This restarts the election timer only if the node was the leader. In other cases the
+   * caller decides.
+   */
   #becomeFollower(term: number, leader: RaftId | undefined): void {
     const leadership = this.#leadership;
     if (leadership !== undefined) {
@@ -220,10 +226,10 @@ export class Roles {
     this.#requests.asked.leaderChanged();
   }
 
-  /** A leader was heard so lately that no other may be elected yet. */
+  /** Reports whether the leader was active so recently that no other leader may be elected yet. */
   #inLease(): boolean {
     if (!this.#options.checkQuorum) return false;
-    if (this.#leadership !== undefined) return true; // it checks its quorum itself
+    if (this.#leadership !== undefined) return true; // a leader checks its own quorum
     return this.#leader !== undefined && this.#election.withinShortestTimeout();
   }
 
@@ -231,7 +237,7 @@ export class Roles {
 
   step(message: Message): void {
     if (message.to !== this.#id) return;
-    // A request for a vote may be one that must not move the term: it is judged as a whole.
+    // Handle vote requests first, because some of them must not advance the term.
     if (isVoteRequest(message)) {
       this.#onVoteRequest(message);
       return;
@@ -261,22 +267,22 @@ export class Roles {
     if (verdict === 'ignore') return;
     const granted = verdict === 'grant';
     if (request.type === 'pre-vote') {
-      // Nothing changes here, not even the term. A granted one speaks of the term asked for.
+      // A pre-vote changes no state, not even the term. A grant carries the requested term.
       this.#messenger.answerVote('pre-vote-reply', from, granted ? term : this.#term, granted);
       return;
     }
     if (term > this.#term) this.#becomeFollower(term, undefined);
     if (granted) {
       this.#vote = from;
-      // Only a vote given buys the candidate time; one refused must not delay a better candidate.
+      // Only a granted vote restarts the timer. A rejection must not delay a better candidate.
       this.#election.restart();
     }
     this.#messenger.answerVote('vote-reply', from, this.#term, granted);
   }
 
   /**
-   * An old leader, cut off until now, must learn of the new term or it would never stop. And what a
-   * voter of an older term knows to be committed is committed in every term.
+   * Handles a message from an older term. A stale leader is sent the new term so that it steps down. The commit index
+   * in an old vote reply is still used, because committed entries stay committed in every term.
    */
   #onOldTerm(message: Message): void {
     if (message.type === 'vote-reply' || message.type === 'pre-vote-reply') {
@@ -331,7 +337,7 @@ export class Roles {
     }
   }
 
-  /** A message that only the leader of this term sends. */
+  /** Records a message that only the leader of the current term can send. */
   #hearLeader(from: RaftId): void {
     if (this.#role === 'leader' || (this.#leader !== undefined && this.#leader !== from)) {
       throw broken(`two leaders in term ${this.#term}: ${this.#leader} and ${from}`);
@@ -351,19 +357,22 @@ export class Roles {
   }
 
   /**
-   * Equal index and term mean equal logs up to there. Without this, members that have not heard that
-   * a change was committed could wait for ever for the vote of one that was removed by it: it has
-   * the longer log, and may no longer stand itself.
+   * Advances the commit index from a vote reply. This is safe because logs with the same index and term are identical
+   * up to that entry. Without it, members that missed the commit of a removal could wait forever for the removed
+   * member's vote. That member has the longer log but can no longer campaign itself.
    */
   #learnCommit({ commit, commitTerm }: VoteReply): void {
     if (this.#leadership !== undefined || commit <= this.#log.commit) return;
     if (!this.#log.matches(commit, commitTerm)) return;
     this.#log.commitTo(commit);
-    // Who votes may have changed: not in the midst of a campaign.
+    // Abandon the campaign if the set of voters may have changed.
     if (!this.#membership.isCurrent(this.#log)) this.#becomeFollower(this.#term, this.#leader);
   }
 
-  /** The leader hands over. It waits for nobody's lease: the leader itself gave it up. */
+  /**
+   * Campaigns immediately for a leadership transfer. The leader has given up its lease, so there is no need to wait for
+   * it to expire.
+   */
   #onTimeoutNow(from: RaftId): void {
     if (this.#role === 'leader' || this.#leader !== from || !this.#mayStand()) return;
     this.#askVotes(true);
@@ -383,9 +392,12 @@ export class Roles {
     this.#requests.asked.handedOut(index, this.#log);
   }
 
-  // ------------------------------------------------------------------------------ told by RaftCore
+  // ---------------------------------------------------------------------------- called by RaftCore
 
-  /** The term in which this node voted for itself since the last call: that vote goes to disk now. */
+  /**
+   * Returns the term in which this node voted for itself since the last call, if any. The caller must persist that
+   * vote.
+   */
   takeOwnVote(): number | undefined {
     const term = this.#ownVoteTerm;
     this.#ownVoteTerm = undefined;
@@ -396,10 +408,10 @@ export class Roles {
     if (term === this.#term && this.#role === 'candidate') this.#countVote(this.#id, true);
   }
 
-  /** A change of members has been applied. */
+  /** Called after a membership change has been applied. */
   membersChanged(): void {
     if (this.#membership.isVoter()) this.#leadership?.setConf(this.#membership.conf);
-    // Removed or demoted: others must be able to elect one of them; this one counts for nothing.
+    // This node was removed or demoted. Step down so that the remaining voters can elect a leader.
     else if (this.#role !== 'follower') this.#becomeFollower(this.#term, undefined);
   }
 }

@@ -4,23 +4,26 @@ import { malformed, Reader, Writer } from './wire.ts';
 const FORMAT = 1;
 const OPEN = 0;
 const WRITE = 1;
-/** Of a session in a snapshot: id, floor, count; of a write that it remembers: sequence and index. */
+/**
+ * Minimum encoded sizes in a snapshot. A session has an id, a floor and a count. A write has a sequence number and an
+ * index.
+ */
 const LEAST_SESSION_BYTES = 3;
 const LEAST_WRITE_BYTES = 2;
 
 /**
- * What a client puts into a log entry so that a retry is not applied twice. A retry repeats session
- * and `seq`, whatever became of the first try and whichever member it is sent through.
+ * The payload that a client puts in a log entry so that a retry is not applied twice. A retry must use the same
+ * `session` and `seq`, regardless of the first attempt's outcome and of the member that it is sent through.
  */
 export type SessionCommand =
-  /** The session's id is the index at which this is applied, so no two are ever equal. */
+  /** Opens a session. Its id is the index of this entry, which makes it unique. */
   | Readonly<{ kind: 'open' }>
   | Readonly<{
       kind: 'write';
       session: number;
-      /** From 1 on, a new one for each write, not for a retry. */
+      /** Starts at 1 and increases with each new write. A retry reuses the number. */
       seq: number;
-      /** The client knows the outcome of every write below this, and will not retry those. */
+      /** The client has the outcome of every write below this number and will not retry them. */
       floor: number;
       data: Uint8Array;
     }>;
@@ -28,28 +31,28 @@ export type SessionCommand =
 export type SessionVerdict =
   | Readonly<{ kind: 'opened'; session: number }>
   | Readonly<{ kind: 'apply'; data: Uint8Array }>
-  /** Applied before, at `index`; undefined when the client had said that it knows. */
+  /** The write was already applied at `index`. The index is undefined if `seq` is below the floor. */
   | Readonly<{ kind: 'repeat'; index: number | undefined }>
-  /** Not applied now. `no-session`: nobody knows whether it was applied before. */
+  /** The write is not applied. With `no-session`, it may or may not have been applied earlier. */
   | Readonly<{ kind: 'refused'; reason: 'no-session' | 'too-far-ahead' }>;
 
 export type SessionLimits = Readonly<{
-  /** The session that wrote least recently makes room for a new one. */
+  /** At this limit, opening a session evicts the one that wrote least recently. */
   maxSessions: number;
-  /** Writes that one session may have between its floor and its newest. */
+  /** Maximum distance between a session's floor and its newest write. */
   maxWritesAhead: number;
 }>;
 
 type Session = { floor: number; applied: Map<number, number> };
 
 /**
- * The part of a replicated state machine that makes a proposal count once (dissertation 6.3): a
- * forwarded or retried one may be in the log twice. It decides from the log alone, so that all
- * members decide alike, and goes into snapshots with the state that it belongs to.
+ * Deduplicates proposals inside a replicated state machine (dissertation 6.3), because a forwarded or retried proposal
+ * can appear in the log twice. Decisions depend only on the log, so all members agree. The sessions must be included in
+ * the state machine's snapshots.
  */
 export class Sessions {
   readonly #limits: SessionLimits;
-  /** The one that wrote last comes last. */
+  /** Ordered from least to most recently used. */
   readonly #sessions = new Map<number, Session>();
   #appliedIndex = 0;
 
@@ -57,7 +60,7 @@ export class Sessions {
     this.#limits = limits;
   }
 
-  /** To be called once for each entry with a command, in the order of the log. */
+  /** Processes a command. Call it exactly once for each entry that has one, in log order. */
   take(index: number, command: SessionCommand): SessionVerdict {
     if (index <= this.#appliedIndex) throw broken(`entry ${index} is taken by sessions twice`);
     this.#appliedIndex = index;
@@ -89,7 +92,7 @@ export class Sessions {
     return { kind: 'opened', session: index };
   }
 
-  /** For a snapshot. Equal states give equal bytes. */
+  /** Encodes the sessions for a snapshot. The encoding is deterministic. */
   encode(): Uint8Array {
     const writer = new Writer();
     writer.byte(FORMAT);
@@ -107,7 +110,7 @@ export class Sessions {
     return writer.finish();
   }
 
-  /** Throws ShoalError `invalid-argument` for anything that `encode` does not write. */
+  /** Decodes the output of `encode`. Throws ShoalError `invalid-argument` if it is malformed. */
   static decode(bytes: Uint8Array, limits: SessionLimits): Sessions {
     const reader = new Reader(bytes);
     if (reader.byte() !== FORMAT) throw malformed('a format of sessions that is not known');
@@ -147,7 +150,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   return writer.finish();
 }
 
-/** Throws ShoalError `invalid-argument` for anything that `encodeSessionCommand` does not write. */
+/** Decodes a command. Throws ShoalError `invalid-argument` if the input is malformed. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   const reader = new Reader(bytes);
   if (reader.byte() !== FORMAT) throw malformed('a format of commands that is not known');

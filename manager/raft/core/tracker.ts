@@ -4,13 +4,13 @@ import { Progress, SEND_ALWAYS, type SEND_NEWS } from './progress.ts';
 import { voteResult } from './quorum.ts';
 import type { ConfState, ProgressView, RaftId, RaftOptions } from './types.ts';
 
-/** How far each member is, as its leader knows; this node itself among them. */
+/** Holds the leader's replication progress for every member, including the leader itself. */
 export class Tracker {
   readonly #own: RaftId;
   readonly #options: RaftOptions;
   readonly #log: RaftLog;
   readonly #progress = new Map<RaftId, Progress>();
-  /** For quorumReached(). A property, so that no function is made for each question. */
+  /** Callback for quorumReached(). It is a property to avoid allocating a closure per call. */
   readonly matchOf = (id: RaftId): number => this.#progress.get(id)?.match ?? 0;
 
   constructor(options: RaftOptions, log: RaftLog) {
@@ -27,7 +27,7 @@ export class Tracker {
     return this.#progress.get(id);
   }
 
-  /** Forgets whom the configuration does not name, but for this node, and begins with those new in it. */
+  /** Starts tracking new members and drops those that left the configuration, except this node. */
   sync(conf: ConfState): void {
     const ids = members(conf);
     for (const id of this.#progress.keys()) {
@@ -36,7 +36,7 @@ export class Tracker {
     for (const id of ids) {
       if (this.#progress.has(id)) continue;
       const progress = new Progress(this.#log.lastIndex() + 1, this.#options);
-      // Given one period to show itself, or the next check of the quorum would count it as gone.
+      // Give a new member one period to respond, or the next quorum check would count it as down.
       progress.recentActive = true;
       if (id !== this.#own) progress.want(SEND_ALWAYS);
       this.#progress.set(id, progress);
@@ -47,7 +47,10 @@ export class Tracker {
     for (const [id, progress] of this.#progress) if (id !== this.#own) progress.want(send);
   }
 
-  /** Since it was asked last. In a joint configuration, from a quorum of both halves. */
+  /**
+   * Reports whether a quorum has responded since the previous call. A joint configuration needs a quorum of both
+   * halves.
+   */
   heardFromQuorum(conf: ConfState): boolean {
     const active = new Map<RaftId, boolean>();
     for (const [id, progress] of this.#progress) {

@@ -1,17 +1,17 @@
 /**
- * The consensus core's vocabulary: what enters it (messages, entries, configuration), what leaves it
- * (`Ready`), and its face. The ports around it are in durable-log.ts. No code but ids.
+ * Types of the consensus core: its input (messages, entries, configurations), its output (`Ready`) and its interface
+ * (`Raft`). The storage interfaces are in durable-log.ts.
  *
- * Terms and indexes are safe integers. Term 0 and index 0 mean "none". Byte limits count payloads and
- * a fixed overhead per entry, see `entryBytes` in log.ts.
+ * Terms and indexes are safe integers, and 0 means "none". Byte limits count the payload plus a fixed overhead per
+ * entry (see `entryBytes` in log.ts).
  */
 import { isId } from '../../../shared/ids.ts';
 
 declare const raftIdBrand: unique symbol;
-/** One member's identity for consensus: 25 of [0-9a-z], random, never used again after its removal. */
+/** A member's Raft identity: 25 random characters of [0-9a-z]. It is never reused after the member is removed. */
 export type RaftId = string & { readonly [raftIdBrand]: 'RaftId' };
 
-/** Checked once, where ids enter; inside the program they are trusted. */
+/** Validates a Raft id. Ids are validated once on input and trusted after that. */
 export function parseRaftId(raw: string): RaftId {
   if (!isId(raw)) throw new RangeError(`Cannot parse raft id "${raw}": 25 of [0-9a-z] expected`);
   return raw as RaftId;
@@ -19,7 +19,7 @@ export function parseRaftId(raw: string): RaftId {
 
 // ---------------------------------------------------------------------------------- log and state
 
-/** A `normal` entry without data is the no-op that a new leader writes; it is applied as nothing. */
+/** A `normal` entry without data is the no-op that a new leader appends. Applying it has no effect. */
 export type EntryType = 'normal' | 'conf-change';
 export type Entry = Readonly<{
   term: number;
@@ -29,19 +29,19 @@ export type Entry = Readonly<{
 }>;
 
 /**
- * What must survive a crash besides the log. `vote` is who got this node's vote in `term`. `commit`
- * is a hint: it may lag after a crash, but one that points past the log means that the log was lost.
+ * The state that must survive a crash in addition to the log. `vote` is the candidate that this node voted for in
+ * `term`. `commit` is a hint that may lag after a crash. If it points past the end of the log, entries have been lost.
  */
 export type HardState = Readonly<{ term: number; vote: RaftId | undefined; commit: number }>;
 
 /**
- * Who takes part. Learners receive the log and count for nothing; no member is both voter (of either
- * half) and learner.
+ * The cluster membership. Learners receive the log but do not count towards a quorum. No member is both a learner and a
+ * voter.
  *
- * The last three say something only while a joint configuration is in force (dissertation 4.3), and
- * are empty otherwise: `votersOutgoing` is its old half, without whose majority nothing is committed
- * and nobody elected; `learnersNext` are old voters that become learners when it is left;
- * `autoLeave` tells the leader to leave it as soon as it is applied.
+ * The last three fields are set only during a joint configuration (dissertation 4.3):
+ * - `votersOutgoing` is the old half. Commits and elections also need its majority.
+ * - `learnersNext` lists the old voters that become learners when the joint configuration ends.
+ * - `autoLeave` makes the leader leave the joint configuration as soon as it is applied.
  */
 export type ConfState = Readonly<{
   voters: readonly RaftId[];
@@ -52,29 +52,29 @@ export type ConfState = Readonly<{
 }>;
 
 /**
- * One member at a time. `add-voter` on a learner promotes it, `add-learner` on a voter demotes it.
- * `context` is the caller's (an address, say) and travels with the entry, never read by the core.
+ * A change to a single member. `add-voter` promotes a learner and `add-learner` demotes a voter. `context` is opaque
+ * data from the caller, such as an address, that is stored in the entry.
  */
 export type ConfChange = Readonly<{
   kind: 'add-voter' | 'add-learner' | 'remove';
   id: RaftId;
   context: Uint8Array;
 }>;
-/** Several members at once, each named once, by way of a joint configuration. */
+/** Changes several members at once through a joint configuration. Each may appear only once. */
 export type EnterJoint = Readonly<{
   kind: 'enter-joint';
   changes: readonly ConfChange[];
-  /** The leader proposes `leave-joint` by itself; otherwise the caller must. */
+  /** If true, the leader proposes `leave-joint` automatically. Otherwise the caller must propose it. */
   autoLeave: boolean;
 }>;
 export type LeaveJoint = Readonly<{ kind: 'leave-joint' }>;
-/** What a `conf-change` entry says. */
+/** The payload of a `conf-change` entry. */
 export type ConfTransition = ConfChange | EnterJoint | LeaveJoint;
 
 /**
- * A snapshot as the core sees it: up to where it reaches and who was a member then. Its body never
- * passes through the core: the transport streams it beside the `snapshot` message, and hands that
- * message to `step` only when the whole body has arrived and is verified.
+ * The last index and term that a snapshot covers, and the membership at that point. The body never passes through the
+ * core. The transport streams it alongside the `snapshot` message and passes that message to `step` only after the
+ * whole body has been received and verified.
  */
 export type SnapshotMeta = Readonly<{ index: number; term: number; confState: ConfState }>;
 
@@ -82,14 +82,13 @@ export type SnapshotMeta = Readonly<{ index: number; term: number; confState: Co
 
 type Envelope = Readonly<{ from: RaftId; to: RaftId; term: number }>;
 
-/** `transfer` marks a campaign that the leader itself asked for: it ignores the lease of that leader. */
+/** `transfer` marks a campaign that the leader requested. Voters then ignore that leader's lease. */
 export type VoteRequest = Envelope &
   Readonly<{ type: 'pre-vote' | 'vote'; lastIndex: number; lastTerm: number; transfer: boolean }>;
 /**
- * A granted pre-vote carries the term asked for (the candidate's next), a refusal the voter's own.
- * (commit, commitTerm) is what the voter knows to be committed. A candidate that holds that entry
- * may take it as committed, too: it may be the very change of members that the voter has applied and
- * refuses to vote without, see Membership.
+ * A granted pre-vote carries the requested term, and a rejection carries the voter's own term. (commit, commitTerm)
+ * identifies the voter's last committed entry. A candidate that has this entry can treat it as committed too. This
+ * matters if the entry is a membership change that the voter has already applied (see Membership).
  */
 export type VoteReply = Envelope &
   Readonly<{
@@ -107,9 +106,9 @@ export type AppendRequest = Envelope &
     entries: readonly Entry[];
   }>;
 /**
- * Accepted: `index` is the highest index known to agree with the leader, durable on the sender.
- * Rejected: `index` is the `prevIndex` refused; (hintIndex, hintTerm) is the last place in the
- * sender's log that could agree, so that the leader skips whole terms (dissertation 5.3, page 8).
+ * If accepted, `index` is the highest index that matches the leader's log and is durable on the sender. If rejected,
+ * `index` is the rejected `prevIndex`, and (hintIndex, hintTerm) is the last entry in the sender's log that could
+ * match. The hint lets the leader skip whole terms (dissertation 5.3, page 8).
  */
 export type AppendReply = Envelope &
   Readonly<{
@@ -119,19 +118,22 @@ export type AppendReply = Envelope &
     hintIndex: number;
     hintTerm: number;
   }>;
-/** `readSeq` is the leader's newest read position when this left; the reply echoes it. */
+/** `readSeq` is the leader's latest read sequence number. The reply echoes it. */
 export type Heartbeat = Envelope & Readonly<{ type: 'heartbeat'; commit: number; readSeq: number }>;
 export type HeartbeatReply = Envelope & Readonly<{ type: 'heartbeat-reply'; readSeq: number }>;
 export type SnapshotRequest = Envelope & Readonly<{ type: 'snapshot'; snapshot: SnapshotMeta }>;
 export type TimeoutNow = Envelope & Readonly<{ type: 'timeout-now' }>;
-/** `requestId` is the asking node's own, fresh for each read and each retry. */
+/** The requesting node picks a new `requestId` for each read and each retry. */
 export type ReadIndexRequest = Envelope & Readonly<{ type: 'read-index'; requestId: number }>;
 export type ReadIndexReply = Envelope &
   Readonly<{ type: 'read-index-reply'; requestId: number; index: number }>;
-/** One batch, to be appended by the leader of `term` and by no other. `requestId` as for reads. */
+/** A forwarded batch that only the leader of `term` may append. `requestId` works as for reads. */
 export type ProposeRequest = Envelope &
   Readonly<{ type: 'propose'; requestId: number; data: readonly Uint8Array[] }>;
-/** Says where it was put, not that it is committed. The term of what is accepted is the envelope's. */
+/**
+ * Reports where the batch was appended, which does not mean that it is committed. Accepted entries have the term of the
+ * envelope.
+ */
 export type ProposeReply = Envelope &
   Readonly<{ type: 'propose-reply'; requestId: number; result: ProposeResult }>;
 
@@ -153,21 +155,22 @@ export type MessageType = Message['type'];
 // ----------------------------------------------------------------------------------------- output
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
-/** Not kept on disk: who leads, as far as this node knows, and what this node is. */
+/** Volatile state: this node's role and its view of the current leader. */
 export type SoftState = Readonly<{ role: Role; leader: RaftId | undefined; term: number }>;
 
-/** A read may be served from local state once everything up to `index` is applied. */
+/** The read can be served from local state once all entries up to `index` are applied. */
 export type ReadState = Readonly<{ context: number; index: number }>;
 export type ReadDropReason =
-  | 'no-leader' // none known when asked
-  | 'leader-changed' // leadership moved while it waited; ask again
-  | 'timed-out' // the leader did not answer within an election timeout
-  | 'too-many'; // `maxPendingReads` are waiting already
+  | 'no-leader' // there was no known leader
+  | 'leader-changed' // the leader changed while the read waited, so retry it
+  | 'timed-out' // the leader did not reply within an election timeout
+  | 'too-many'; // `maxPendingReads` reads are already waiting
 export type DroppedRead = Readonly<{ context: number; reason: ReadDropReason }>;
 
 /**
- * How a forwarded batch ended. `refused`: it is in no log and never will be. `unknown`: it may be
- * applied or not, now or later; a retry is safe only where the state machine tells repeats (Sessions).
+ * The outcome of a forwarded batch. `refused` means that it is in no log and never will be. `unknown` means that it may
+ * have been applied or may be applied later, so a retry is safe only if the state machine detects duplicates (see
+ * Sessions).
  */
 export type ForwardOutcome = Readonly<{ requestId: number }> &
   (
@@ -178,33 +181,32 @@ export type ForwardOutcome = Readonly<{ requestId: number }> &
 export type ForwardResult =
   | Readonly<{ kind: 'sent'; requestId: number }>
   /**
-   * Nothing was sent: refused at once. `is-leader`: use `propose`. `too-large`: over `maxMessageBytes`,
-   * to be sent in parts; a single payload always goes.
+   * The batch was not sent. For `is-leader`, call `propose` instead. For `too-large`, the batch exceeds
+   * `maxMessageBytes` and must be split. A single payload is never too large.
    */
   | Readonly<{ kind: 'dropped'; reason: 'no-leader' | 'is-leader' | 'too-many' | 'too-large' }>;
 
 /**
- * What the core wants done. One at a time: `ready()`, carry it out, `advance()`, and only then the
- * next. The order is a promise that acknowledged data rests on:
+ * A batch of work for the caller. Call `ready()`, do the work and call `advance()` before requesting the next batch.
+ * The durability of acknowledged writes depends on this order:
  *
- *  1. `messages` may leave at once, in parallel with step 2: a leader's own appends need no local
- *     sync first (dissertation 10.2.1). None of them vouches for anything not yet on disk.
- *  2. `hardState`, `snapshot` and `entries` go to the `DurableLog` in ONE `append`, durable when it
- *     returns, then into the `LogView`. `mustSync` is false when only `hardState.commit` moved: such
- *     a batch may be written lazily, with the next one at the latest. (Who has a change of members in
- *     its log must know that the one before is committed, also after a crash: by that its majorities
- *     are at most one change behind, and overlap those of the rest.)
- *  3. `messagesAfterSync` leave after step 2 and never before: they are votes, acknowledgements of
- *     entries, and candidacies that claim a log. A failed write means: send none of them, stop.
- *  4. `advance()` after step 2. It counts this node's own vote and own copy of the entries.
- *  5. `committedEntries` are all durable here already (the core gives out none that are not), so
- *     they may be applied any time after `ready()`, in order, after `snapshot` if there is one.
- *     Report with `applied(index)`; for each `conf-change` entry call `applyConfChange` first.
- *  6. `readStates` answer reads when `index` is applied; `droppedReads` are to be failed or retried.
- *     `forwarded` tells how proposals ended that were sent to the leader.
+ * 1. `messages` can be sent immediately, in parallel with step 2. They confirm nothing that is not yet on disk, and a
+ *    leader's appends need no local sync first (dissertation 10.2.1).
+ * 2. Write `hardState`, `snapshot` and `entries` to the `DurableLog` in a *single* durable `append`, then add them to
+ *    the `LogView`. If only `hardState.commit` changed, `mustSync` is false and the write can be deferred, but no later
+ *    than the next batch. (A node whose log has a membership change must still have the previous change marked as
+ *    committed after a crash. Its majorities are then at most one change behind and overlap those of the other nodes.)
+ * 3. Send `messagesAfterSync` only after step 2. They are votes, acknowledgements of entries, and vote requests that
+ *    claim a log position. If the write fails, send none of them and stop.
+ * 4. Call `advance()` after step 2. It counts this node's own vote and its own copy of the entries.
+ * 5. `committedEntries` are always locally durable already, so they can be applied at any time after `ready()`, in
+ *    order and after `snapshot` if there is one. Call `applyConfChange` for each `conf-change` entry, then report
+ *    progress with `applied(index)`.
+ * 6. Serve each of `readStates` once its `index` is applied, and fail or retry `droppedReads`. `forwarded` has the
+ *    outcomes of proposals that were forwarded to the leader.
  *
- * The core checks each `Ready` against this before it gives it out (ReadyContract), and what its
- * owner says against what it gave out; what does not fit throws, and the node must stop.
+ * The core checks each `Ready` against these rules (ReadyContract) and also checks the caller's reports. A violation
+ * throws, and the node must stop.
  */
 export type Ready = Readonly<{
   softState: SoftState | undefined;
@@ -221,16 +223,19 @@ export type Ready = Readonly<{
 }>;
 
 export type DropReason =
-  | 'not-leader' // ask the leader, or forward it to there
-  | 'not-a-member' // of the leader's configuration: it forwards no proposals
-  | 'transferring' // leadership is being handed over
+  | 'not-leader' // send or forward the proposal to the leader
+  | 'not-a-member' // the forwarding node is not in the leader's configuration
+  | 'transferring' // a leadership transfer is in progress
   | 'uncommitted-limit' // `maxUncommittedBytes` are waiting for a quorum
-  | 'conf-change-pending' // the change before it is not applied yet
+  | 'conf-change-pending' // the previous membership change is not applied yet
   | 'not-committed-in-term' // a new leader must commit its no-op first
-  | 'in-joint' // a joint configuration is in force: it must be left first
-  | 'learner-behind' // a learner becomes a voter only when it has caught up
-  | 'invalid-conf-change'; // it changes nothing or would leave no voter
-/** Accepted entries have (term, indexes first..last); committed when an entry with both is applied. */
+  | 'in-joint' // the current joint configuration must be left first
+  | 'learner-behind' // the learner must catch up before it is promoted
+  | 'invalid-conf-change'; // the change is a no-op or would leave no voter
+/**
+ * An accepted proposal occupies indexes `first` to `last` in `term`. It is committed once entries with those indexes
+ * and that term are applied.
+ */
 export type ProposeResult =
   | Readonly<{ kind: 'accepted'; term: number; first: number; last: number }>
   | Readonly<{ kind: 'dropped'; reason: DropReason }>;
@@ -244,21 +249,24 @@ export type ProgressView = Readonly<{
   id: RaftId;
   learner: boolean;
   state: ProgressState;
-  /** Highest index known to be on that member's disk. */
+  /** Highest index known to be on the member's disk. */
   match: number;
   next: number;
-  /** Heard from since the last check of the quorum. */
+  /** Whether the member has responded since the last quorum check. */
   recentActive: boolean;
   inflight: number;
 }>;
-/** For operators, metrics and the layer above's guards (promotion, removal). `progress`: leader only. */
+/**
+ * Status for operators, metrics, and the node layer's promotion and removal checks. `progress` is empty except on the
+ * leader.
+ */
 export type RaftStatus = Readonly<{
   id: RaftId;
   role: Role;
   term: number;
   vote: RaftId | undefined;
   leader: RaftId | undefined;
-  /** Ticks since the leader was heard, while one is known; 0 on the leader. */
+  /** Ticks since the last message from the leader, if there is one. Always 0 on the leader. */
   ticksSinceLeader: number;
   commit: number;
   applied: number;
@@ -273,79 +281,86 @@ export type RaftStatus = Readonly<{
 
 export type RaftOptions = Readonly<{
   id: RaftId;
-  /** Ticks without a leader before a campaign, drawn from [electionTicks, 2*electionTicks - 1]. */
+  /** Minimum election timeout in ticks. The actual timeout is random in [electionTicks, 2*electionTicks - 1]. */
   electionTicks: number;
-  /** Ticks between heartbeats; below `electionTicks`, ten times below is usual. */
+  /** Ticks between heartbeats. Must be less than `electionTicks`, and is usually a tenth of it. */
   heartbeatTicks: number;
   preVote: boolean;
   checkQuorum: boolean;
-  /** Entries in one append, in bytes; always at least one entry. */
+  /** Maximum size of the entries in one append. A single entry may exceed it. */
   maxMessageBytes: number;
-  /** Appends, and bytes of them, sent to one member and not acknowledged. */
+  /** Maximum number and total size of unacknowledged appends to one member. */
   maxInflightMessages: number;
   maxInflightBytes: number;
-  /** Payload that a leader holds before a quorum has it; more is dropped. */
+  /** Maximum uncommitted payload on the leader. Further proposals are dropped. */
   maxUncommittedBytes: number;
-  /** Committed entries handed out and not yet reported by `applied`. */
+  /** Maximum size of the entries that have been handed out but not yet reported through `applied`. */
   maxApplyingBytes: number;
   maxPendingReads: number;
   /**
-   * `quorum` confirms leadership by a round of heartbeats for each batch of reads. `lease` answers
-   * at once while a quorum acknowledged a heartbeat sent less than an election timeout ago; that
-   * trusts every member's tick to run at the same speed, and needs `checkQuorum`.
+   * `quorum` confirms leadership with a heartbeat round for each batch of reads. `lease` serves reads immediately as
+   * long as a quorum has acknowledged a heartbeat sent less than an election timeout ago. Lease mode assumes that all
+   * members tick at the same rate, and requires `checkQuorum`.
    */
   readMode: 'quorum' | 'lease';
 }>;
 
-// ----------------------------------------------------------------------------------- the core's face
+// --------------------------------------------------------------------------------- core interface
 
-/** What core.ts implements. Nothing here waits, does I/O, or reads a clock. */
+/** The interface that core.ts implements. No method blocks, performs I/O or reads a clock. */
 export interface Raft {
-  /** Time passes. All timeouts are counted in these. */
+  /** Advances time by one tick. All timeouts are measured in ticks. */
   tick(): void;
   /**
-   * Which of the next ticks may do something by itself, as things are now; at least 1. Those before it only count:
-   * they may be given later, but before anything else is.
+   * Returns the number of ticks (at least 1) until the next tick that can trigger an action. Earlier ticks only advance
+   * counters, so the caller can defer them as long as it delivers them before any other input.
    */
   dueTick(): number;
-  /** Takes in a peer's message. Throws when it proves that this node or its peer lost data. */
+  /** Processes a peer's message. Throws if the message proves that this node or the peer lost data. */
   step(message: Message): void;
-  /** Appends a batch at the leader, all or none. Elsewhere dropped: never forwarded unasked. */
+  /** Appends a batch atomically on the leader. Other nodes drop the batch and do not forward it. */
   propose(data: readonly Uint8Array[]): ProposeResult;
-  /** Sends a batch to the leader. How that ended is in `forwarded` of a later `Ready`, exactly once. */
+  /** Forwards a batch to the leader. A later `Ready` reports the outcome in `forwarded`, exactly once. */
   forwardProposal(data: readonly Uint8Array[]): ForwardResult;
-  /** One change at a time: simple, or into a joint configuration, or out of it. Leader only. */
+  /**
+   * Proposes a simple membership change, or entering or leaving a joint configuration. Only the leader accepts changes,
+   * one at a time.
+   */
   proposeConfChange(change: ConfTransition): ProposeResult;
   /**
-   * To be called with each committed `conf-change` entry, in order, before `applied` covers it.
-   * Returns the configuration as of that entry. One that a restored snapshot includes is skipped.
+   * Applies a committed `conf-change` entry and returns the resulting configuration. Call it for each such entry, in
+   * order, before reporting the entry through `applied`. Entries that a restored snapshot includes are skipped.
    */
   applyConfChange(entry: Entry): ConfState;
-  /** Asks for a linearizable read; the answer has the same `context` in a later `Ready`. */
+  /** Requests a linearizable read. A later `Ready` returns the result with the same `context`. */
   readIndex(context: number): void;
   transferLeadership(to: RaftId): TransferResult;
   /**
-   * A follower or learner told from elsewhere that its leader is gone no longer refuses candidates in
-   * that leader's name. No effect on others, nor with `readMode: 'lease'`: there it is a promise.
+   * Clears the leader on a follower or learner, so that it stops ignoring other candidates. Call it when there is
+   * outside evidence that the leader is down. It has no effect in other roles, or with `readMode: 'lease'`, where the
+   * lease must be honoured.
    */
   forgetLeader(): void;
   /**
-   * This process stood still: time has passed that no `tick` counted. A lease held until then may
-   * have run out; it must be earned anew.
+   * Reports that the process was paused and time passed without ticks. The lease may have expired, so the leader must
+   * acquire it again.
    */
   stalled(): void;
-  /** Stands for election now, by the usual rules (pre-vote first, voters only). */
+  /** Starts a campaign immediately. The usual rules apply (pre-vote first, voters only). */
   campaign(): void;
-  /** The transport could not deliver to `id`: the optimistic pipeline falls back to probing. */
+  /** Reports that the transport could not deliver to `id`. Replication falls back to probing. */
   reportUnreachable(id: RaftId): void;
-  /** Must follow every `snapshot` message sent, or its receiver stays paused. */
+  /**
+   * Reports the result of sending a snapshot. Call it for every `snapshot` message, or replication to the receiver
+   * stays paused.
+   */
   reportSnapshot(id: RaftId, ok: boolean): void;
   hasReady(): boolean;
-  /** Throws when the one before has not been advanced. */
+  /** Returns the next batch of work. Throws if `advance()` was not called for the previous batch. */
   ready(): Ready;
-  /** The outstanding `Ready`'s state is durable and in the `LogView`. */
+  /** Reports that the outstanding `Ready` is durable and has been added to the `LogView`. */
   advance(): void;
-  /** Everything up to `index` is in the state machine (and in the next snapshot of it). */
+  /** Reports that entries up to `index` are in the state machine, and thus in its next snapshot. */
   applied(index: number): void;
   status(): RaftStatus;
 }

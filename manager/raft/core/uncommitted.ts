@@ -1,9 +1,9 @@
 import type { Entry } from './types.ts';
 
 /**
- * Payload that a leader appended in its term and that is not handed out for applying yet: bounds what
- * a leader without a quorum, or with a state machine that lags, piles up. Entries of earlier terms
- * count for nothing, so a new leader starts from zero (it could not tell what they took).
+ * Counts the payload that a leader has appended in its term but not yet handed out for applying. This limits the
+ * backlog when the leader has no quorum or its state machine lags. Entries from earlier terms were never counted, so a
+ * new leader starts at zero.
  */
 export class UncommittedBytes {
   readonly #max: number;
@@ -16,8 +16,8 @@ export class UncommittedBytes {
   }
 
   /**
-   * Counts payload against the limit, unless that refuses it. One batch larger than the whole limit
-   * passes while nothing else waits, and empty ones always do: a leader's no-op is never refused.
+   * Counts a batch against the limit, or returns false if it does not fit. An oversized batch is admitted if nothing
+   * else is pending. Empty batches are always admitted, so a leader's no-op is never rejected.
    */
   admit(data: readonly Uint8Array[]): boolean {
     let bytes = 0;
@@ -28,7 +28,7 @@ export class UncommittedBytes {
     return true;
   }
 
-  /** Counts what may not be refused. */
+  /** Counts a payload without enforcing the limit. */
   force(payload: Uint8Array): void {
     this.#bytes += payload.length;
   }

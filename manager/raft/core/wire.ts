@@ -15,20 +15,23 @@ export function malformed(what: string): ShoalError {
   return new ShoalError('invalid-argument', `raft: malformed bytes: ${what}`);
 }
 
-/** Small things are written here and copied out: a fresh buffer for each costs more than the writing. */
+/**
+ * Small values are encoded here and then copied out, because allocating a buffer for each would cost more than encoding
+ * it.
+ */
 const scratch = new Uint8Array(SCRATCH_BYTES);
 
 /**
- * Appends to a buffer that grows; `finish` gives what was written, in memory of its own. Only one is
- * in use at a time.
+ * Appends to a growing buffer. `finish` returns the written bytes in a separate buffer. Writers share the scratch
+ * buffer, so only one may be in use at a time.
  */
 export class Writer {
   #bytes = scratch;
   #length = 0;
 
   /**
-   * `sizeHint`: bytes about to be written, so that the buffer need not grow in steps. `into`: to be
-   * written there, when that many fit; what `finish` gives is then a view of it.
+   * `sizeHint` is the expected size, which avoids growing the buffer repeatedly. If `into` is large enough for
+   * `sizeHint`, the writer uses it and `finish` returns a view of it.
    */
   constructor(sizeHint = 0, into?: Uint8Array<ArrayBuffer>) {
     if (into !== undefined && sizeHint <= into.length) this.#bytes = into;
@@ -40,17 +43,17 @@ export class Writer {
     this.#bytes[this.#length++] = value;
   }
 
-  /** Leaves so many bytes to be filled in later; what is in them till then is undefined. */
+  /** Reserves `count` bytes to be filled in later. Their initial content is undefined. */
   skip(count: number): void {
     this.#reserve(count);
     this.#length += count;
   }
 
-  /** Unsigned, up to 2^53 - 1, low groups of 7 bits first. */
+  /** Writes an unsigned integer up to 2^53 - 1 in groups of 7 bits, least significant first. */
   varint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES);
     let rest = value;
-    // Division and not shifts: those cut to 32 bits.
+    // Use division, because shifts truncate to 32 bits.
     while (rest >= HIGH) {
       this.#bytes[this.#length++] = (rest % HIGH) | HIGH;
       rest = Math.floor(rest / HIGH);
@@ -64,13 +67,13 @@ export class Writer {
     this.#length += data.length;
   }
 
-  /** Length, then content. */
+  /** Writes length-prefixed bytes. */
   blob(data: Uint8Array): void {
     this.varint(data.length);
     this.raw(data);
   }
 
-  /** Ids only: one byte a character. */
+  /** Writes a length-prefixed string with one byte per character. Use it only for ids. */
   ascii(text: string): void {
     this.varint(text.length);
     this.#reserve(text.length);
@@ -91,7 +94,7 @@ export class Writer {
   }
 }
 
-/** Reads what Writer wrote; throws ShoalError `invalid-argument` rather than read past the end. */
+/** Reads the output of Writer. Throws ShoalError `invalid-argument` if the input is truncated. */
 export class Reader {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -121,7 +124,7 @@ export class Reader {
     throw malformed('a number that does not end');
   }
 
-  /** A view into the input, not a copy. */
+  /** Reads length-prefixed bytes and returns a view into the input, not a copy. */
   blob(): Uint8Array {
     const length = this.varint();
     const end = this.#at + length;
@@ -146,7 +149,10 @@ export class Reader {
     return value === 1;
   }
 
-  /** A number of things that follow, each at least `leastBytes` long: bounds what is allocated. */
+  /**
+   * Reads the length of a list whose items take at least `leastBytes` each. Checking it against the remaining input
+   * limits how much a malformed message can allocate.
+   */
   count(leastBytes: number): number {
     const count = this.varint();
     if (count * leastBytes > this.#bytes.length - this.#at) throw malformed('ends too early');
@@ -158,7 +164,7 @@ export class Reader {
   }
 }
 
-/** Of bytes that begin with the format's version. */
+/** Checks the format version in the first byte and returns a reader for the rest. */
 export function openReader(bytes: Uint8Array): Reader {
   const reader = new Reader(bytes);
   const version = reader.byte();
@@ -168,7 +174,7 @@ export function openReader(bytes: Uint8Array): Reader {
   return reader;
 }
 
-/** What a number in the bytes stands for. */
+/** Returns the list item that a wire value refers to. Throws if the value is out of range. */
 export function pick<T>(list: readonly T[], place: number): T {
   const found = list[place];
   if (found === undefined) throw malformed(`unknown kind ${place}`);
@@ -181,7 +187,7 @@ export function readId(reader: Reader): RaftId {
   return id;
 }
 
-/** Empty for none. */
+/** Reads an id. An empty string decodes as undefined. */
 export function readOptionalId(reader: Reader): RaftId | undefined {
   const id = reader.ascii();
   if (id === '') return undefined;
@@ -189,7 +195,10 @@ export function readOptionalId(reader: Reader): RaftId | undefined {
   return id as RaftId;
 }
 
-/** Ids seen lately, by a hash of their bytes: a cluster has a handful, and each message names two. */
+/**
+ * Cache of recently decoded ids, keyed by a hash of their bytes. A cluster has only a few ids, and every message
+ * contains two.
+ */
 const interned = new Map<number, string>();
 const MAX_INTERNED = 256;
 

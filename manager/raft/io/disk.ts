@@ -1,45 +1,45 @@
 /**
- * What the log and the snapshots need of a disk: one folder, no subfolders. Calls block and throw the
- * system's errors (`code` ENOSPC, EIO, ...) unless they say `Soon`. The real one is `folder-disk.ts`.
+ * A flat directory that stores the log and snapshots. Methods throw system errors (`code` ENOSPC, EIO and so on) and
+ * block unless their name ends in `Soon`. `folder-disk.ts` has the real implementation.
  */
 export interface Disk {
-  /** For messages. */
+  /** The directory's path, for error messages. */
   readonly path: string;
-  /** Names of the files there are, in no order. */
+  /** Returns the file names in no particular order. */
   list(): string[];
-  /** Fails when there is one of that name. Only its owner may read it. */
+  /** Creates a file that only its owner can read. Fails if the file exists. */
   create(name: string): DiskFile;
-  /** To read and to write. Undefined when there is none. */
+  /** Opens a file for reading and writing, or returns undefined if it does not exist. */
   open(name: string): DiskFile | undefined;
   rename(from: string, to: string): void;
-  /** One that is not there is no error. */
+  /** Removes a file if it exists. */
   remove(name: string): void;
-  /** Names made and removed so far survive a crash. */
+  /** Syncs the directory, so that file creations and removals survive a crash. */
   syncFolder(): void;
 }
 
 export interface DiskFile {
   size(): number;
-  /** Fills `into` from `at` on; returns how much there was. */
+  /** Reads into `into` from offset `at` and returns the number of bytes read. */
   read(into: Uint8Array, at: number): number;
-  /** Writes all of it. */
+  /** Writes all of `bytes` at offset `at`. */
   write(bytes: Uint8Array, at: number): void;
-  /** What was written survives a crash. After a failure nobody knows what is on the disk. */
+  /** Makes earlier writes durable. After a failure, the content on disk is unknown. */
   sync(): void;
-  /** The same beside this thread. */
+  /** Asynchronous versions of `write` and `sync`. */
   writeSoon(bytes: Uint8Array, at: number): Promise<void>;
   syncSoon(): Promise<void>;
   truncate(size: number): void;
   close(): void;
 }
 
-/** No room, or no quota: the one failure of a disk that passes. */
+/** Reports whether the error means that space or quota ran out, which is the only recoverable disk error. */
 export function isDiskFull(error: unknown): boolean {
   const { code } = (error ?? {}) as { code?: unknown };
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** The whole of a small file; undefined when there is none. */
+/** Reads a whole small file, or returns undefined if it does not exist. */
 export function readWhole(disk: Disk, name: string): Uint8Array | undefined {
   const file = disk.open(name);
   if (file === undefined) return undefined;
@@ -51,7 +51,7 @@ export function readWhole(disk: Disk, name: string): Uint8Array | undefined {
   }
 }
 
-/** Replaces a small file: after a crash it is the old or the new one, and when this returns the new. */
+/** Atomically and durably replaces a small file. */
 export function replaceWhole(disk: Disk, name: string, bytes: Uint8Array): void {
   const temporary = `${name}.tmp`;
   disk.remove(temporary);

@@ -22,7 +22,7 @@ import type { Disk, DiskFile } from './disk.ts';
 const fdatasyncAsync = promisify(fdatasync);
 const writeAsync = promisify(write);
 
-/** A folder of the real disk, created when missing, for one process at a time. */
+/** A `Disk` backed by a real directory, which is created if necessary. Only one process may use it at a time. */
 export class FolderDisk implements Disk {
   readonly path: string;
   constructor(path: string) {
@@ -30,7 +30,7 @@ export class FolderDisk implements Disk {
     mkdirSync(path, { recursive: true, mode: 0o700 });
   }
 
-  /** Throws `failed-precondition` while another process has it. */
+  /** Locks the directory and returns the unlock function. Throws `failed-precondition` if another process holds it. */
   lock(): () => void {
     const inUse = `the Raft log in ${this.path} is in use: is another manager running on it?`;
     return lockFolder(this.path, inUse);

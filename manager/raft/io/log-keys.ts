@@ -6,9 +6,9 @@ import { KEY_BYTES, TAG_BYTES } from './wal/cipher.ts';
 import { KEY_ID_BYTES, LOG_ID_BYTES } from './wal/segment.ts';
 
 /**
- * The keys that a log's files are sealed with. Data keys are random, of this log alone, and lie in
- * `keys`, each wrapped by the key-encryption key. That one lies beside, in `kek`, readable by its
- * owner only; or, when managers lock themselves, nowhere on this disk: whoever starts the log has it.
+ * Log files are encrypted with random data keys that are unique to the log. The `keys` file stores them wrapped by the
+ * key encryption key (KEK). The KEK is stored in the owner-only `kek` file, unless autolock is enabled. In that case it
+ * is not on disk and the caller must provide it.
  */
 const KEYS_FILE = 'keys';
 const KEK_FILE = 'kek';
@@ -19,11 +19,11 @@ const NONCE_BYTES = 12;
 type Stored = Readonly<{
   format: number;
   logId: string;
-  /** The last is the one to write with. */
+  /** The last key encrypts new data. */
   keys: readonly Readonly<{
     id: string;
     wrapped: string;
-    /** By the key before, for a while: what else it opens on this host follows a moment later. */
+    /** The same key wrapped by the previous KEK, kept until the node's other secrets use the new KEK. */
     formerly?: string;
   }>[];
 }>;
@@ -37,11 +37,11 @@ export class LogKeys {
   readonly logId: Uint8Array;
   readonly #disk: Disk;
   #keys: DataKey[];
-  /** Undefined while it lies on the disk. */
+  /** Undefined if the KEK is stored on disk. */
   #kek: Uint8Array | undefined;
   #former: Uint8Array | undefined;
 
-  /** Opens the keys there are, or makes the first. `kek` undefined: the one on this disk. */
+  /** Loads the keys, or creates them for a new log. If `kek` is undefined, the KEK on disk is used. */
   constructor(disk: Disk, kek: Uint8Array | undefined) {
     this.#disk = disk;
     this.#kek = kek;
@@ -57,20 +57,20 @@ export class LogKeys {
     const given = kek === undefined ? undefined : unwrapAll(stored, kek);
     const keys = given ?? (onDisk === undefined ? undefined : unwrapAll(stored, onDisk));
     if (keys === undefined) {
-      // The file exists only while the log is not locked.
+      // The `kek` file exists only while autolock is off.
       if (kek !== undefined || readWhole(disk, KEK_FILE) === undefined) throw locked(disk);
       throw unusable(disk, `or the file "${KEK_FILE}" beside it is damaged`);
     }
     if (given === undefined) this.#kek = undefined;
     this.#keys = keys;
-    // Opened by the new key: nothing needs the one before any more.
+    // If the new KEK unlocked the log, the previous KEK is no longer needed.
     const isDouble = stored.keys.some(({ formerly }) => formerly !== undefined);
     if (isDouble && kek !== undefined && unwrapAll(stored, kek, 'wrapped') !== undefined) {
       this.#saveWithRoom(kek);
     }
   }
 
-  /** Whether the keys in a folder, which may be in use, open for who has `kek`, or (undefined) for everybody. */
+  /** Reports whether `kek` or the KEK on disk unlocks the keys in a directory. The log may be in use. */
   static open(disk: Disk, kek: Uint8Array | undefined): boolean {
     const stored = readStored(disk);
     if (stored === undefined) return false;
@@ -84,12 +84,12 @@ export class LogKeys {
     return key;
   }
 
-  /** Undefined while it lies on this disk. */
+  /** The KEK, or undefined if it is stored on disk. */
   get kek(): Uint8Array | undefined {
     return this.#kek;
   }
 
-  /** Undefined for one that is not of this log, or gone. */
+  /** Returns a data key, or undefined if it was deleted or belongs to another log. */
   get(id: string): Uint8Array | undefined {
     return this.#keys.find((one) => one.id === id)?.key;
   }
@@ -98,14 +98,14 @@ export class LogKeys {
     return this.#keys.map(({ id }) => id);
   }
 
-  /** What is written from now on is sealed with a new key; not when this throws: it is not on disk then. */
+  /** Adds a new data key for all later writes. If saving it fails, this throws and the old key stays current. */
   rotate(): void {
     const keys = [...this.#keys, newKey()];
     this.#save(this.#kek ?? this.#kekOnDisk(), keys);
     this.#keys = keys;
   }
 
-  /** No file is sealed with others than these any more. Without room for it, all stay. */
+  /** Deletes the data keys that are neither current nor in `used`. If the disk is full, all keys are kept. */
   keepOnly(used: ReadonlySet<string>): void {
     const kept = this.#keys.filter((one) => one === this.current || used.has(one.id));
     if (kept.length === this.#keys.length) return;
@@ -113,8 +113,8 @@ export class LogKeys {
   }
 
   /**
-   * Wraps the keys by another key-encryption key; undefined: by one that lies on this disk. After a
-   * crash in between the one or the other opens the log.
+   * Rewraps the data keys with a new KEK. If `kek` is undefined, a KEK is generated and stored on disk. After a crash
+   * partway through, either the old or the new KEK unlocks the log.
    */
   setKek(kek: Uint8Array | undefined): void {
     if (kek === undefined) {
@@ -131,7 +131,7 @@ export class LogKeys {
     this.#kek = kek;
   }
 
-  /** The key before opens nothing any more; when this throws, it does still. */
+  /** Revokes the previous KEK. If this throws, the previous KEK still works. */
   dropFormer(): void {
     const former = this.#former;
     if (former === undefined || this.#kek === undefined) return;
@@ -152,7 +152,7 @@ export class LogKeys {
     return fresh;
   }
 
-  /** Of what can wait: false when there is no room for it. */
+  /** Saves the keys, or returns false if the disk is full. Used for changes that can wait. */
   #saveWithRoom(kek: Uint8Array, keys = this.#keys): boolean {
     try {
       this.#save(kek, keys);
@@ -221,7 +221,7 @@ function unwrapAll(
   return all;
 }
 
-/** Nonce, ciphertext and tag; a key-encryption key wraps a handful of keys in its life. */
+/** Returns the nonce, ciphertext and tag in base64. A random nonce is safe because a KEK wraps only a few keys. */
 function wrap(kek: Uint8Array, key: Uint8Array, bound: string): string {
   const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv(ALGORITHM, kek, nonce).setAAD(Buffer.from(bound));

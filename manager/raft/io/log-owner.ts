@@ -4,14 +4,14 @@ import { LogKeys } from './log-keys.ts';
 import { Notes } from './notes.ts';
 
 /**
- * Whether the log in a folder opens for who has `kek`, or (undefined) for whoever has the disk. Also of one that is
- * in use. By what is on disk: a change of keys may be waiting for room.
+ * Reports whether `kek` unlocks the log in a directory, or, if `kek` is undefined, whether no key is needed. The log
+ * may be in use. The result reflects the files on disk, not a key change that is waiting for free space.
  */
 export function logOpens(folder: string, kek: Uint8Array | undefined): boolean {
   return LogKeys.open(new FolderDisk(folder), kek);
 }
 
-/** Whose log lies in a folder; undefined when there is none. Also of one that is locked. */
+/** Returns the member that owns the log in a directory, or undefined if there is no log. Works on a locked log. */
 export function readLogOwner(folder: string): LogOwner | undefined {
   return ownerOf(new Notes(new FolderDisk(folder)));
 }

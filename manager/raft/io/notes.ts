@@ -6,17 +6,18 @@ import { type Disk, readWhole, replaceWhole } from './disk.ts';
 
 const FILE = 'notes';
 const FORMAT = 1;
-/** Key and value, each with its length. */
+/** Minimum encoded size of a note: the lengths of its key and value. */
 const LEAST_NOTE_BYTES = 2;
 
 /**
- * Small facts beside the log, seldom written, replaced as a whole: who this member is, and whether it
- * was removed. In clear: they must be read before the log is unlocked, and hold no secret.
+ * A small, rarely written key-value file next to the log. It records this member's identity and whether it was removed.
+ * The file is replaced as a whole. It is not encrypted, because it holds no secrets and must be read before the log is
+ * unlocked.
  */
 export class Notes implements NoteReader {
   readonly #disk: Disk;
   readonly #notes: Map<string, Uint8Array>;
-  /** Throws `failed-precondition` when they are damaged. */
+  /** Loads the notes. Throws `failed-precondition` if the file is corrupt. */
   constructor(disk: Disk) {
     this.#disk = disk;
     this.#notes = read(disk);

@@ -3,8 +3,8 @@ import { LogKeys } from './log-keys.ts';
 import { WalLog } from './wal-log.ts';
 
 /**
- * Opens or creates the log in `folder`. `kek`: the key-encryption key that lies nowhere on this disk;
- * undefined for a log that needs none. Throws `failed-precondition` when it is in use, or locked.
+ * Opens or creates the log in `folder`. `kek` is the key encryption key, which is needed only with autolock. Throws
+ * `failed-precondition` if the log is in use or `kek` does not unlock it.
  */
 export function openLog(folder: string, kek?: Uint8Array): WalLog {
   const disk = new FolderDisk(folder);

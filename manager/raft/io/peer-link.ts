@@ -20,17 +20,17 @@ import {
 } from '../node/frames.ts';
 
 export const ALPN = 'shoal-raft';
-/** The time a link may take from the first packet to the other side's welcome. */
+/** Timeout from the first packet until the peer's welcome frame. */
 const CONNECT_TIMEOUT_MS = 2_000;
 const FIRST_RETRY_MS = 50;
 const LAST_RETRY_MS = 1_000;
-/** A power failure sends no FIN, and TCP alone would notice after minutes. */
+/** Time to wait for a pong. A peer that loses power sends no FIN, and TCP alone would take minutes to notice. */
 const PONG_TIMEOUT_MS = 3_000;
-/** A link in use is asked so often whether it works: with a message, so that nobody is woken for it. */
+/** Ping interval of a busy connection. Pings are sent along with other messages to avoid extra wake-ups. */
 const PING_MS = 1_000;
-/** What waits in a socket before more is dropped: Raft sends anew what matters. */
+/** Maximum bytes buffered for a socket. Further messages are dropped, and Raft resends what it needs. */
 const MAX_QUEUED_BYTES = 16 << 20;
-/** Kept while connecting, newest last: votes and heartbeats, not a backlog. */
+/** Limits of the queue while connecting. The oldest frames are dropped, which keeps recent votes and heartbeats. */
 const MAX_EARLY_FRAMES = 64;
 const MAX_EARLY_BYTES = 1 << 20;
 
@@ -38,16 +38,16 @@ export type LinkPorts = Readonly<{
   self: RaftId;
   peer: RaftId;
   member: RaftMember;
-  /** Where this node takes links; undefined while it does not know itself. */
+  /** Returns this node's Raft address, or undefined if it is not available yet. */
   ownAddress: () => string | undefined;
   identity: IdentitySource;
   log: Log;
   unreachable: () => void;
-  /** The other side says that this member was removed from the group. */
+  /** Called when the peer reports that this member has been removed from the cluster. */
   removed: () => void;
 }>;
 
-/** The outgoing half of the conversation with one member: it connects, and connects anew, by itself. */
+/** The outgoing connection to one member. It connects and reconnects automatically. */
 export class PeerLink {
   readonly #ports: LinkPorts;
   #socket: TLSSocket | undefined;
@@ -71,7 +71,7 @@ export class PeerLink {
     return this.#ports.member;
   }
 
-  /** One whole frame. It leaves at the next flush. */
+  /** Queues one complete frame for the next flush. */
   send(frame: Uint8Array): void {
     if (this.#closed || (this.#socket === undefined && !this.#ready)) {
       this.#drop();
@@ -95,14 +95,17 @@ export class PeerLink {
     if (this.#ready && this.#queue.length > 0) this.#write(performance.now());
   }
 
-  /** The member has answered what came by this link: it works, and need not be asked whether it does. */
+  /** Records that the peer replied to a message, which proves that the connection works and postpones the next ping. */
   delivered(): void {
     if (!this.#ready) return;
     this.#pingAtMs = performance.now();
     this.#isAnswered = true;
   }
 
-  /** Every few seconds: a link that nobody uses must not be closed by the other side, nor be dead when it is needed. */
+  /**
+   * Pings an idle connection, so that the peer does not close it and a failure is detected early. Called every few
+   * seconds.
+   */
   tick(): void {
     const nowMs = performance.now();
     if (this.#ready && (!this.#isAnswered || nowMs - this.#pingAtMs >= PING_MS)) this.#write(nowMs);
@@ -121,7 +124,7 @@ export class PeerLink {
     this.#queuedBytes = 0;
   }
 
-  /** After a pause of this thread timers come first: the answer may have arrived and not been read. */
+  /** Closes the connection unless the pong is still in the socket buffer. After a pause, timers run before reads. */
   #doubt(): void {
     const socket = this.#socket;
     if (this.#doubted === socket) return;
@@ -136,7 +139,7 @@ export class PeerLink {
     });
   }
 
-  /** The present connection, if it is so, or one whose handshake is under way; another one is made. */
+  /** Closes the connection if it matches `isOver` or is still in its handshake. The link then reconnects. */
   endWhere(isOver: (socket: TLSSocket) => boolean): void {
     const socket = this.#socket;
     if (socket !== undefined && (!this.#ready || isOver(socket))) socket.destroy();
@@ -163,7 +166,7 @@ export class PeerLink {
     try {
       socket = connectTo(this.#ports, hello);
     } catch (error) {
-      // An address or a certificate that makes no sense concerns this one link and not the node.
+      // An invalid address or certificate must fail only this connection, not the node.
       this.#refused(error);
       this.#lost();
       return;
@@ -188,7 +191,7 @@ export class PeerLink {
     socket.socket.on('close', () => this.#lost());
   }
 
-  /** Said once for each new reason: a member that is down is tried every second. */
+  /** Logs a connection failure once per distinct reason, because a member that is down is retried every second. */
   #refused(error: unknown): void {
     if (error instanceof RefusedError && error.refusal === 'removed') this.#ports.removed();
     const why = messageOf(error);
@@ -205,7 +208,7 @@ export class PeerLink {
     this.#queuedBytes = 0;
     this.#drop();
     if (this.#closed) return;
-    // Some chance in it, so that members which lost each other do not knock in step.
+    // Add jitter so that disconnected members do not retry in lockstep.
     const delayMs = this.#retryMs * (0.5 + Math.random() / 2);
     this.#retryMs = Math.min(LAST_RETRY_MS, this.#retryMs * 2);
     this.#retryTimer = setTimeout(() => this.#connect(), delayMs);
@@ -228,13 +231,13 @@ class RefusedError extends Error {
 
 export type Connection = {
   readonly socket: TLSSocket;
-  /** Rejects with RefusedError, or with what went wrong below. */
+  /** Resolves when the peer accepts the hello. Rejects with RefusedError or the underlying socket error. */
   readonly welcomed: Promise<void>;
-  /** Frames after the welcome. */
+  /** Receives the frames that follow the welcome. */
   onFrame: (frame: Frame) => void;
 };
 
-/** Connects, checks who answers, says hello. The cluster id of the hello is filled in. */
+/** Connects to a member, verifies its certificate and sends `hello` with the cluster id filled in. */
 export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: Hello): Connection {
   const identity = ports.identity.current();
   const { clusterId } = identity.holder;
@@ -293,7 +296,7 @@ export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: 
 }
 
 function otherNode(commonName: string | string[] | undefined, member: RaftMember) {
-  // A member that is known by its address only (while joining) has no node id yet.
+  // While joining, a member may be known only by its address and have no node id.
   if (member.nodeId === '' || commonName === member.nodeId) return undefined;
   return `node ${String(commonName)} answers at the address of ${member.nodeId}`;
 }

@@ -19,9 +19,9 @@ import {
 import type { SnapshotSink, TransportEvents } from '../node/ports.ts';
 import { ALPN } from './peer-link.ts';
 
-/** For the handshake, and then for the hello: whoever holds a place and says nothing keeps members out. */
+/** Timeout for the TLS handshake and again for the hello, so that silent clients cannot use up all connections. */
 const HELLO_TIMEOUT_MS = 5_000;
-/** The other side pings every 3 s at least, and a snapshot's next chunk comes at once. */
+/** Idle timeout. Peers ping at least every 3 s, and snapshot chunks arrive back to back. */
 const SILENCE_TIMEOUT_MS = 10_000;
 const MAX_CONNECTIONS = 128;
 
@@ -30,21 +30,21 @@ export type ServerPorts = Readonly<{
   identity: IdentitySource;
   log: Log;
   events: TransportEvents;
-  /** Node id of a member as the directory has it; undefined when it is not known. */
+  /** Returns a member's node id from the directory, or undefined if it is not listed. */
   nodeIdOf: (id: string) => string | undefined;
-  /** A manager of this cluster says where it takes links. */
+  /** Called when a manager of this cluster announces its Raft address. */
   introduced: (id: RaftId, nodeId: string, address: string) => void;
-  /** A member has answered what it was sent. */
+  /** Called when a member replies to an append or heartbeat. */
   answered: (id: RaftId) => void;
 }>;
 
-/** Takes in the links that other members open. Only managers of this cluster get past the handshake. */
+/** Accepts connections from other members. Only managers of this cluster pass the handshake. */
 export class PeerServer {
   readonly #identity: IdentitySource;
   readonly #log: Log;
   readonly #server: Server;
   readonly #sockets = new Set<TLSSocket>();
-  /** All that are open below TLS, those in the middle of their handshake too: the server's end waits for each. */
+  /** All open TCP connections, including those in their TLS handshake. Closing the server waits for each of them. */
   readonly #connections = new Set<Socket>();
   #isClosing = false;
   #isOver: (socket: TLSSocket) => boolean = () => false;
@@ -73,14 +73,14 @@ export class PeerServer {
         peer: socket.remoteAddress,
         error: error.message,
       });
-      socket.destroy(); // Node does not, after a handshake that takes too long
+      socket.destroy(); // Node.js leaves the socket open after a handshake timeout
     });
     this.#stopFollowing = identity.onChange((next) =>
       this.#server.setSecureContext(contextOf(next)),
     );
   }
 
-  /** Connections that come before this are closed: the other side tries again. */
+  /** Starts accepting peers. Earlier connections are closed, and the peer retries. */
   start(ports: ServerPorts): void {
     this.#ports = ports;
   }
@@ -98,7 +98,10 @@ export class PeerServer {
     });
   }
 
-  /** From now on, also those whose handshake is under way: it may have begun with what is over now. */
+  /**
+   * Closes current and future connections that match `isOver`. This covers handshakes that started before the call and
+   * still use the old trust roots.
+   */
   refuseWhere(isOver: (socket: TLSSocket) => boolean): void {
     this.#isOver = isOver;
     for (const socket of this.#sockets) if (isOver(socket)) socket.destroy();
@@ -127,7 +130,7 @@ export class PeerServer {
   }
 }
 
-/** One incoming link. */
+/** Handles one incoming connection. */
 class Incoming {
   readonly #socket: TLSSocket;
   readonly #ports: ServerPorts;
@@ -145,7 +148,7 @@ class Incoming {
     socket.on('close', () => this.#abort());
   }
 
-  /** After a pause of this process timers come first: what arrived meanwhile is read before it is judged. */
+  /** Closes the connection unless data is waiting to be read. After a pause, timers run before reads. */
   #seemsSilent(): void {
     const reads = this.#reads;
     setImmediate(() => {
@@ -170,7 +173,7 @@ class Incoming {
     if (hello === undefined) {
       this.#greet(kind, payload);
     } else if (this.#ports.events.wasRemoved(hello.from as RaftId)) {
-      // Since its hello: nothing it says counts any more, and it says something every 3 s at least.
+      // The peer was removed after its hello. It sends a frame at least every 3 s, so it is notified promptly.
       this.#answer(FRAME.removed);
       this.#socket.end();
     } else if (kind === FRAME.ping) {
@@ -179,11 +182,11 @@ class Incoming {
       this.#ports.events.removed();
     } else if (kind === FRAME.message && hello.channel === 'messages') {
       const message = decodeMessage(payload);
-      // The certificate vouches for the sender of the link, so for no other sender.
+      // The certificate authenticates only the peer of this connection, so reject any other sender.
       if (message.from !== hello.from || message.to !== this.#ports.self) {
         throw new ShoalError('invalid-argument', 'a message of another member came by this link');
       }
-      // A snapshot without its body would be believed and not be there.
+      // The core would accept the snapshot although its body was never stored.
       if (message.type === 'snapshot') throw unexpected(kind);
       if (message.type === 'heartbeat-reply' || message.type === 'append-reply') {
         this.#ports.answered(message.from);

@@ -19,29 +19,31 @@ import type { PeerTransport, TransportEvents } from '../node/ports.ts';
 import { connectTo, PeerLink } from './peer-link.ts';
 import { PeerServer } from './peer-server.ts';
 
-/** Well below the silence after which the other side closes a link. */
+/** Keepalive interval. It is well below the peer's idle timeout. */
 const TICK_MS = 3_000;
-/** A removed member keeps its link so long: to be told, and to get what was under way. */
+/** How long the connection to a removed member stays open, to deliver the notification and pending messages. */
 const PARTING_MS = 5_000;
-/** For one chunk to be taken, and for the other side to have synced the whole. */
+/** Timeout for the peer to accept one chunk, and to sync the complete snapshot. */
 const SNAPSHOT_PATIENCE_MS = 30_000;
 
 export type PeerTransportOptions = Readonly<{
-  /** host:port to listen on; port 0 takes a free one. */
+  /** The host:port to listen on. Port 0 picks a free port. */
   listen: string;
-  /** host:port where others reach this member now; undefined: where its group has it. */
+  /** The host:port at which peers can reach this member. Defaults to its address in the Raft membership. */
   advertise?: string | undefined;
   identity: IdentitySource;
   log: Log;
 }>;
 
-/** As many managers as a cluster sensibly has; each costs a link. */
+/** Maximum number of unknown managers to connect to. No realistic cluster has more, and each needs a connection. */
 const MAX_INTRODUCED = 16;
 
 /**
- * Links to the other members: mutual TLS 1.3, each side opens its own for messages, and one more for
- * each snapshot, so that no heartbeat waits behind one. A new certificate counts for new connections; a root that is
- * dropped ends those of its certificates: a member that is heard but cannot answer would believe it has a leader.
+ * Connects members over mutual TLS 1.3. Each side opens its own connection for messages, and a separate one for each
+ * snapshot so that heartbeats are not delayed.
+ *
+ * A renewed certificate applies to new connections. When a root CA is dropped, connections that use its certificates
+ * are closed. Otherwise a member that can receive but not reply would keep reporting a leader.
  */
 export class TlsPeerTransport implements PeerTransport {
   readonly #options: PeerTransportOptions;
@@ -54,13 +56,13 @@ export class TlsPeerTransport implements PeerTransport {
   readonly #sending = new Set<Promise<void>>();
   #peers: ReadonlyMap<RaftId, RaftMember> = new Map();
   /**
-   * Managers that called and are not known yet: one of them may lead, having joined while this node
-   * was away, and without an answer it could never bring this node up to date. Oldest first.
+   * Managers that connected but are not yet in this node's membership, oldest first. One of them may have joined and
+   * become leader while this node was down, and it needs replies to bring this node up to date.
    */
   readonly #introduced = new Map<RaftId, RaftMember>();
   /**
-   * Members that say they are elsewhere than the group has them. The group learns it by an entry, for which it may need
-   * just this member.
+   * Addresses that members announced and that differ from the Raft membership. Committing the new address may require
+   * that very member's vote.
    */
   readonly #moved = new Map<RaftId, string>();
   #self: RaftId | undefined;
@@ -73,7 +75,7 @@ export class TlsPeerTransport implements PeerTransport {
     this.#droppedRoots = new DroppedRoots(options.identity, () => this.#partFromDropped());
   }
 
-  /** Returns the port. Throws ShoalError `failed-precondition` when the address is taken. */
+  /** Starts listening and returns the port. Throws ShoalError `failed-precondition` if the address is in use. */
   listen(): Promise<number> {
     const { host, port } = parseAddress(this.#options.listen);
     return this.#server.listen(host, port);
@@ -212,7 +214,7 @@ export class TlsPeerTransport implements PeerTransport {
       ownAddress: () => this.#options.advertise ?? this.#peers.get(this.#ownId())?.raftAddress,
       identity,
       log,
-      // Later: the core must not be called from within its own output.
+      // Defer these callbacks, because the core must not be re-entered while its output is being sent.
       unreachable: () => this.#later(() => this.#events?.unreachable(peer)),
       removed: () => this.#later(() => this.#events?.removed()),
     });
@@ -272,7 +274,7 @@ export class TlsPeerTransport implements PeerTransport {
   }
 }
 
-/** Aborts when the socket closes, so that nobody waits for it to drain. */
+/** Returns a signal that aborts when the socket closes, to cancel a wait for `drain`. */
 function closeSignal(socket: NodeJS.EventEmitter): AbortSignal {
   const controller = new AbortController();
   socket.once('close', () => controller.abort(new Error('the connection was lost')));

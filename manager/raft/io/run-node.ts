@@ -10,7 +10,7 @@ import { TlsPeerTransport } from './peer-transport.ts';
 
 export type RunOptions = Readonly<{
   folder: string;
-  /** What opens a log that locks itself. */
+  /** The key encryption key, if autolock is enabled. */
   kek: Uint8Array | undefined;
   listen: string;
   advertise: string | undefined;
@@ -21,7 +21,7 @@ export type RunOptions = Readonly<{
 }>;
 export type RunningNode = Readonly<{ take: (batch: readonly ToNode[]) => void }>;
 
-/** Opens log and links and starts the node on them. */
+/** Opens the log and the transport, and starts the node. */
 export async function runNode(
   options: RunOptions,
   post: (batch: readonly FromNode[]) => void,

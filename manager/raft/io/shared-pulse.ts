@@ -1,9 +1,9 @@
 import type { Pulse } from '../node/ports.ts';
 
-/** In memory that two threads share. Each has a clock of its own, so the time is that of the machine since its start. */
+/** A `Pulse` in shared memory. It stores system-wide monotonic time, because each thread's clock has its own origin. */
 export class SharedPulse implements Pulse {
   readonly memory: SharedArrayBuffer;
-  /** Nanoseconds; 0: never. */
+  /** Time of the last contact with the leader in nanoseconds, or 0 if there has been none. */
   readonly #heardAt: BigInt64Array;
 
   constructor(memory = new SharedArrayBuffer(BigInt64Array.BYTES_PER_ELEMENT)) {

@@ -11,13 +11,13 @@ import type { Place } from './wal/content.ts';
 import { KEY_ID_BYTES } from './wal/segment.ts';
 
 /**
- * Snapshots as files: `snap-<index>-<term>`, written as `.tmp`, synced, renamed, and the folder
- * synced. Layout, all numbers big-endian u32:
+ * Snapshots are stored in files named `snap-<index>-<term>`. Each is written to a `.tmp` file, synced and renamed,
+ * and then the directory is synced. All numbers in the layout are big-endian u32:
  *
- *     magic | id of the data key (8 bytes) | salt (16) | (length | sealed chunk)... | 0 | CRC-32 of all before
+ *     magic | id of the data key (8 bytes) | salt (16) | (length | encrypted chunk)... | 0 | CRC-32 of the above
  *
- * Each chunk is sealed under its number; number 0 is the meta, and the last one is empty, so that none
- * can be left out. Chunks come back as they were written: whoever made them may rely on their borders.
+ * Chunk 0 is the metadata. Each chunk uses its number as the nonce and the last chunk is empty, so a missing chunk is
+ * detected. Reading preserves the chunk boundaries, and callers can rely on that.
  */
 const MAGIC = 0x53_48_53_32; // "SHS2"
 const NAME = /^snap-(\d{16})-(\d{16})$/;
@@ -26,7 +26,7 @@ const HEAD_BYTES = 4 + KEY_ID_BYTES + SALT_BYTES;
 const LARGEST_CHUNK_BYTES = 64 << 20;
 const NOTHING = new Uint8Array(0);
 
-/** With a commit that blocks, for callers that cannot wait any other way. */
+/** A sink that also has a blocking commit, for synchronous callers. */
 export interface FileSnapshotSink extends SnapshotSink {
   commitSync(): void;
 }
@@ -40,7 +40,7 @@ export class SnapshotFiles {
     this.#keys = keys;
   }
 
-  /** Finished snapshots, newest first. By index: a term may not tell, but an index never goes back. */
+  /** Returns the complete snapshots, newest first. They are sorted by index, because several can share a term. */
   list(): Place[] {
     const names: Place[] = [];
     for (const file of this.#disk.list()) {
@@ -57,15 +57,15 @@ export class SnapshotFiles {
   }
 
   begin(meta: SnapshotMeta): FileSnapshotSink {
-    // Two may be under way at once: one of this node's own, one that a leader sends.
+    // Use a unique name, because a local snapshot and one from the leader can be written at the same time.
     const name = fileName(meta);
     const temporary = `${name}.${++this.#temporaries}.tmp`;
     return new FileSink(this.#disk, this.#keys, temporary, name, meta);
   }
 
   /**
-   * Chunks of a snapshot, read as they are asked for. The file is open from the first chunk on, so
-   * that it may be removed meanwhile. Throws `failed-precondition` when it is damaged.
+   * Reads a snapshot's chunks lazily. The file stays open from the first chunk on, so it can be deleted during the
+   * read. Throws `failed-precondition` if it is corrupt.
    */
   *read(name: Place): Generator<Uint8Array, void, void> {
     const reader = this.#open(name);
@@ -81,7 +81,7 @@ export class SnapshotFiles {
     }
   }
 
-  /** Reads a whole file and returns what it says of itself; throws `failed-precondition`. */
+  /** Verifies a whole snapshot and returns its metadata. Throws `failed-precondition` if it is corrupt. */
   check(name: Place): SnapshotMeta {
     const reader = this.#open(name);
     try {
@@ -96,7 +96,7 @@ export class SnapshotFiles {
     }
   }
 
-  /** Of the data keys that finished snapshots are sealed with. */
+  /** Returns the ids of the data keys that encrypt the complete snapshots. */
   keyIds(): string[] {
     return this.list().map((name) => {
       const reader = this.#open(name);
@@ -151,7 +151,7 @@ class FileSink implements FileSnapshotSink {
   }
 
   write(chunk: Uint8Array): void {
-    if (chunk.length === 0) return; // an empty one is the end
+    if (chunk.length === 0) return; // an empty chunk would mark the end
     if (chunk.length > LARGEST_CHUNK_BYTES) {
       throw new ShoalError('internal', `a chunk of a snapshot has ${chunk.length} bytes`);
     }
@@ -185,7 +185,7 @@ class FileSink implements FileSnapshotSink {
     this.#put(u32(this.#crc));
   }
 
-  /** Not when it was aborted while it waited for the disk. */
+  /** Renames the file into place, unless it was aborted during the sync. */
   #publish(): void {
     if (!this.#open) return;
     this.#open = false;
@@ -258,7 +258,7 @@ class FileReader {
     }
   }
 
-  /** Undefined at the end, after the checksum was found right. */
+  /** Returns the next chunk. At the end of the file, it verifies the checksum and returns undefined. */
   chunk(): Uint8Array | undefined {
     const chunk = this.#unseal();
     if (chunk !== undefined && chunk.length > 0) return chunk;

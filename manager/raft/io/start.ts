@@ -18,26 +18,26 @@ import type { RunningNode } from './run-node.ts';
 import { SharedPulse } from './shared-pulse.ts';
 
 export type ConsensusStart =
-  /** The state machine's state is that of `index`, 1 when not told. */
+  /** Starts a new cluster with the state machine's current state at `index`, which defaults to 1. */
   | Readonly<{ kind: 'bootstrap'; member: RaftMember; index?: number }>
   | Readonly<{ kind: 'join'; member: RaftMember; members: readonly RaftMember[] }>
   | Readonly<{ kind: 'restart' }>
   | Readonly<{ kind: 'force-new'; member: RaftMember }>;
 
 export type ConsensusOptions = Readonly<{
-  /** The log's own folder; created when missing. */
+  /** The log's directory. It is created if necessary. */
   folder: string;
-  /** What opens a log that locks itself: nothing on its disk does. */
+  /** The key encryption key, if autolock is enabled. It is not stored on disk. */
   kek?: Uint8Array;
-  /** host:port for the links of other members; usually 0.0.0.0:7946. */
+  /** The host:port on which to accept other members, usually 0.0.0.0:7946. */
   listen: string;
-  /** host:port where others reach this member now; undefined: where its group has it. */
+  /** The host:port at which peers can reach this member. Defaults to its address in the Raft membership. */
   advertise?: string;
   identity: IdentitySource;
   start: ConsensusStart;
   stateMachine: StateMachine;
   log: Log;
-  /** Consensus or the state machine cannot go on: end the program, nothing can be repaired here. */
+  /** Called after an unrecoverable failure of Raft or the state machine. It must exit the process. */
   fatal: (error: Error) => void;
   timing?: NodeTiming;
   compaction?: CompactionPolicy;
@@ -45,7 +45,7 @@ export type ConsensusOptions = Readonly<{
   logLevel?: LogLevel;
 }>;
 
-/** What the worker is given at its start. */
+/** The worker thread's startup data. */
 export type WorkerInput = Readonly<{
   folder: string;
   kek: Uint8Array | undefined;
@@ -60,14 +60,15 @@ export type ToWorker =
   | Readonly<{ kind: 'batch'; batch: readonly ToNode[] }>
   | Readonly<{ kind: 'identity'; identity: TlsIdentity }>;
 
-/** The node's heap holds the log's tail and little else; the young part small, so that it stays flat. */
+/** The worker's heap holds little besides the log's tail. A small young generation keeps its memory use flat. */
 const WORKER_LIMITS = { maxOldGenerationSizeMb: 384, maxYoungGenerationSizeMb: 4 };
 
 /**
- * Starts consensus in a thread of its own, so that neither a garbage collection nor a long round of
- * the main thread delays a heartbeat. Resolves when the log is loaded and the state restored from its
- * snapshot. Throws ShoalError `failed-precondition` for a log that cannot be trusted, belongs to
- * another member or cluster, or to a member that was removed; and for an address that is taken.
+ * Starts Raft in a worker thread, so that garbage collection or long tasks on the main thread cannot delay heartbeats.
+ * Resolves once the log is loaded and the state is restored from its snapshot.
+ *
+ * Throws ShoalError `failed-precondition` if the address is in use, or if the log is corrupt or belongs to another
+ * member, another cluster or a removed member.
  */
 export async function startWorkerConsensus(options: ConsensusOptions): Promise<ConsensusClient> {
   const pulse = new SharedPulse();
@@ -105,9 +106,9 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
   return client;
 }
 
-/** The same without a thread: for tests, and where memory counts more than heartbeats. */
+/** Starts Raft on the calling thread. Use it in tests, or if memory matters more than timely heartbeats. */
 export async function startInlineConsensus(options: ConsensusOptions): Promise<ConsensusClient> {
-  // Where a thread of its own runs the node, this one needs none of its modules.
+  // Import lazily, so that the main thread does not load the node's modules when a worker is used.
   const { runNode } = await import('./run-node.ts');
   let running: RunningNode | undefined;
   const pulse = new SharedPulse();
@@ -132,7 +133,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
       log: options.log,
       pulse,
     },
-    // As with a thread: never within the call that caused it.
+    // Deliver asynchronously, as a worker would.
     (batch) => setImmediate(() => client.take(batch)),
   );
   for (const batch of inbox) running.take(batch);
@@ -160,7 +161,7 @@ function clientPorts(
   started: () => Promise<string>,
 ) {
   let running = false;
-  // A failure before the start is the start's own error.
+  // A failure during startup rejects the start call instead of calling `fatal`.
   setImmediate(() => {
     started().then(
       () => {

@@ -23,16 +23,18 @@ import { SegmentWriter } from './wal/segment-writer.ts';
 import { Spares } from './wal/spare.ts';
 import { TermRuns } from './wal/terms.ts';
 
-/** Segments begin small, for clusters in which little happens, and double up to the largest. */
+/** Segments start small, which suits quiet clusters, and double in size up to the maximum. */
 const FIRST_SEGMENT_BYTES = 256 << 10;
 const LARGEST_SEGMENT_BYTES = 8 << 20;
-/** Kept free for what must be written when there is no room for entries any more: terms and votes. */
+/** Space reserved for terms and votes, which must still be written when no more entries fit. */
 const RESERVE_BYTES = 16 << 10;
-/** The state that a segment begins with and the end, at most. */
+/** Upper bound on the size of a segment's initial state record and end record. */
 const FRAME_BYTES = 1 << 10;
-/** The newest, and the one before: should the newest be unreadable while the log still reaches back. */
+/**
+ * The previous snapshot is kept as a fallback in case the latest is unreadable and the log still reaches back to it.
+ */
 const SNAPSHOTS_KEPT = 2;
-/** Calls of `idle` between two attempts to make room, after one that failed. */
+/** Number of `idle` calls between attempts to allocate a segment on a full disk. */
 const RETRY_ROOM_IDLES = 10;
 const NO_STATE: HardState = { term: 0, vote: undefined, commit: 0 };
 const NOTHING: Batch = {
@@ -44,11 +46,11 @@ const NOTHING: Batch = {
 };
 
 /**
- * Raft's log in segments of its own, each batch one record: one write and one sync. Records are
- * checksummed in a chain and sealed; a part of the last write that a crash left out is cut off, any
- * other damage refused (`wal/damage.ts`). Every start begins a new segment.
+ * A segmented write-ahead log for Raft. Each batch is one record, written with one write and one sync. Records are
+ * encrypted and have chained checksums. A torn final write is truncated, and any other damage fails the load (see
+ * `wal/damage.ts`). Every start begins a new segment.
  *
- * Synchronous: it belongs into the thread that runs consensus and nothing else.
+ * The methods block, so use this class only in a thread dedicated to Raft.
  */
 export class WalLog implements NodeStorage {
   readonly #disk: Disk;
@@ -64,7 +66,7 @@ export class WalLog implements NodeStorage {
   #snapshot: Place | undefined;
   #lastIndex = 0;
   #active: SegmentWriter | undefined;
-  /** With the active one as the last. */
+  /** All segments, ending with the active one. */
   #segments: OldSegment[] = [];
   #nextSize = FIRST_SEGMENT_BYTES;
   #idles = 0;
@@ -115,14 +117,14 @@ export class WalLog implements NodeStorage {
     return { hardState: this.#hardState, snapshot, entries, compacted: this.#compacted };
   }
 
-  /** Entries cannot be kept now, or soon, for want of room. */
+  /** True if the disk is too full to store entries, or soon will be. */
   get full(): boolean {
     return this.#spares.full && (this.#active?.room ?? 0) < this.#nextSize / 2;
   }
 
   append(batch: DurableBatch, options?: Readonly<{ lazy: boolean }>): void {
     const { hardState, snapshot, entries } = batch;
-    // Only the commit index moved, which is a hint: it goes with the next batch, or when idle.
+    // Only the commit index changed. It is a hint, so write it with the next batch or when idle.
     if (options?.lazy === true && snapshot === undefined && entries.length === 0) {
       this.#hardStateDirty ||= hardState !== undefined;
       this.#hardState = hardState ?? this.#hardState;
@@ -158,8 +160,8 @@ export class WalLog implements NodeStorage {
   }
 
   /**
-   * The streaming way to keep a snapshot: write the chunks, commit, then `adoptSnapshot` (for one of
-   * this node's own state) or hand it to `append` (for one that a leader sent).
+   * Starts streaming a snapshot to disk. Write the chunks and commit, then pass a local snapshot to `adoptSnapshot` or
+   * a snapshot from the leader to `append`.
    */
   beginSnapshot(meta: SnapshotMeta): FileSnapshotSink {
     return this.#files.begin(meta);
@@ -179,7 +181,7 @@ export class WalLog implements NodeStorage {
     return { meta: this.#files.check(name), body: this.#files.read(name) };
   }
 
-  /** Body of one certain snapshot; undefined when it is not kept any more. */
+  /** Returns the body of the given snapshot, or undefined if it has been deleted. */
   openSnapshot(name: Place): SnapshotBody | undefined {
     return this.#files.has(name) ? this.#files.read(name) : undefined;
   }
@@ -208,7 +210,7 @@ export class WalLog implements NodeStorage {
     return this.#notes.note(key);
   }
 
-  /** See `KekChange`. */
+  /** Rotates the data key. See `KekChange`. */
   rotateKey(): void {
     this.#kekChange.rotate();
   }
@@ -218,15 +220,15 @@ export class WalLog implements NodeStorage {
   }
 
   /**
-   * After a moment without writes the newest record is followed by another one: from then on damage
-   * to it is known to be no torn write. True as `setKek`, when that had to wait for room.
+   * Does deferred work. After a tick without writes, it appends a marker record, so that damage to the preceding record
+   * cannot be mistaken for a torn write. Returns the result of a `setKek` that had to wait for disk space.
    */
   idle(): boolean {
     this.#idles++;
     const quiet = !this.#wroteSinceIdle;
     this.#wroteSinceIdle = false;
     if (this.#spares.full && this.#idles % RETRY_ROOM_IDLES === 0) {
-      // The smallest size, so that a little free space is enough to remove the service that filled the disk.
+      // Use the smallest size, so that a little free space is enough to remove the service that filled the disk.
       this.#spares.prepare(FIRST_SEGMENT_BYTES);
     }
     const mustReplaceAll = this.#kekChange.idle();
@@ -252,7 +254,7 @@ export class WalLog implements NodeStorage {
       this.#write({ ...NOTHING, hardState: this.#hardState });
       this.#marked = true;
     } catch (error) {
-      // Nothing is lost by it, and there will be room again.
+      // The marker is optional, so skip it while the disk is full.
       if (!(error instanceof DiskFullError)) throw error;
     }
   }
@@ -261,7 +263,7 @@ export class WalLog implements NodeStorage {
     return this.#hardStateDirty ? this.#hardState : undefined;
   }
 
-  /** On disk when it returns; nothing is changed when it throws DiskFullError. */
+  /** Writes a batch durably. If it throws DiskFullError, nothing has changed. */
   #write(batch: Batch): void {
     const plain = encodeBatch(batch);
     const needed = sealedRecordBytes(plain.length) + FRAME_BYTES;
@@ -282,7 +284,7 @@ export class WalLog implements NodeStorage {
     }
   }
 
-  /** Goes on in a new segment with room for `needed` bytes. Throws DiskFullError. */
+  /** Switches to a new segment with space for `needed` bytes. Throws DiskFullError. */
   #roll(needed: number): void {
     const least = SEGMENT_HEADER_BYTES + FRAME_BYTES + needed + RESERVE_BYTES;
     const spare = this.#spares.take(this.#nextSize, least);
@@ -320,7 +322,7 @@ export class WalLog implements NodeStorage {
     this.#nextSize = Math.min(LARGEST_SEGMENT_BYTES, 2 * spare.size);
   }
 
-  /** Clears what a torn write left, and goes on in a new segment. */
+  /** Zeroes the remains of a torn write and starts a new segment. */
   #beginToWrite({ segments, crc, end, tornEnd }: ReadLog): void {
     const last = segments.at(-1);
     if (last !== undefined) {
@@ -336,7 +338,7 @@ export class WalLog implements NodeStorage {
       this.#roll(0);
       this.#removeOldFiles();
     } catch (error) {
-      // The node begins, and waits for room.
+      // On a full disk, the node starts anyway and waits for free space.
       if (!(error instanceof DiskFullError)) throw error;
     }
     if (this.#notes.note(BEGUN) === undefined) this.#notes.put(BEGUN, new Uint8Array(0));
@@ -357,19 +359,19 @@ export class WalLog implements NodeStorage {
     }
   }
 
-  /** It is there already when it was streamed in; a leftover of that name is written over. */
+  /** Writes the snapshot unless it was already streamed to disk. */
   #bringSnapshot(meta: SnapshotMeta, body: SnapshotBody): void {
     if (!this.#files.has(meta)) this.#writeSnapshot(meta, body);
   }
 
-  /** Segments whose entries are all compacted, snapshots beyond those kept, keys that no file needs. */
+  /** Deletes fully compacted segments, surplus snapshots and unused data keys. */
   #removeOldFiles(): void {
     const current = this.#snapshot?.index ?? 0;
     const rotating = this.#keys.ids.length > 1;
     const older = this.#files.list().filter(({ index }) => index < current);
     const keep = rotating ? [] : older.slice(0, SNAPSHOTS_KEPT - 1);
     const kept = new Set(keep.map(({ index }) => index));
-    // Newer ones are on their way in: received, and not yet handed to `append`.
+    // Keep newer snapshots, which have been received but not yet passed to `append`.
     this.#files.pruneFinished(({ index }) => index >= current || kept.has(index));
     while (true) {
       const [oldest, next] = this.#segments;
@@ -379,7 +381,7 @@ export class WalLog implements NodeStorage {
       this.#segments.shift();
     }
     if (!rotating) return;
-    // A file that comes back after a power loss must find its key.
+    // Sync the deletions first. Otherwise a file could reappear without its key after a power loss.
     this.#disk.syncFolder();
     const used = new Set(this.#segments.map(({ keyId }) => keyId));
     for (const keyId of this.#files.keyIds()) used.add(keyId);
@@ -391,5 +393,5 @@ export class WalLog implements NodeStorage {
   }
 }
 
-/** The note that there are segments, or were. */
+/** Key of the note that records that segments were created, so that losing all of them is detected. */
 const BEGUN = 'log-begun';

@@ -7,7 +7,7 @@ import { type RunningNode, runNode } from './run-node.ts';
 import { SharedPulse } from './shared-pulse.ts';
 import type { ToWorker, WorkerInput } from './start.ts';
 
-/** The thread of consensus: log, core and links, and nothing that could hold them up. */
+/** The Raft worker thread. It runs only the log, core and transport, so that nothing else can delay them. */
 const port = parentPort;
 if (port === null) throw new Error('this file runs as a worker only');
 const input = workerData as WorkerInput;
@@ -37,7 +37,7 @@ try {
     },
     (batch) => {
       post(batch);
-      // Nothing is left to do: without its port open the thread ends.
+      // Closing the port lets the thread exit.
       if (batch.some(({ kind }) => kind === 'closed' || kind === 'fatal')) port.close();
     },
   );

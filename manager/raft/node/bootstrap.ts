@@ -7,10 +7,9 @@ import { encodeMember, idOf } from './members.ts';
 import type { NodeStorage } from './ports.ts';
 
 /**
- * What a new cluster's first members write before they start: a snapshot that names them, at index 1
- * or, of a cluster that was restored from a backup, above all that it knew. As the log then begins
- * after it, every later member must be sent a snapshot first, and no member can ever act on a log
- * whose first configuration it never saw.
+ * Returns the initial state of a new cluster, which is a snapshot that lists the first voters. Its index is 1, or,
+ * after a restore from backup, higher than any index in the backup. The log starts after this snapshot, so every later
+ * member receives a snapshot first and no member ever uses a log without its initial configuration.
  */
 export function bootstrapState(
   voters: readonly RaftId[],
@@ -26,25 +25,23 @@ export function bootstrapState(
 }
 
 /**
- * Makes this member the only one, after the others were lost for good: all that its log has counts as
- * committed, and so do the changes of members that nobody agreed to and that are appended, all in
- * one batch. The others' ids are removed ids from then on: whoever comes back under one is told so.
- * Not while the log is in use.
+ * Makes this member the only one after the others are permanently lost. A single batch marks the whole log as committed
+ * and appends committed removals of the other members. A member that returns under one of those ids is notified of its
+ * removal. Do not call this while the log is in use.
  *
- * The end of the log, beyond what is known to be committed, stays: that knowledge lags behind, on a
- * follower by a message, and what was acknowledged to a client a moment before the loss may be there
- * and nowhere else now. What was not acknowledged may come of it, too; its outcome was unknown. Only a
- * change that takes out this very member, and whatever follows it, must be one that was agreed to.
+ * Entries past the known commit index are kept. On a follower that index lags by one message, so the tail may hold the
+ * only copy of an acknowledged write. Unacknowledged writes may take effect too, which is allowed because their outcome
+ * was unknown. The exception is an uncommitted removal of this member, which is dropped with everything after it.
  */
 export function forceNewCluster(storage: NodeStorage, state: LoadedState, self: RaftMember): void {
   storage.append(forcedBatch(state, self));
 }
 
-/** The batch of `forceNewCluster`. One of its entries tells this member's addresses: it is never empty. */
+/** Builds the batch for `forceNewCluster`. It always has at least one entry, with this member's addresses. */
 export function forcedBatch(state: LoadedState, self: RaftMember): DurableBatch {
   const { hardState } = state;
   const { last, conf } = endFor(idOf(self), state);
-  // A term of its own: no leader of the old cluster can have used it here.
+  // Use a new term, so that no entry in this log from the old cluster can have the same one.
   const term = hardState.term + 1;
   const changes = forcedChanges(conf, self);
   return {
@@ -58,7 +55,10 @@ export function forcedBatch(state: LoadedState, self: RaftMember): DurableBatch 
   };
 }
 
-/** Leaves a joint configuration first; this member votes before the others go, so that one always does. */
+/**
+ * Returns the changes that leave this member as the only one. They end any joint configuration first, and make this
+ * member a voter before removing the others so that there is always a voter.
+ */
 function forcedChanges(conf: ConfState, self: RaftMember): ConfTransition[] {
   const id = idOf(self);
   const own: ConfTransition = { kind: 'add-voter', id, context: encodeMember(self) };
@@ -70,7 +70,7 @@ function forcedChanges(conf: ConfState, self: RaftMember): ConfTransition[] {
   return changes;
 }
 
-/** Where the log that goes on ends, and who the members are there. */
+/** Returns the last index to keep and the configuration at that index. */
 function endFor(
   id: RaftId,
   { hardState, snapshot, entries, compacted }: LoadedState,
@@ -89,7 +89,7 @@ function endFor(
   return { last, conf };
 }
 
-/** Also when a joint configuration is left. */
+/** Reports whether `id` is a member and remains one after any joint configuration ends. */
 function stays({ voters, learners, learnersNext }: ConfState, id: RaftId): boolean {
   return [voters, learners, learnersNext].some((ids) => ids.includes(id));
 }

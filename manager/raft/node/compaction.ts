@@ -1,29 +1,32 @@
 import type { ProgressView, RaftId } from '../core/types.ts';
 
 export type CompactionPolicy = Readonly<{
-  /** A snapshot is due when this many entries were applied since the last one. */
+  /** Minimum number of applied entries between snapshots. */
   snapshotEveryEntries: number;
   /**
-   * And when they have at least this part of the last snapshot's bytes; 1 when not told. A snapshot
-   * writes out the whole state: of a large one each entry would else cost more than all that is
-   * done for the entry itself (measured with 120,000 objects: twice as much).
+   * Minimum size of those entries as a fraction of the last snapshot's size. Defaults to 1. A snapshot writes the whole
+   * state, so without this limit a large state would make snapshots cost more than processing the entries (twice as
+   * much, measured with 120,000 objects).
    */
   leastLogRatio?: number;
-  /** Entries kept before a snapshot, so that a slow member is served from the log. */
+  /** Number of entries kept before a snapshot, so that a slow member can catch up from the log. */
   trailingEntries: number;
 }>;
 
-/** Swarm's numbers: 10,000 entries between snapshots, 500 kept. */
+/** Swarm's defaults: 10,000 entries between snapshots and 500 trailing entries. */
 export const DEFAULT_COMPACTION: CompactionPolicy = {
   snapshotEveryEntries: 10_000,
   trailingEntries: 500,
 };
 
 const LEAST_LOG_RATIO = 1;
-/** Snapshots up to this size cost too little to wait for more. */
+/** Snapshots up to this size are cheap, so `leastLogRatio` does not apply to them. */
 const SMALL_SNAPSHOT_BYTES = 1 << 20;
 
-/** `logBytes`: of the entries since the last snapshot, which had `snapshotBytes`. */
+/**
+ * Reports whether to take a snapshot. `logBytes` is the size of the entries since the last snapshot, and
+ * `snapshotBytes` is the size of that snapshot.
+ */
 export function snapshotDue(
   policy: CompactionPolicy,
   appliedIndex: number,
@@ -35,15 +38,15 @@ export function snapshotDue(
   return logBytes >= snapshotBytes * (policy.leastLogRatio ?? LEAST_LOG_RATIO);
 }
 
-/** Up to which index the log may go once a snapshot at `snapshotIndex` is durable; 0 for not at all. */
+/** Returns the index to compact to once the snapshot at `snapshotIndex` is durable, or 0 for no compaction. */
 export function compactTo(policy: CompactionPolicy, snapshotIndex: number): number {
   return Math.max(0, snapshotIndex - policy.trailingEntries);
 }
 
 /**
- * The first entry that some member is about to need; undefined when nobody needs any. To one that is being
- * sent a snapshot it is what follows that: were it compacted while the snapshot is on its way, the member
- * would need another one, and under steady writes over a slow link yet another after each.
+ * Returns the lowest index that an active member needs next, or undefined if there is none. A member that is receiving
+ * a snapshot needs the entries after it. If those were compacted during the transfer, a member on a slow link would
+ * need one snapshot after another under steady writes.
  */
 export function neededFrom(
   progress: readonly Pick<ProgressView, 'id' | 'state' | 'match' | 'next'>[],
@@ -53,7 +56,7 @@ export function neededFrom(
   let needed: number | undefined;
   for (const { id, state, match, next } of progress) {
     const from = state === 'snapshot' ? next : match + 1;
-    // What is not there any more a snapshot will stand for.
+    // A member that needs compacted entries gets a snapshot anyway.
     if (from < firstIndex || !isActive(id)) continue;
     needed = Math.min(needed ?? from, from);
   }

@@ -1,32 +1,32 @@
-/** A leader whose state machine stands still for so long, with entries waiting, hands over: it serves nobody. */
+/** A leader transfers leadership if its state machine has pending entries and makes no progress for this long. */
 const STUCK_TICKS = 150;
 
 export type LeaderHealth = Readonly<{
   leads: boolean;
   diskFull: boolean;
-  /** Newest entry given to the state machine, and the newest that it said it has applied. */
+  /** Last index handed to the state machine, and last index that it reported as applied. */
   handedOut: number;
   applied: number;
-  /** Parts of a snapshot that it has restored: nothing is applied before the last of them. */
+  /** Counter that increases during a snapshot restore, when `applied` does not move. */
   restored?: number;
 }>;
 
-/** Judges at each tick whether a leader had better hand over while it still can. */
+/** Checks on every tick whether an unhealthy leader should transfer leadership while it still can. */
 export class Fitness {
   readonly #electionTicks: number;
   #ticks = 0;
   #stuckTicks = 0;
   #seen: Readonly<{ applied: number; restored: number }> | undefined;
 
-  /** A disk that is (about to be) full is a reason once in `electionTicks`. */
+  /** A full or nearly full disk is reported once every `electionTicks`. */
   constructor(electionTicks: number) {
     this.#electionTicks = electionTicks;
   }
 
-  /** Why it should; undefined when it is fit, or leads nobody. */
+  /** Returns the reason to transfer leadership, or undefined if this node is healthy or is not the leader. */
   tick({ leads, diskFull, handedOut, applied, restored = 0 }: LeaderHealth): string | undefined {
     this.#ticks++;
-    // Progress counts, not backlog: under steady writes there is always an entry on its way.
+    // Check progress rather than backlog, because there is always a backlog under steady writes.
     const seen = this.#seen ?? { applied, restored };
     const isMoving = applied !== seen.applied || restored !== seen.restored;
     this.#seen = { applied, restored };

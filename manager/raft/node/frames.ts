@@ -4,8 +4,8 @@ import type { Message } from '../core/types.ts';
 import { malformed } from '../core/wire.ts';
 
 /**
- * What travels on a link between members, in both directions: `u32 length | u8 kind | payload`, the
- * length counting kind and payload. A link begins with a hello and its answer.
+ * Frame kinds of the peer protocol. A frame is `u32 length | u8 kind | payload`, where the length covers the kind and
+ * payload. A connection starts with a hello and its reply.
  */
 export const FRAME = {
   hello: 1,
@@ -22,13 +22,13 @@ export const FRAME = {
 } as const;
 
 const HEADER_BYTES = 5;
-/** An append of one entry of the largest size, and a chunk of a snapshot, are far below this. */
+/** Maximum frame size. It is well above the size of the largest entry or snapshot chunk. */
 export const LARGEST_FRAME_BYTES = 16 << 20;
 export const LARGEST_HELLO_BYTES = 4 << 10;
 
 export type Frame = Readonly<{ kind: number; payload: Uint8Array }>;
 
-/** All frames in one piece of memory, so that they leave in one write. */
+/** Encodes frames into one buffer so that they can be sent in one write. */
 export function encodeFrames(frames: readonly Frame[]): Uint8Array {
   let length = 0;
   for (const { payload } of frames) length += HEADER_BYTES + payload.length;
@@ -42,13 +42,13 @@ export function encodeFrames(frames: readonly Frame[]): Uint8Array {
   return bytes;
 }
 
-/** Whole frames in one piece of memory; the only one there is, as most of the time, stays where it is. */
+/** Concatenates encoded frames. A single frame, which is the common case, is not copied. */
 export function joinFrames(frames: readonly Uint8Array[]): Uint8Array {
   const [only] = frames;
   return frames.length === 1 && only !== undefined ? only : Buffer.concat(frames);
 }
 
-/** A message in its frame: it is large at times, and is encoded where it leaves from. */
+/** Encodes a message directly into its frame, which avoids copying large messages. */
 export function encodeMessageFrame(message: Message): Uint8Array {
   const bytes = encodeMessage(message, HEADER_BYTES);
   writeHeader(bytes, 0, FRAME.message, bytes.length - HEADER_BYTES);
@@ -60,7 +60,7 @@ function writeHeader(bytes: Uint8Array, at: number, kind: number, payloadBytes: 
   bytes[at + 4] = kind;
 }
 
-/** Cuts a byte stream into frames. Payloads are in memory of their own: entries keep them alive. */
+/** Splits a byte stream into frames. Each payload gets its own buffer, because decoded entries keep it alive. */
 export class FrameReader {
   #limitBytes: number;
   readonly #header = new Uint8Array(HEADER_BYTES);
@@ -71,12 +71,15 @@ export class FrameReader {
     this.#limitBytes = limitBytes;
   }
 
-  /** Once the other side is known. */
+  /** Raises the frame size limit after the peer has been authenticated. */
   allow(limitBytes: number): void {
     this.#limitBytes = limitBytes;
   }
 
-  /** Throws ShoalError `invalid-argument` for a frame above the limit: close the link then. */
+  /**
+   * Consumes a chunk. Throws ShoalError `invalid-argument` for an oversized frame, and the caller must then close the
+   * connection.
+   */
   push(chunk: Uint8Array, onFrame: (frame: Frame) => void): void {
     for (let at = 0; at < chunk.length; ) {
       if (this.#payload === undefined) {
@@ -112,14 +115,17 @@ export class FrameReader {
   }
 }
 
-/** Who calls, and whom: a member made anew under an old address must not be taken for the old one. */
+/**
+ * The first frame on a connection. It names both ends, so that a new member at a reused address is not mistaken for the
+ * old one.
+ */
 export type Hello = Readonly<{
   version: 1;
   clusterId: string;
   from: string;
   to: string;
   channel: 'messages' | 'snapshot';
-  /** Where the caller takes links itself: whom it calls may not have heard of it yet. */
+  /** The sender's own listen address, in case the receiver does not have it yet. */
   address?: string;
 }>;
 export type Refusal = 'wrong-cluster' | 'wrong-member' | 'wrong-node' | 'removed' | 'bad-hello';
@@ -158,13 +164,13 @@ function parseJson(payload: Uint8Array): unknown {
 
 const ADDRESS = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
 
-/** Whether it is `host:port`, or `[host]:port` for IPv6. */
+/** Reports whether `address` has the form `host:port`, or `[host]:port` for IPv6. */
 export function isAddress(address: string): boolean {
   const port = Number(ADDRESS.exec(address)?.[3] ?? Number.NaN);
   return port <= 65_535;
 }
 
-/** Throws ShoalError `invalid-argument`. */
+/** Splits an address into host and port. Throws ShoalError `invalid-argument` if it is malformed. */
 export function parseAddress(address: string): { host: string; port: number } {
   const [, bracketed, plain, digits] = ADDRESS.exec(address) ?? [];
   const host = bracketed ?? plain;

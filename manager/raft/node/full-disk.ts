@@ -8,7 +8,7 @@ const NO_ROOM: PlainError = {
   leader: undefined,
 };
 
-/** What a member without room answers instead of doing it; undefined for what it can do all the same. */
+/** Returns the rejection for a request that needs disk space, or undefined if the request works on a full disk. */
 export function refusedForRoom(message: ToNode): FromNode | undefined {
   switch (message.kind) {
     case 'propose': {

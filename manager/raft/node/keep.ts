@@ -2,7 +2,7 @@ import type { Ready } from '../core/types.ts';
 import type { NodeApplying } from './node-applying.ts';
 import { DiskFullError, type NodeStorage } from './ports.ts';
 
-/** On disk when it returns true; false when there is no room for it. */
+/** Persists a `Ready`. Returns true on success and false if the disk is full. */
 export function keep(
   { hardState, snapshot, entries, mustSync }: Ready,
   storage: NodeStorage,

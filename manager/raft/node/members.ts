@@ -5,27 +5,27 @@ import { type ConfState, type Entry, parseRaftId, type RaftId } from '../core/ty
 import { Reader, Writer } from '../core/wire.ts';
 
 const FORMAT = 1;
-/** Ids of removed members are kept so that a member that was away can be told; the oldest go first. */
+/** Number of most recently removed ids to keep, so that a member that was offline can be notified of its removal. */
 const REMOVED_KEPT = 256;
 
-/** What every snapshot carries before the state machine's chunks: who and where the members are. */
+/** The members and their addresses. Every snapshot stores this before the state machine's chunks. */
 export type Directory = Readonly<{
   members: readonly RaftMember[];
   removed: readonly RaftId[];
 }>;
 
 /**
- * Addresses of the members, which Raft itself does not know: they travel in the context of changes of
- * members and in snapshots. Kept for each change since the last snapshot, because a snapshot wants
- * the members as of its index, and that is decided by the state machine, which runs behind.
+ * Tracks member addresses, which the Raft core ignores. They are replicated in the context of membership changes and in
+ * snapshots. Every version since the last snapshot is kept, because a snapshot needs the members as of the state
+ * machine's index, which lags behind.
  */
 export class MemberBook {
   #members = new Map<RaftId, RaftMember>();
   #removed: RaftId[] = [];
-  /** Oldest first; the first is as of the last snapshot or restart. */
+  /** Versions, oldest first. The first is from the last snapshot or restart. */
   #history: { index: number; confState: ConfState; directory: Directory }[] = [];
 
-  /** Starts over from a snapshot, or from what was noted at the start (`index` 0). */
+  /** Resets the members from a snapshot, or from the directory stored at startup (`index` 0). */
   reset(index: number, confState: ConfState, directory: Directory): void {
     this.#members = new Map(directory.members.map((member) => [idOf(member), member]));
     this.#removed = [...directory.removed];
@@ -33,8 +33,8 @@ export class MemberBook {
   }
 
   /**
-   * A change of members took effect, `confState` is what came of it. Returns those it removed: with a
-   * joint configuration they go when it is left.
+   * Records an applied membership change that resulted in `confState`, and returns the removed members. Voters removed
+   * through a joint configuration are returned when it ends.
    */
   apply(entry: Entry, confState: ConfState): readonly RaftId[] {
     const gone: RaftId[] = [];
@@ -56,7 +56,7 @@ export class MemberBook {
     return gone;
   }
 
-  /** Members and their addresses as of `index`; forgets what was before. */
+  /** Returns the configuration and addresses as of `index`, and discards older versions. */
   asOf(index: number): Readonly<{ confState: ConfState; directory: Directory }> {
     let at = 0;
     while ((this.#history[at + 1]?.index ?? Number.POSITIVE_INFINITY) <= index) at++;
@@ -80,15 +80,15 @@ export class MemberBook {
     return { members: [...this.#members.values()], removed: this.#removed };
   }
 
-  /** Those of the configuration; one whose address is not known is given with empty fields. */
+  /** Returns the members of a configuration. A member without a known address has empty fields. */
   of(confState: ConfState): RaftMember[] {
     return members(confState).map((id) => this.#members.get(id) ?? unknownMember(id));
   }
 }
 
 /**
- * Whom to expect connections from and where to: the members, and those that entries not applied yet
- * are about to add. Knowing too many does no harm, as only the configuration counts votes.
+ * Returns the peers to connect to, which are the members and any nodes that unapplied entries will add. Extra peers are
+ * harmless, because only the configuration determines whose votes count.
  */
 export function reachable(book: MemberBook, tail: Iterable<Entry>): Map<RaftId, RaftMember> {
   const all = new Map(book.directory().members.map((member) => [idOf(member), member]));
@@ -112,7 +112,7 @@ function unknownMember(id: RaftId): RaftMember {
 
 // ---------------------------------------------------------------------------------------- codec
 
-/** Not protobuf: its generated file for this message loads the whole of gRPC into the worker. */
+/** Encodes a member. This avoids protobuf because the generated code would load all of gRPC into the worker. */
 export function encodeMember(member: RaftMember): Uint8Array {
   const writer = new Writer();
   writer.byte(FORMAT);
@@ -120,7 +120,7 @@ export function encodeMember(member: RaftMember): Uint8Array {
   return writer.finish();
 }
 
-/** Undefined for an empty context. */
+/** Decodes a member, or returns undefined if the context is empty. */
 export function decodeMember(bytes: Uint8Array): RaftMember | undefined {
   if (bytes.length === 0) return undefined;
   const reader = new Reader(bytes);

@@ -6,7 +6,7 @@ import { isAddress } from './frames.ts';
 import { encodeMember, idOf, type MemberBook } from './members.ts';
 import type { FromNode, PlainError } from './protocol.ts';
 
-/** An order that cannot be carried out yet (another change is under way) is tried this long. */
+/** How long a request is retried while another change blocks it. */
 const PATIENCE_TICKS = 50;
 const NO_CONTEXT = new Uint8Array(0);
 
@@ -26,7 +26,7 @@ export type AdminPorts = Readonly<{
   electionTicks: number;
 }>;
 
-/** Changes of members and of the leader, as operators order them, and promotion of learners. */
+/** Handles requests for membership changes and leadership transfers, and promotes learners. */
 export class NodeAdmin {
   readonly #ports: AdminPorts;
   #waiting: Waiting[] = [];
@@ -63,7 +63,7 @@ export class NodeAdmin {
     else this.#fail(id, refused(`${target} is not a voting member`));
   }
 
-  /** Another member leads, or nobody; or this one does in a new term. */
+  /** Called when this node's role, leader or term changes. */
   roleChanged(): void {
     const status = this.#ports.raft.status();
     const proposed = this.#proposed;
@@ -85,7 +85,7 @@ export class NodeAdmin {
     for (const { id } of this.#transfers.splice(0)) this.#ports.post({ kind: 'done', id });
   }
 
-  /** A change of members was applied. */
+  /** Called after a membership change has been applied. */
   applied(entry: Entry): void {
     const proposed = this.#proposed;
     if (proposed === undefined || proposed.index !== entry.index) return;
@@ -93,7 +93,7 @@ export class NodeAdmin {
     if (proposed.order !== undefined) this.#ports.post({ kind: 'done', id: proposed.order.id });
   }
 
-  /** Something may come of the next tick. */
+  /** Reports whether the next tick may have work to do. */
   get isWaiting(): boolean {
     if (this.#waiting.length > 0 || this.#transfers.length > 0) return true;
     const { role, confState } = this.#ports.raft.status();
@@ -127,7 +127,7 @@ export class NodeAdmin {
     }
     const isThere = isMember(status.confState, order.raftId);
     if (order.kind === 'remove' ? !isThere : isThere && !this.#hasMoved(order)) {
-      this.#ports.post({ kind: 'done', id: order.id }); // as it is already
+      this.#ports.post({ kind: 'done', id: order.id }); // nothing to change
       return;
     }
     const refusal = order.kind === 'add' ? this.#mayAdd(order) : this.#mayRemove(order, status);
@@ -173,7 +173,7 @@ export class NodeAdmin {
       : `raft_address: "${order.member.raftAddress}" is not host:port`;
   }
 
-  /** Those who are left must be able to go on: a majority of them has been heard from lately. */
+  /** Returns the reason to reject a removal, if any. A majority of the remaining voters must be active. */
   #mayRemove(order: Order, status: RaftStatus): string | undefined {
     const { voters } = status.confState;
     if (!voters.includes(order.raftId)) return undefined;
@@ -203,7 +203,7 @@ export class NodeAdmin {
     if (ready === undefined || member === undefined) return;
     const context = encodeMember(member);
     const result = raft.proposeConfChange({ kind: 'add-voter', id: ready.id, context });
-    // Dropped: there will be another tick.
+    // A dropped promotion is retried on the next tick.
     if (result.kind !== 'accepted') return;
     this.#proposed = { order: undefined, index: result.first, term: result.term };
   }

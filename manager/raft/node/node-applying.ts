@@ -18,7 +18,7 @@ export type ApplyingPorts = Readonly<{
 
 type SnapshotPlace = NonNullable<LoadedState['snapshot']>;
 
-/** What the state machine is given, in order: committed entries, and snapshots to start over from. */
+/** Delivers committed entries and snapshots to the state machine, in order. */
 export class NodeApplying {
   readonly #ports: ApplyingPorts;
   #handedOut = 0;
@@ -29,17 +29,17 @@ export class NodeApplying {
     this.#ports = ports;
   }
 
-  /** The newest entry that the state machine was given, or has by its snapshot. */
+  /** Last index delivered to the state machine, as an entry or in a snapshot. */
   get handedOut(): number {
     return this.#handedOut;
   }
 
-  /** The newest entry that the state machine said it has applied. */
+  /** Last index that the state machine reported as applied. */
   get applied(): number {
     return this.#applied;
   }
 
-  /** Parts of snapshots that the state machine has restored. */
+  /** Number of progress reports that the state machine has sent while restoring snapshots. */
   get restored(): number {
     return this.#restored;
   }
@@ -73,7 +73,7 @@ export class NodeApplying {
     post({ kind: 'entries', first: first.index, ...pack(parts), done });
   }
 
-  /** The state machine starts over from a snapshot that is the newest on disk. */
+  /** Restores the state machine from a snapshot, which must be the latest one on disk. */
   restore({ index, term, confState }: SnapshotPlace): void {
     const [directory, ...chunks] = this.bodyOf({ index, term });
     if (directory === undefined) throw broken(`snapshot ${index} is empty`);
@@ -82,7 +82,7 @@ export class NodeApplying {
     this.#ports.post({ kind: 'restore', index, chunks });
   }
 
-  /** Of one that is on disk: it was written before its message was taken. */
+  /** Returns a snapshot's body. A received snapshot is on disk before its message is processed, so it must exist. */
   bodyOf(name: Pick<SnapshotPlace, 'index' | 'term'>): SnapshotBody {
     const body = this.#ports.storage.openSnapshot(name);
     if (body === undefined) throw broken(`the body of snapshot ${name.index} is gone`);

@@ -16,13 +16,13 @@ export type InboxPorts = Readonly<{
   admin: NodeAdmin;
   snapshots: NodeSnapshots;
   applying: NodeApplying;
-  /** Waits for room on the disk: nothing could be answered. */
+  /** Reports whether the node is paused until disk space is available. */
   isParked: () => boolean;
   post: (event: FromNode) => void;
   close: () => void;
 }>;
 
-/** Hands what the client posted to those whom it concerns. */
+/** Dispatches the client's messages to the node's components. */
 export class NodeInbox {
   readonly #ports: InboxPorts;
 
@@ -32,7 +32,7 @@ export class NodeInbox {
 
   take(message: ToNode): void {
     const { storage, raft, proposals, admin, snapshots, applying, post } = this.#ports;
-    // A disk may have room for others, and none for what this member waits to write.
+    // Also check for a pause, because the disk may have free space but not enough for the pending write.
     const hasNoRoom = storage.full || this.#ports.isParked();
     const refused = hasNoRoom ? refusedForRoom(message) : undefined;
     if (refused !== undefined) {

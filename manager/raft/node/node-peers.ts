@@ -13,13 +13,13 @@ export type PeersPorts = Readonly<{
   view: MemoryLog;
   book: MemberBook;
   transport: PeerTransport;
-  /** Whom the leader named when this member was added. */
+  /** The members that the leader listed when this node joined. */
   joinedWith: readonly RaftMember[];
-  /** Heard from within so many ticks, a member is active. */
+  /** A member is active if it sent a message within this many ticks. */
   activeTicks: number;
 }>;
 
-/** Whom this member has links to, and from whom it heard lately. */
+/** Maintains the set of peers to connect to and tracks which of them are active. */
 export class NodePeers {
   readonly #ports: PeersPorts;
   readonly #heardTick = new Map<RaftId, number>();
@@ -42,14 +42,14 @@ export class NodePeers {
     return heard !== undefined && this.#ticks - heard <= this.#ports.activeTicks;
   }
 
-  /** The first entry of the log that a member in reach is about to need; known to the leader only. */
+  /** Returns the lowest log index that an active member needs next. Only the leader has this information. */
   neededFrom(): number | undefined {
     const { id: self, raft, view } = this.#ports;
     const others = raft.status().progress.filter(({ id }) => id !== self);
     return neededFrom(others, (id) => this.isActive(id), view.firstIndex());
   }
 
-  /** Links follow changes of members from when they are in the log, not from when they are applied. */
+  /** Updates the peer connections. They follow a membership change as soon as it is appended, before it is applied. */
   update(): void {
     const { raft, view } = this.#ports;
     const { commit, lastIndex } = raft.status();
@@ -58,14 +58,14 @@ export class NodePeers {
     this.link(from > last ? [] : view.entries(from, last + 1, Number.POSITIVE_INFINITY));
   }
 
-  /** As `update`; `tail`: the entries that are not committed, for a member that is only starting. */
+  /** Like `update`, but takes the uncommitted entries as `tail`. Used at startup. */
   link(tail: Iterable<Entry>): void {
     this.#ports.transport.setPeers(this.#reachable(tail));
   }
 
   /**
-   * A newcomer also reaches those whom the leader named when it was added: the snapshot it is sent
-   * first may be older than they are, and then its answers would find no way to them.
+   * Returns the peers to connect to. A joining node also includes `joinedWith`, because its first snapshot may predate
+   * those members and it could not reply to them otherwise.
    */
   #reachable(tail: Iterable<Entry>): Map<RaftId, RaftMember> {
     const { id: self, raft, book, joinedWith } = this.#ports;

@@ -7,7 +7,7 @@ export type ProposalPorts = Readonly<{
   notLeader: () => PlainError;
 }>;
 
-/** Proposals appended by this node as leader and not yet committed, by the index they got. */
+/** Tracks the uncommitted proposals that this node appended as leader, by log index. */
 export class NodeProposals {
   readonly #ports: ProposalPorts;
   readonly #byIndex = new Map<number, { id: number; term: number }>();
@@ -15,7 +15,7 @@ export class NodeProposals {
     this.#ports = ports;
   }
 
-  /** Appends proposals `firstId`, `firstId + 1`, ..., all or none. */
+  /** Atomically appends the proposals with ids `firstId`, `firstId + 1` and so on. */
   propose(firstId: number, data: readonly Uint8Array[]): void {
     const result = this.#ports.raft.propose(data);
     if (result.kind === 'accepted') {
@@ -36,7 +36,7 @@ export class NodeProposals {
     this.#ports.post({ kind: 'failed', firstId, count: data.length, error });
   }
 
-  /** The proposal that this committed entry is. */
+  /** Returns the id of the proposal that produced this committed entry, if any, and stops tracking it. */
   take(entry: Entry): number | undefined {
     const pending = this.#byIndex.get(entry.index);
     if (pending?.term !== entry.term) return undefined;
@@ -44,7 +44,10 @@ export class NodeProposals {
     return pending.id;
   }
 
-  /** A leader of a later term, also this node itself, may have them or not. */
+  /**
+   * Fails the proposals of an ended leadership with `unknown-outcome`. The next leader, even if it is this node again,
+   * may or may not have them.
+   */
   roleChanged(): void {
     const { role, term } = this.#ports.raft.status();
     this.#dropBefore(role === 'leader' ? term : Number.POSITIVE_INFINITY);

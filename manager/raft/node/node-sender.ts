@@ -11,15 +11,15 @@ import type { NodeStorage, PeerTransport } from './ports.ts';
 import { SnapshotPace } from './snapshot-pace.ts';
 
 /**
- * How long a message that nobody's answer waits for may lie, so that the next one can take its place:
- * of one write after another every member then hears, and answers, once and not twice. Below the 5 ms
- * by which the loops of a manager collect changes.
+ * How long a commit-only append is held back so that the next append can replace it. With sequential writes, each
+ * member then handles one message per write instead of two. The delay is shorter than the 5 ms for which the manager's
+ * control loops batch changes.
  */
 const LINGER_MS = 4;
 
 /**
- * An answer to a heartbeat that says nothing new is left out if the one before left less than so many heartbeats ago:
- * an idle leader hears of each member with every second one.
+ * A heartbeat reply is skipped if an identical one was sent within this many heartbeat intervals. An idle follower
+ * therefore answers every second heartbeat.
  */
 const SAME_ANSWER_BEATS = 1.5;
 
@@ -28,22 +28,22 @@ export type SenderPorts = Readonly<{
   transport: PeerTransport;
   storage: NodeStorage;
   heartbeatMs: number;
-  /** How the sending of a snapshot ended. */
+  /** Reports the result of sending a snapshot. */
   snapshotEnded: (to: RaftId, ok: boolean) => void;
-  /** The snapshot that a message is about is not kept any more: a newer one has taken its place. */
+  /** Called if the snapshot to send has been replaced by a newer one. */
   snapshotGone: (to: RaftId) => void;
-  /** What is kept of it cannot be read. */
+  /** Called if the stored snapshot cannot be read. */
   snapshotDamaged: (snapshot: SnapshotMeta) => void;
 }>;
 
-/** Sends what the core has for the other members, and decides when it leaves. */
+/** Sends the core's messages to the other members, delaying or skipping redundant ones. */
 export class NodeSender {
   readonly #ports: SenderPorts;
-  /** Of each member the newest that may linger. */
+  /** The latest held-back message for each member. */
   readonly #held = new Map<RaftId, Message>();
   readonly #pace: SnapshotPace;
   #lingering: Timer | undefined;
-  /** The last message that left, if it was the answer to a heartbeat. */
+  /** The last message sent, if it was a heartbeat reply. */
   #answer: { reply: HeartbeatReply; atMs: number } | undefined;
 
   constructor(ports: SenderPorts) {
@@ -58,7 +58,7 @@ export class NodeSender {
       this.#lingering ??= this.#ports.clock.after(LINGER_MS, () => this.#release());
       return;
     }
-    // The next append tells all that the one held does, and its answer answers both.
+    // A new append supersedes the held one, and its reply covers both.
     for (const { type, to } of messages) if (type === 'append') this.#held.delete(to);
     this.#sendHeld();
     const { transport } = this.#ports;
@@ -87,7 +87,7 @@ export class NodeSender {
     this.#pace.ended(to, ok);
   }
 
-  /** Leads no more: only leaders send snapshots. */
+  /** Cancels snapshot retries when this node steps down, because only leaders send snapshots. */
   unseated(): void {
     this.#pace.stop();
   }
@@ -133,7 +133,10 @@ export class NodeSender {
   }
 }
 
-/** An append without entries tells what is committed: nobody waits for it but the member itself. */
+/**
+ * Reports whether a message can be held back. An empty append only carries the commit index, which only its receiver
+ * waits for.
+ */
 function canLinger(message: Message): boolean {
   return message.type === 'append' && message.entries.length === 0;
 }

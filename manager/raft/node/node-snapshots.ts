@@ -5,47 +5,47 @@ import { type CompactionPolicy, compactTo, snapshotDue } from './compaction.ts';
 import { encodeDirectory, type MemberBook } from './members.ts';
 import { DiskFullError, type NodeStorage, type SnapshotSink } from './ports.ts';
 
-/** A snapshot is also due after this much, so that the log in memory stays bounded. */
+/** A snapshot is also taken after this many bytes of entries, which bounds the in-memory log. */
 const SNAPSHOT_EVERY_BYTES = 32 << 20;
 const TRAILING_BYTES = 8 << 20;
-/** Kept of the log for a member that is catching up; one further behind is sent a snapshot. */
+/** Maximum log size retained for a member that is catching up. A member further behind gets a snapshot. */
 const CATCHING_UP_BYTES = 32 << 20;
-/** Entries before the next attempt, after one for which the disk had no room. */
+/** Number of entries to wait before retrying a snapshot that failed because the disk was full. */
 const RETRY_ENTRIES = 1_000;
 
 export type SnapshotPorts = Readonly<{
   storage: NodeStorage;
   view: MemoryLog;
   book: MemberBook;
-  /** The first entry that another member is about to need; undefined for none. */
+  /** Returns the lowest index that another member needs next, or undefined if there is none. */
   neededFrom: () => number | undefined;
-  /** Asks for the state; it comes as `begin`, `chunk`, ..., `end`. */
+  /** Requests the state from the state machine. It arrives through calls to `begin`, `chunk` and `end`. */
   ask: () => void;
-  /** The disk failed. */
+  /** Called on a disk failure. */
   fatal: (error: unknown) => void;
 }>;
 
 type Taking = {
   readonly meta: SnapshotMeta;
   readonly sink: SnapshotSink;
-  /** How many orders to replace everything it carries out. */
+  /** Number of `replaceAll` requests that this snapshot satisfies. */
   readonly orders: number;
   bytes: number;
 };
 
-/** Keeps snapshots of this node's own state and cuts the log behind them. */
+/** Takes snapshots of this node's state and compacts the log afterwards. */
 export class NodeSnapshots {
   readonly #ports: SnapshotPorts;
   #policy: CompactionPolicy;
   #asked = false;
   #taking: Taking | undefined;
   #committing = false;
-  /** Of entries since the last snapshot was asked for. */
+  /** Size of the entries since the last snapshot was requested. */
   #logBytes = 0;
-  /** Of the last snapshot that this run took: 0 before the first one. */
+  /** Size of the last snapshot that this process took, or 0 before the first. */
   #snapshotBytes = 0;
   #notBefore = 0;
-  /** Orders to take the place of the whole log, and those that a snapshot on disk has carried out. */
+  /** Number of `replaceAll` requests received, and number satisfied by a snapshot on disk. */
   #orders = 0;
   #ordersDone = 0;
   constructor(ports: SnapshotPorts, policy: CompactionPolicy) {
@@ -57,7 +57,7 @@ export class NodeSnapshots {
     this.#policy = policy;
   }
 
-  /** Entries are going to the state machine. */
+  /** Counts entries that are being delivered to the state machine. */
   handedOut(entries: readonly Entry[]): void {
     for (const entry of entries) this.#logBytes += entryBytes(entry);
   }
@@ -75,13 +75,13 @@ export class NodeSnapshots {
     this.#ask();
   }
 
-  /** A snapshot is due now, and nothing before it is to be kept. One that fails is followed by another. */
+  /** Takes a snapshot now and discards the whole log before it. A failed snapshot is retried. */
   replaceAll(): void {
     this.#orders++;
     this.#askForAll();
   }
 
-  /** That of `index` cannot be read: where it is the newest, whoever needs it waits for another one. */
+  /** Takes a new snapshot if the unreadable one at `index` is the latest, because a member may be waiting for it. */
   renew(index: number): void {
     if (this.#ports.view.snapshot()?.index === index) this.#ask();
   }
@@ -100,7 +100,7 @@ export class NodeSnapshots {
     this.#drop();
     const { view, book, storage } = this.#ports;
     const term = view.term(index);
-    // A snapshot from the leader came in between: the state offered is older than that.
+    // A newer snapshot from the leader arrived in the meantime.
     if (term === undefined || index <= (view.snapshot()?.index ?? 0)) return;
     const { confState, directory } = book.asOf(index);
     const meta = { index, term, confState };
@@ -146,7 +146,7 @@ export class NodeSnapshots {
     this.#drop();
   }
 
-  /** A full disk ends this snapshot, and no more: the log stays longer, and later there is another. */
+  /** Runs `work`. A full disk only aborts this snapshot. The log keeps growing and the snapshot is retried later. */
   #withRoom(index: number, work: () => void): void {
     try {
       work();
@@ -179,7 +179,7 @@ export class NodeSnapshots {
     this.#askForAll();
   }
 
-  /** As the policy says, but keeping no more bytes than bounded for members that are behind. */
+  /** Returns the compaction index from the policy, raised so that the trailing entries fit in TRAILING_BYTES. */
   #compactTo(snapshotIndex: number): number {
     const { view } = this.#ports;
     const least = Math.max(compactTo(this.#policy, snapshotIndex), view.firstIndex() - 1);

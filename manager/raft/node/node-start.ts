@@ -7,20 +7,20 @@ import type { CompactionPolicy } from './compaction.ts';
 import { type Directory, decodeDirectory, encodeDirectory, idOf } from './members.ts';
 import type { NodeStorage, NoteReader } from './ports.ts';
 
-/** How a member comes to its log. With a log of the same member there already, that one goes on. */
+/** Selects how the log is initialized. If this member already has a log, that log is used. */
 export type NodeStart =
-  /** The first member of a new cluster; `state` is the state machine's, as it begins. */
+  /** Starts a new cluster. `state` is the initial snapshot of the state machine. */
   | Readonly<{
       kind: 'bootstrap';
       member: RaftMember;
       state: readonly Uint8Array[];
-      /** Where the log begins; default 1. Of a restored cluster: above the state's own index. */
+      /** Index of the initial snapshot. Defaults to 1. For a restored cluster, it must exceed the state's index. */
       index?: number;
     }>
-  /** A new member of a cluster whose leader was asked to add it; `members` as that answered. */
+  /** Joins a cluster whose leader has added this member. `members` is from the leader's response. */
   | Readonly<{ kind: 'join'; member: RaftMember; members: readonly RaftMember[] }>
   | Readonly<{ kind: 'restart' }>
-  /** Goes on as the only member: the others are lost. `member` has the addresses it has now. */
+  /** Continues as the only member after the others are lost. `member` has the current addresses. */
   | Readonly<{ kind: 'force-new'; member: RaftMember }>;
 
 export type NodeTiming = Readonly<{
@@ -28,16 +28,15 @@ export type NodeTiming = Readonly<{
   electionTicks: number;
   heartbeatTicks: number;
   /**
-   * How a leader makes sure that it still is one before a read: by asking a quorum (`quorum`, when left
-   * out), or by what a quorum promised less than an election timeout ago (`lease`), which saves a round
-   * of messages for each read and trusts that no member's clock runs away or stands still.
+   * How a leader confirms its leadership before a read. `quorum`, the default, asks a quorum. `lease` relies on a
+   * quorum's acknowledgements from less than an election timeout ago. That saves a round trip per read, but assumes
+   * that no member's clock runs fast or stops.
    */
   readMode?: RaftOptions['readMode'];
 }>;
-/** DESIGN section 6. */
 /**
- * Two heartbeats fit into the shortest election timeout. Each wakes a thread on both hosts, whose managers do little
- * else while the cluster idles; commits, reads and elections do not wait for one.
+ * Two heartbeats fit into the minimum election timeout. Heartbeats are infrequent because each wakes a thread on both
+ * nodes, which do little else in an idle cluster. Commits, reads and elections do not wait for a heartbeat.
  */
 export const DEFAULT_TIMING: NodeTiming = { tickMs: 100, electionTicks: 10, heartbeatTicks: 4 };
 
@@ -70,7 +69,7 @@ const REMOVED_NOTE = 'removed';
 
 export type Prepared = Readonly<{ id: RaftId; state: LoadedState; directory: Directory }>;
 
-/** Loads what is on disk, after writing there what a new member begins with. */
+/** Writes the initial state if the member is new, then loads the log from disk. */
 export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage): Prepared {
   let state = storage.load();
   const noted = decodeIdentity(storage.note(IDENTITY_NOTE));
@@ -131,14 +130,14 @@ function refusal(why: string): ShoalError {
   return new ShoalError('failed-precondition', why);
 }
 
-/** From now on this log is not started from any more. */
+/** Marks the member as removed, so that this log can never be started again. */
 export function noteRemoved(storage: NodeStorage, why: string): void {
   storage.putNote(REMOVED_NOTE, encodeText(why));
 }
 
 export type LogOwner = Readonly<{ raftId: RaftId; clusterId: string; removed: boolean }>;
 
-/** Whose log it is; undefined for one that was never begun. */
+/** Returns the identity of the log's member, or undefined if the log was never initialized. */
 export function ownerOf(storage: NoteReader): LogOwner | undefined {
   const noted = decodeIdentity(storage.note(IDENTITY_NOTE));
   if (noted === undefined) return undefined;

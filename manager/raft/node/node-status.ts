@@ -6,21 +6,21 @@ import type { NodeStatus } from './protocol.ts';
 export type StatusInput = Readonly<{
   raft: RaftStatus;
   book: MemberBook;
-  /** Heard from within an election timeout; known to the leader of everyone. */
+  /** Reports whether a member responded within about an election timeout. Only the leader hears from all members. */
   isActive: (id: RaftId) => boolean;
   leaderFromIndex: number | undefined;
   tickMs: number;
   removed: boolean;
-  /** Stands still for want of room: it leads nobody, and follows nobody. */
+  /** True while the node is paused by a full disk. It is then neither a leader nor following one. */
   parked: boolean;
 }>;
 
-/** Time moves always: how long the leader was silent is in the pulse (`ports.ts`). */
+/** Reports whether the status changed. `leaderSilentMs` is ignored because it is shared through `Pulse` (ports.ts). */
 export function isNews(status: NodeStatus, told: NodeStatus | undefined): boolean {
   return !sameValue({ ...status, leaderSilentMs: told?.leaderSilentMs }, told);
 }
 
-/** What the client is told of this member, and of the others as far as it knows. */
+/** Builds the status for the client, including this node's view of the other members. */
 export function statusOf({ raft, book, isActive, ...rest }: StatusInput): NodeStatus {
   const progress = new Map(raft.progress.map((view) => [view.id, view]));
   const leads = raft.role === 'leader' && !rest.parked;

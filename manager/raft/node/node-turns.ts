@@ -1,15 +1,15 @@
 export type TurnPorts = Readonly<{
-  /** Runs `fn` after what is waiting to be read has been read: all of that becomes one batch. */
+  /** Runs `fn` after pending input has been read, so that all of the input forms one batch. */
   defer: (fn: () => void) => void;
-  /** Before anything that came in is looked at. */
+  /** Called before each input is processed. */
   enter: () => void;
-  /** Carries out what came of all that entered since the last turn. */
+  /** Performs the work that results from all input since the last turn. */
   turn: () => void;
-  /** The node cannot go on: nothing is retried. */
+  /** Stops the node after a fatal error. Nothing is retried. */
   fail: (error: unknown) => void;
 }>;
 
-/** The turns of a node: whatever enters between two of them shares an append, a sync and a message. */
+/** Batches a node's work into turns. All input between two turns shares one append, one sync and one message. */
 export class NodeTurns {
   readonly #ports: TurnPorts;
   #due = false;
@@ -19,7 +19,7 @@ export class NodeTurns {
     this.#ports = ports;
   }
 
-  /** Nothing enters any more, and there is no further turn. */
+  /** True once the node has stopped accepting input and running turns. */
   get stopped(): boolean {
     return this.#stopped;
   }
@@ -28,7 +28,7 @@ export class NodeTurns {
     this.#stopped = true;
   }
 
-  /** Everything that enters goes through here: afterwards a turn is due; a failure ends the node. */
+  /** Runs an input handler and schedules a turn. All input must go through here. An exception stops the node. */
   guard(work: () => void): void {
     if (this.#stopped) return;
     try {

@@ -36,18 +36,18 @@ export type NodePorts = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
-  /** Runs `fn` after what is waiting to be read has been read: all of that becomes one batch. */
+  /** Runs `fn` after pending input has been read, so that all of the input forms one batch. */
   defer: (fn: () => void) => void;
   post: (batch: readonly FromNode[]) => void;
   pulse: Pulse;
 }>;
 
-/** Status goes out at changes; every so many ticks it is looked at whether something moved. */
+/** Interval at which the status is checked for changes. Important changes are sent immediately. */
 const STATUS_TICKS = 3;
 /**
- * One member at work: drives the core, the disk and the links, one turn of the event loop at a time.
- * Whatever came in before a turn (proposals, messages, ticks) becomes one append, one sync, one
- * message per member and one batch for the state machine.
+ * Runs one Raft member by driving the core, the storage and the transport. Each turn combines all pending input
+ * (proposals, messages and ticks) into one append, one sync, one message per member and one batch for the state
+ * machine.
  */
 export class RaftNode {
   readonly #config: NodeConfig;
@@ -72,10 +72,10 @@ export class RaftNode {
   #leaderFromIndex: number | undefined;
   #statusDue = true;
   #told: NodeStatus | undefined;
-  /** Waits for room on the disk, and everything else with it. */
+  /** The `Ready` that could not be written because the disk is full. The node is paused while this is set. */
   #parked: Ready | undefined;
 
-  /** Loads the log; throws `failed-precondition` when it cannot be trusted or is another member's. */
+  /** Loads the log. Throws `failed-precondition` if it is corrupt or belongs to another member. */
   constructor(config: NodeConfig, ports: NodePorts) {
     this.#config = config;
     this.#ports = ports;
@@ -100,7 +100,7 @@ export class RaftNode {
       book: this.#book,
       transport,
       joinedWith: loaded.directory.members,
-      // An idle member is heard with every second heartbeat.
+      // An idle member answers only every second heartbeat.
       activeTicks: electionTicks + heartbeatTicks,
     });
     this.#proposals = new NodeProposals({
@@ -142,7 +142,7 @@ export class RaftNode {
       heartbeatMs: heartbeatTicks * tickMs,
       snapshotEnded: (to, ok) => this.#turns.guard(() => this.#raft.reportSnapshot(to, ok)),
       snapshotDamaged: ({ index }) => this.#turns.guard(() => this.#snapshots.renew(index)),
-      // The next heartbeat's answer leads to the newer one.
+      // Report a failure. The next heartbeat reply then triggers sending the newer snapshot.
       snapshotGone: (to) =>
         ports.defer(() => this.#turns.guard(() => this.#raft.reportSnapshot(to, false))),
     });
@@ -174,7 +174,7 @@ export class RaftNode {
     });
     if (snapshot === undefined) this.#book.reset(0, EMPTY_CONF, loaded.directory);
     else this.#applying.restore(snapshot);
-    // After the state: a start whose state cannot be restored has failed.
+    // Post this after the restore, so that a failed restore fails the start.
     this.#post({ kind: 'started', raftId: this.#id });
     this.#applying.acknowledge(snapshot?.index ?? 0);
     this.#peers.link(entries);
@@ -196,12 +196,12 @@ export class RaftNode {
     });
     this.#ticking.start();
     const { voters } = this.#raft.status().confState;
-    // Nobody else to wait for.
+    // The only voter does not need to wait for an election timeout.
     if (voters.length === 1 && voters[0] === this.#id) this.#raft.campaign();
     this.#turns.schedule();
   }
 
-  /** Takes what the client posted. */
+  /** Processes a batch of messages from the client. */
   take(batch: readonly ToNode[]): void {
     this.#turns.guard(() => {
       for (const message of batch) this.#inbox.take(message);
@@ -224,7 +224,7 @@ export class RaftNode {
 
   #step(message: Message): void {
     this.#peers.heard(message.from);
-    if (this.#parked !== undefined) return; // as if it had been lost on its way
+    if (this.#parked !== undefined) return; // treat the message as lost
     this.#turns.guard(() => this.#raft.step(message));
   }
 
@@ -247,7 +247,7 @@ export class RaftNode {
     this.#checkFitness();
   }
 
-  /** A leader that cannot serve hands over while it still can. */
+  /** Transfers leadership if this leader is unable to serve requests. */
   #checkFitness(): void {
     const { handedOut, applied, restored } = this.#applying;
     const leads = this.#leaderFromIndex !== undefined;
@@ -290,8 +290,8 @@ export class RaftNode {
   }
 
   /**
-   * What is committed is durable already: the state machine takes it, and callers hear of it, while
-   * this thread waits for the disk. What changes members or comes with a new role waits for its place.
+   * Delivers committed entries before the sync, so that applying them overlaps with the disk write. They are already
+   * durable. Batches with a membership change, role change or snapshot keep the normal order.
    */
   #handOutEarly({ softState, snapshot, entries, committedEntries }: Ready): void {
     if (entries.length === 0 || committedEntries.length === 0) return;
@@ -302,8 +302,8 @@ export class RaftNode {
   }
 
   /**
-   * Without room this member stands still, as if its process were paused: it hears nothing, says
-   * nothing and no time passes, so that it breaks no promise. The others elect another leader.
+   * Pauses the node while the disk is full. As in a suspended process, it handles no messages and no ticks, which Raft
+   * tolerates. The other members elect a new leader.
    */
   #park(ready: Ready): void {
     this.#parked = ready;
@@ -315,14 +315,14 @@ export class RaftNode {
   #retryParked(ready: Ready): void {
     if (!keep(ready, this.#ports.storage, this.#applying)) return;
     this.#parked = undefined;
-    // Time went by that no tick counted, as in a pause: another may lead by now.
+    // Time passed without ticks, so another member may be the leader by now.
     this.#raft.stalled();
     this.#ports.log.info('there is room on the disk again');
     this.#carryOut(ready);
     this.#statusDue = true;
   }
 
-  /** What is durable counts. The order is Raft's promise: see `Ready`. */
+  /** Completes a `Ready` after it has been persisted. Raft's safety depends on this order (see `Ready`). */
   #carryOut(ready: Ready): void {
     const { snapshot, entries } = ready;
     if (snapshot !== undefined) this.#view.install(snapshot);
@@ -352,7 +352,7 @@ export class RaftNode {
     }
   }
 
-  /** A new leader's first entry is in the same Ready as its role: it appends at once. */
+  /** Records a role change. A new leader appends immediately, so its first entry is in the same `Ready`. */
   #noteRole(ready: Ready, entries: readonly Entry[]): void {
     const soft = ready.softState;
     if (soft === undefined) return;
@@ -408,7 +408,7 @@ export class RaftNode {
     this.#ports.post(batch);
   }
 
-  /** Raft's promises do not hold any more, or the disk does not: nothing is retried. */
+  /** Stops the node after a violated Raft invariant or a disk failure. Nothing is retried. */
   #fail(error: unknown): void {
     if (this.#turns.stopped) return;
     this.#turns.stop();

@@ -3,20 +3,20 @@ import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { DurableLog, SnapshotBody } from '../core/durable-log.ts';
 import type { Message, RaftId, SnapshotMeta, SnapshotRequest } from '../core/types.ts';
 
-/** Thrown by `append` before anything was written: the same batch may be tried again later. */
+/** Thrown by `append` before anything is written, so the same batch can be retried later. */
 export class DiskFullError extends ShoalError {
   constructor(path: string, options?: ErrorOptions) {
     super('resource-exhausted', `no space left on the disk of ${path}`, options);
   }
 }
 
-/** A snapshot being written. Nothing is visible under its name before a commit is done. */
+/** A snapshot that is being written. It is not visible under its final name until it is committed. */
 export interface SnapshotSink {
-  /** Throws when the disk fails (DiskFullError: is full): the sink is then of no use any more, `abort` it. */
+  /** Writes a chunk. Throws on a disk error (DiskFullError if the disk is full), after which you must call `abort`. */
   write(chunk: Uint8Array): void;
-  /** On disk when it resolves. Waits for the disk outside of this thread. */
+  /** Resolves once the snapshot is durable. It does not block this thread. */
   commit(): Promise<void>;
-  /** Removes what was written. After a commit it does nothing. */
+  /** Deletes the partial snapshot. Does nothing after a commit. */
   abort(): void;
 }
 
@@ -24,51 +24,51 @@ export interface NoteReader {
   note(key: string): Uint8Array | undefined;
 }
 
-/** What the node needs of its disk beyond the log: snapshots as streams, and small notes. */
+/** Extends the durable log with streamed snapshots and small key-value records (notes). */
 export interface NodeStorage extends DurableLog, NoteReader {
   beginSnapshot(meta: SnapshotMeta): SnapshotSink;
-  /** A committed snapshot of this node's own state becomes the one to start from. */
+  /** Makes a committed snapshot of this node's own state the one to restore at startup. */
   adoptSnapshot(meta: SnapshotMeta): void;
-  /** Undefined when it is not kept any more. Chunks come as they were written. */
+  /** Returns a snapshot's chunks as they were written, or undefined if it has been deleted. */
   openSnapshot(name: Pick<SnapshotMeta, 'index' | 'term'>): SnapshotBody | undefined;
-  /** Durable when it returns. */
+  /** Stores a note durably. */
   putNote(key: string, value: Uint8Array): void;
-  /** Called each tick: does what can wait. True as `setKek`, which waits for room on a full disk. */
+  /** Does deferred work on each tick. Returns the result of a `setKek` that had to wait for disk space. */
   idle(): boolean;
   /**
-   * From now on `kek` opens what is kept; undefined: a key that lies beside it. True when what was kept
-   * so far could have been opened without: it goes with the next snapshot that replaces all of it. The key
-   * before opens it as well until the same `kek` is set again.
+   * Sets the key encryption key. Undefined selects a key stored next to the log. Returns true if the existing data was
+   * readable without a key, in which case the caller must replace all of it with a snapshot. The previous key keeps
+   * working until the same `kek` is set again.
    */
   setKek(kek: Uint8Array | undefined): boolean;
-  /** Entries cannot be kept now, or soon, for want of room on the disk. */
+  /** True if the disk is too full to store entries, or soon will be. */
   readonly full: boolean;
 }
 
-/** Links to the other members. Messages may be lost; what arrives is whole and comes in order. */
+/** Connections to the other members. Messages can be lost, but those that arrive are complete and in order. */
 export interface PeerTransport {
   start(self: RaftId, events: TransportEvents): void;
-  /** Never blocks: a message that cannot go now is dropped, and `unreachable` says so. */
+  /** Queues a message without blocking. A message that cannot be sent is dropped and reported through `unreachable`. */
   send(message: Message): void;
-  /** Beside the messages, at its own pace; `snapshotSent` tells how it ended. */
+  /** Streams a snapshot independently of other messages. `snapshotSent` reports the result. */
   sendSnapshot(message: SnapshotRequest, body: SnapshotBody): void;
-  /** What was given to `send` since the last call leaves now. */
+  /** Sends the messages queued since the last flush. */
   flush(): void;
-  /** Everyone to have a link to, this node left out or not. Links to others end a little later. */
+  /** Sets the peers to connect to, which may include this node. Other connections are closed after a short delay. */
   setPeers(peers: ReadonlyMap<RaftId, RaftMember>): void;
-  /** Tells a removed member so, if it can be reached. */
+  /** Notifies a member of its removal, if it is reachable. */
   tellRemoved(id: RaftId): void;
   close(): Promise<void>;
 }
 
 /**
- * How long ago the leader was heard, which changes all the time. Node and client share the value without a message: that
- * would wake the other thread several times a second.
+ * The time since the last contact with the leader. The node and client share this value in memory, because messages
+ * would wake the client's thread several times per second.
  */
 export interface Pulse {
-  /** Told by the node. */
+  /** Called by the node with the time since it last heard from the leader. */
   heard(silentMs: number): void;
-  /** Infinity: never. */
+  /** Returns the time since the last contact, or Infinity if there has been none. */
   silentMs(): number;
 }
 
@@ -76,9 +76,9 @@ export interface TransportEvents {
   message(message: Message): void;
   unreachable(id: RaftId): void;
   snapshotSent(to: RaftId, ok: boolean): void;
-  /** A body begins to arrive. When it is whole and committed the transport hands on the message. */
+  /** Returns the sink for an incoming snapshot. The transport delivers the message after committing the sink. */
   receiveSnapshot(message: SnapshotRequest): SnapshotSink;
-  /** Another member says that this one was removed. */
+  /** Called when another member reports that this one has been removed. */
   removed(): void;
   wasRemoved(id: RaftId): boolean;
 }

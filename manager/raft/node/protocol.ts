@@ -10,32 +10,31 @@ import type { RaftId, Role } from '../core/types.ts';
 import type { CompactionPolicy } from './compaction.ts';
 
 /**
- * What the thread with the state machine (the client) and the one with consensus (the node) say to
- * each other. Each side collects what one turn of its event loop brings and posts it as one batch;
- * batches arrive in order. Values are plain so that they can be cloned, and bytes are in memory of
- * their own so that it can be handed over.
+ * Messages between the state machine's thread (the client) and the Raft thread (the node). Each side posts one batch
+ * per turn of its event loop, and batches arrive in order. Values are plain data so that they can be cloned, and byte
+ * arrays have their own buffers so that they can be transferred.
  */
 export type ToNode =
-  /** Proposals `firstId`, `firstId + 1`, ..., their data laid end to end in `bytes`. */
+  /** Proposals with consecutive ids from `firstId`. Their payloads are concatenated in `bytes`. */
   | Readonly<{ kind: 'propose'; firstId: number; lengths: readonly number[]; bytes: Uint8Array }>
   | Readonly<{ kind: 'read'; context: number }>
   | Readonly<{ kind: 'applied'; index: number }>
-  /** Another part of a snapshot is restored. */
+  /** Reports progress while a snapshot is being restored. */
   | Readonly<{ kind: 'restored-part' }>
   | Readonly<{ kind: 'add-member'; id: number; member: RaftMember }>
   | Readonly<{ kind: 'remove-member'; id: number; raftId: string }>
   | Readonly<{ kind: 'transfer'; id: number; to: string | undefined }>
-  /** The answer to `take-snapshot`: state as of `index`, then chunks, then the end. */
+  /** Starts the reply to `take-snapshot` with the state as of `index`. Chunks and `snapshot-end` follow. */
   | Readonly<{ kind: 'snapshot-begin'; index: number }>
   | Readonly<{ kind: 'snapshot-chunk'; chunk: Uint8Array }>
   | Readonly<{ kind: 'snapshot-end'; ok: boolean }>
   | Readonly<{ kind: 'compaction'; policy: CompactionPolicy }>
-  /** What opens the log from now on; undefined: a key beside it. */
+  /** Sets the log's key encryption key. Undefined selects a key stored next to the log. */
   | Readonly<{ kind: 'set-kek'; kek: Uint8Array | undefined }>
   | Readonly<{ kind: 'close' }>;
 
 export type PlainError = Readonly<{
-  /** `not-leader` becomes NotLeaderError with `leader`, a node id. */
+  /** `not-leader` is converted to a NotLeaderError, with `leader` as the leader's node id. */
   code: ErrorCode | 'not-leader';
   message: string;
   leader: string | undefined;
@@ -55,27 +54,27 @@ export function fromPlain({ code, message, leader }: PlainError): ShoalError {
 
 export type FromNode =
   | Readonly<{ kind: 'started'; raftId: string }>
-  /** The state machine starts over from these chunks; what was handed out before is void. */
+  /** Replaces the state machine's state with these chunks, superseding all earlier entries. */
   | Readonly<{ kind: 'restore'; index: number; chunks: readonly Uint8Array[] }>
-  /** Committed entries from index `first` on; a length of 0 is nothing to apply. */
+  /** Committed entries starting at index `first`. An entry of length 0 has nothing to apply. */
   | Readonly<{
       kind: 'entries';
       first: number;
       lengths: readonly number[];
       bytes: Uint8Array;
-      /** Proposals of this node among them: id, index, id, index, ... */
+      /** This node's proposals among the entries, as flattened (id, index) pairs. */
       done: readonly number[];
     }>
-  /** Proposals `firstId` up to `firstId + count - 1`, or an order, ended without an entry. */
+  /** The requests with ids `firstId` to `firstId + count - 1` have failed. */
   | Readonly<{ kind: 'failed'; firstId: number; count: number; error: PlainError }>
-  /** A change of members or a transfer is done. */
+  /** A membership change or leadership transfer has completed. */
   | Readonly<{ kind: 'done'; id: number }>
   | Readonly<{ kind: 'read-ready'; context: number; index: number }>
   | Readonly<{ kind: 'read-dropped'; context: number }>
   | Readonly<{ kind: 'status'; status: NodeStatus }>
   | Readonly<{ kind: 'take-snapshot' }>
   | Readonly<{ kind: 'closed' }>
-  /** The node cannot go on: the program must end. */
+  /** The node has failed and the process must exit. */
   | Readonly<{ kind: 'fatal'; error: PlainError }>;
 
 type NodeMember = Readonly<{
@@ -90,23 +89,23 @@ export type NodeStatus = Readonly<{
   role: Role;
   term: number;
   leader: RaftId | undefined;
-  /** On the leader: the first entry of its term; it leads for the client once that is applied. */
+  /** On the leader, the first index of its term. The client reports leadership once that index is applied. */
   leaderFromIndex: number | undefined;
   commitIndex: number;
-  /** Since the leader was heard last; 0 on the leader. Undefined: never. */
+  /** Time since the last contact with the leader. It is 0 on the leader and undefined if there is no leader. */
   leaderSilentMs: number | undefined;
   members: readonly NodeMember[];
   removed: boolean;
-  /** Its disk is full: it takes no part, so that it knows of no leader. */
+  /** Set while the disk is full. The member does not take part in Raft and has no leader. */
   withoutRoom?: true;
 }>;
 
-/** One way of the link between the two; the other way is a callback. */
+/** The sending side of the channel between client and node. Messages are received through a callback. */
 export interface Link<Out> {
   post(batch: readonly Out[]): void;
 }
 
-/** Lays parts end to end, in memory of their own. */
+/** Concatenates the parts into a new buffer. */
 export function pack(parts: readonly Uint8Array[]): { lengths: number[]; bytes: Uint8Array } {
   const lengths = parts.map((part) => part.length);
   const bytes = new Uint8Array(lengths.reduce((sum, length) => sum + length, 0));
@@ -126,10 +125,13 @@ export function unpack(lengths: readonly number[], bytes: Uint8Array): Uint8Arra
   });
 }
 
-/** Smaller ones are copied: handing one over costs 6 µs more than copying 400 bytes, as much as 16 KiB. */
+/**
+ * Minimum size of a transferred buffer. A transfer costs 6 µs more than copying 400 bytes, which is as much as copying
+ * 16 KiB.
+ */
 const HAND_OVER_BYTES = 16 << 10;
 
-/** The buffers of a batch that are handed over instead of copied. */
+/** Returns the buffers of a batch that should be transferred instead of copied. */
 export function buffersOf(batch: readonly (ToNode | FromNode)[]): ArrayBuffer[] {
   const buffers: ArrayBuffer[] = [];
   const add = (bytes: Uint8Array) => {

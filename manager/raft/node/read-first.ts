@@ -1,12 +1,12 @@
 import type { Clock } from '../../../shared/clock.ts';
 
-/** Later than this, a timer shares its turn with messages that arrived before it was due. */
+/** A timer that fires later than this is deferred until pending messages have been read. */
 const LATE_MS = 20;
 
 /**
- * A clock whose late timers wait for what has arrived. After a pause of the thread timers come first: a member would
- * stand for election, or give up its leadership, while the heartbeats that it missed lie in its sockets.
- * `defer` runs a function after they have been read.
+ * Returns a clock whose late timers run after pending input. Node.js runs timers first after a thread is paused, so a
+ * member could campaign or step down while the heartbeats it missed are still in its socket buffers. `defer` must run a
+ * function after the sockets have been read.
  */
 export function readingFirst(clock: Clock, defer: (fn: () => void) => void): Clock {
   return {

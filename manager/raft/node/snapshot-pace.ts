@@ -2,7 +2,7 @@ import { doubledMs } from '../../../shared/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import type { RaftId } from '../core/types.ts';
 
-/** From the second failure in a row on. */
+/** Backoff that applies from the second consecutive failure. */
 const PAUSES = { firstMs: 1_000, lastMs: 5_000 };
 
 export type SnapshotPacePorts = Readonly<{
@@ -11,9 +11,9 @@ export type SnapshotPacePorts = Readonly<{
 }>;
 
 /**
- * Tells the core how sending a snapshot ended. It begins another one with the next heartbeat: a member that cannot
- * keep it, for want of room on its disk say, would be sent the whole state ten times a second. So only the first
- * failure is told at once, the others after a pause.
+ * Reports the results of snapshot transfers to the core, and delays repeated failures. The core retries after the next
+ * heartbeat, so without a backoff a member that cannot store the snapshot (for example, because its disk is full) would
+ * be sent the whole state several times per second.
  */
 export class SnapshotPace {
   readonly #ports: SnapshotPacePorts;
@@ -24,7 +24,7 @@ export class SnapshotPace {
     this.#ports = ports;
   }
 
-  /** Another one is on its way: what became of the last one is of no interest any more. */
+  /** Discards the delayed result of the previous transfer when a new one starts. */
   begun(to: RaftId): void {
     this.#pauses.get(to)?.cancel();
     this.#pauses.delete(to);
@@ -51,7 +51,7 @@ export class SnapshotPace {
     this.#pauses.set(to, pause);
   }
 
-  /** Nobody is sent any: this member does not lead any more, or ends. */
+  /** Cancels all delayed reports when this member steps down or stops. */
   stop(): void {
     for (const pause of this.#pauses.values()) pause.cancel();
     this.#pauses.clear();

@@ -1,37 +1,37 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
 /**
- * A tick this much later than it should be, as a part of a tick: a lease counts ticks, and has a tick
- * to spare for each of phase and drift. Later than that, it is not relied on.
+ * A tick that is late by more than this fraction of a tick counts as a stall and invalidates the lease. The lease has a
+ * margin of only one tick each for phase and drift.
  */
 const LATE_TICK = 0.25;
 
 export type TickEvents = Readonly<{
   tick: () => void;
-  /** The process stood still, or its thread was busy: time went by that no tick counted. */
+  /** Called when time passed without ticks because the process was paused or the thread was busy. */
   stalled: () => void;
-  /** Which of the next ticks does something; those before it only count. */
+  /** Returns the number of ticks until the next one that triggers an action. */
   dueTick: () => number;
 }>;
 
 /**
- * Raft's time on a real clock: ticks, and the news that one is late. The thread sleeps until a tick is due; those before
- * it are given together, then or when something comes in, so that everything happens at the same tick as if each had
- * come in its time. (A wake-up costs 0.1 to 0.5 ms of CPU, ten times what a tick does.)
+ * Generates Raft ticks from a real clock and detects stalls. The thread sleeps until a tick can trigger an action. The
+ * skipped ticks are delivered then, or earlier when input arrives, so the result is the same as with a periodic timer.
+ * A wake-up costs 0.1 to 0.5 ms of CPU, ten times as much as a tick.
  */
 export class TickTimer {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #events: TickEvents;
-  /** After a pause no more ticks than these are made up for. */
+  /** Maximum number of ticks delivered after a pause. */
   readonly #mostLate: number;
   #timer: Timer | undefined;
-  /** Where the grid was at the tick given last, and where it will be at the one that is waited for. */
+  /** Scheduled times of the last delivered tick and of the tick that the timer is waiting for. */
   #lastMs = Number.POSITIVE_INFINITY;
   #dueMs = Number.POSITIVE_INFINITY;
   #isGiving = false;
 
-  /** `mostLate`: ticks between heartbeats, so that a leader's next one leaves at once after a pause. */
+  /** Set `mostLate` to the heartbeat interval in ticks, so that a leader sends a heartbeat right after a pause. */
   constructor(clock: Clock, tickMs: number, mostLate: number, events: TickEvents) {
     this.#clock = clock;
     this.#tickMs = tickMs;
@@ -50,8 +50,8 @@ export class TickTimer {
   }
 
   /**
-   * Before anything that came in is looked at: it meets the time it came at, and may be a read, after a pause that no
-   * tick counted.
+   * Delivers skipped ticks or reports a stall. Call it before processing input, so that the input sees the current
+   * time. In particular, a read must not use a lease that expired during a pause.
    */
   catchUp(): void {
     if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
@@ -60,16 +60,16 @@ export class TickTimer {
       this.#events.stalled();
       return;
     }
-    // The one that is due is the timer's: what came in may be what it waits for.
+    // Leave the due tick to the timer, because this input may be what prevents its timeout.
     const untilMs = Math.min(nowMs, this.#dueMs - this.#tickMs);
     this.#give(Math.floor((untilMs - this.#lastMs) / this.#tickMs + ROUNDING));
   }
 
-  /** After anything that may have moved the next due tick. */
+  /** Reschedules the timer. Call it after anything that may have changed the next due tick. */
   settle(): void {
     if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
     const laterMs = this.#nextDueMs() - this.#dueMs;
-    // A little later is looked at when the timer fires: under load it moves with each message.
+    // Keep the timer if the deadline moved only slightly later. Under load, every message moves it.
     const isNear = laterMs < this.#tickMs * (this.#mostLate - ROUNDING);
     if (laterMs >= -this.#tickMs * ROUNDING && isNear) return;
     this.#timer?.cancel();
@@ -90,8 +90,8 @@ export class TickTimer {
     const nowMs = this.#clock.monotonicMs();
     if (this.#isLate(nowMs)) this.#events.stalled();
     const ticks = Math.round((this.#dueMs - this.#lastMs) / this.#tickMs);
-    // On a grid, so that ticks do not drift; but after a pause the missed ones are not made up for:
-    // time in which nothing was received must not count as silence of others.
+    // Ticks follow a fixed schedule so that they do not drift. Ticks missed during a pause are dropped, because time in
+    // which this node could not receive must not count as silence from its peers.
     const hasPaused = nowMs - this.#dueMs >= this.#tickMs;
     this.#give(hasPaused ? Math.min(ticks, this.#mostLate) : ticks);
     if (hasPaused) this.#lastMs = nowMs;
@@ -112,5 +112,5 @@ export class TickTimer {
   }
 }
 
-/** Of a tick: sums of milliseconds are not exact. */
+/** Tolerance for floating-point errors, as a fraction of a tick. */
 const ROUNDING = 1e-6;

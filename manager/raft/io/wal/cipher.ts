@@ -13,18 +13,18 @@ export const SALT_BYTES = 16;
 export const TAG_BYTES = 16;
 
 /**
- * AES-256-GCM for one file. The key is the data key's child by the file's own random salt (HKDF,
- * SHA-256), so a number must be unique within its file only; whoever seals sees to that.
+ * Encrypts one file with AES-256-GCM. The file key is derived from the data key and the file's random salt with
+ * HKDF-SHA-256. The caller must ensure that each `number` (the nonce) is unique within the file.
  */
 export class FileCipher {
-  /** As an object: of bare bytes Node finds out by two errors, thrown and caught, that they are none. */
+  /** A KeyObject is faster than raw bytes, for which Node.js internally throws and catches two errors per use. */
   readonly #key: KeyObject;
   constructor(dataKey: Uint8Array, salt: Uint8Array, purpose: string) {
     const key = hkdfSync('sha256', dataKey, salt, purpose, KEY_BYTES);
     this.#key = createSecretKey(new Uint8Array(key));
   }
 
-  /** Writes ciphertext and tag, `plain.length + TAG_BYTES` bytes, into `out` from `at` on. */
+  /** Writes the ciphertext and tag (`plain.length + TAG_BYTES` bytes) to `out` at offset `at`. */
   seal(number: number, bound: Uint8Array, plain: Uint8Array, out: Uint8Array, at: number): void {
     const cipher = createCipheriv(ALGORITHM, this.#key, nonceOf(number));
     cipher.setAAD(bound);
@@ -33,7 +33,7 @@ export class FileCipher {
     out.set(cipher.getAuthTag(), at + plain.length);
   }
 
-  /** Memory of its own. Undefined when it was not sealed with this key, number and `bound`. */
+  /** Decrypts into a new buffer. Returns undefined if the key, `number` or `bound` (the AAD) does not match. */
   open(number: number, bound: Uint8Array, sealed: Uint8Array): Uint8Array | undefined {
     const end = sealed.length - TAG_BYTES;
     if (end < 0) return undefined;

@@ -1,23 +1,23 @@
 import type { Entry, EntryType, HardState, RaftId } from '../../core/types.ts';
 import { malformed, Reader, Writer } from '../../core/wire.ts';
 
-/** What the log says of a place in it, or of a snapshot. */
+/** Identifies a log position or a snapshot. */
 export type Place = Readonly<{ index: number; term: number }>;
 
-/** The content of a record of type `batch`: one append, all or nothing. */
+/** The payload of a `batch` record, which is one atomic append. */
 export type Batch = Readonly<{
   hardState: HardState | undefined;
-  /** A snapshot takes the place of the whole log before it. */
+  /** A snapshot from the leader that replaces the whole log. */
   install: Place | undefined;
-  /** A snapshot of this node's own state is the one to start from. */
+  /** A local snapshot that becomes the one to restore at startup. */
   adopt: Place | undefined;
-  /** Entries up to there are not needed any more. */
+  /** Entries up to this position are no longer needed. */
   compact: Place | undefined;
-  /** Take the place of all from the first one's index on. */
+  /** Entries that replace everything from the first entry's index onwards. */
   entries: readonly Entry[];
 }>;
 
-/** The content of a record of type `state`. */
+/** The payload of a `state` record. */
 export type StateRecord = Readonly<{
   hardState: HardState;
   compacted: Place;
@@ -30,17 +30,17 @@ const ENTRY_NUMBERS: Readonly<Record<EntryType, number>> = { normal: 0, 'conf-ch
 const ENTRY_TYPES = new Map(
   Object.entries(ENTRY_NUMBERS).map(([type, number]) => [number, type as EntryType]),
 );
-/** Type, term and length of an empty entry. */
+/** Encoded size of an empty entry: one byte each for the type, term and length. */
 const LEAST_ENTRY_BYTES = 3;
-/** Of one entry, and of all that is not entries. */
+/** Upper bounds on the encoded size of one entry's header and of the batch's other fields. */
 const LARGEST_ENTRY_HEAD_BYTES = 20;
 const LARGEST_REST_BYTES = 160;
 
-/** Batches up to this are laid out in memory that is kept, as each is sealed and written at once. */
+/** Batches up to this size are encoded into a reused buffer, because each is encrypted and written immediately. */
 const KEPT_BYTES = 256 << 10;
 const kept = new Uint8Array(KEPT_BYTES);
 
-/** To be used before the next one is encoded. */
+/** Encodes a batch. The result is valid only until the next call. */
 export function encodeBatch(batch: Batch): Uint8Array {
   let size = LARGEST_REST_BYTES;
   for (const { data } of batch.entries) size += data.length + LARGEST_ENTRY_HEAD_BYTES;
@@ -59,7 +59,7 @@ export function encodeBatch(batch: Batch): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `invalid-argument`. Entries point into `bytes`. */
+/** Decodes a batch whose entries are views into `bytes`. Throws `invalid-argument` if it is malformed. */
 export function decodeBatch(bytes: Uint8Array, firstIndex: number): Batch {
   const reader = start(bytes);
   const hardState = readOptional(reader, readHardState);

@@ -1,23 +1,23 @@
 import { HEADER_BYTES, readHead, readRecord, recordBytes } from './record.ts';
 
-/** Written all or not at all by a disk that loses power. */
+/** The unit that a disk writes atomically, even on power loss. */
 const SECTOR_BYTES = 512;
 const ALIGNMENT = 8;
 
 export type Damage =
-  /** Zeros from there to the end of the file: nothing was ever written. */
+  /** The rest of the file is zeros, so nothing was written there. */
   | Readonly<{ kind: 'none' }>
-  /** The last write before a crash, of which a part never arrived. It was never acknowledged. */
+  /** The last write before a crash reached the disk only partly. It was never acknowledged. */
   | Readonly<{ kind: 'torn'; end: number }>
-  /** What was written there has changed since: it may have been acknowledged. */
+  /** The data was corrupted after it was written, and may have been acknowledged. */
   | Readonly<{ kind: 'rotten'; why: string }>;
 
 /**
- * Judges what lies at `at` in a segment that was zeros before it was written, where no whole record
- * is. The log writes and syncs one record after the other: whatever is followed by a trace of
- * another record had been synced. Only the very last record can be torn, and then some of it is still
- * zeros, a whole sector or everything from some byte on; a record of which every part is there,
- * but not as it was, has rotted.
+ * Classifies the bytes at offset `at` of a zero-filled segment, where no valid record was found.
+ *
+ * Each record is synced before the next is written, so only the last record can be torn. A torn record still contains
+ * zeros, either in a whole sector or from some byte to its end. A record is corrupt if it is complete but invalid, or
+ * if any data follows it.
  */
 export function judge(bytes: Uint8Array, at: number): Damage {
   const end = endOfData(bytes, at);
@@ -40,14 +40,14 @@ function rotten(why: string): Damage {
   return { kind: 'rotten', why };
 }
 
-/** Just behind the last byte that is not zero; `at` when all are. */
+/** Returns the offset after the last non-zero byte, or `at` if the rest is all zeros. */
 function endOfData(bytes: Uint8Array, at: number): number {
   let end = bytes.length;
   while (end > at && bytes[end - 1] === 0) end--;
   return end;
 }
 
-/** Whether the part of some sector between `from` and `to` is all zeros. */
+/** Reports whether any sector, clipped to the range [from, to), is all zeros. */
 function lacksSector(bytes: Uint8Array, from: number, to: number): boolean {
   for (let at = from; at < to; ) {
     const next = Math.min(to, at - (at % SECTOR_BYTES) + SECTOR_BYTES);

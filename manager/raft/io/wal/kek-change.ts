@@ -2,32 +2,32 @@ import { DiskFullError } from '../../node/ports.ts';
 import { isDiskFull } from '../disk.ts';
 import type { LogKeys } from '../log-keys.ts';
 
-/** Calls of `idle` between two attempts, after one for which there was no room. */
+/** Number of `idle` calls between retries while the disk is full. */
 const RETRY_ROOM_IDLES = 10;
 
 /**
- * The key-encryption key changes while the log is written: at once, or when there is room for it. The key before
- * opens the log as well, until the new one is set again: what else it locks on this host has followed then.
+ * Changes the key encryption key (KEK) of an open log, and retries if the disk is full. The previous KEK keeps working
+ * until the new one is set a second time, which signals that the node's other secrets use it too.
  */
 export class KekChange {
   readonly #keys: LogKeys;
   readonly #roll: () => void;
   #idles = 0;
-  /** There was no room to write down that it is the key now. */
+  /** A KEK change that is waiting for disk space. */
   #due: { kek: Uint8Array | undefined } | undefined;
-  /** What a new data key still waits for: room to be written down, or for a segment to be used in. */
+  /** The step of a data key rotation that is waiting for disk space: saving the key or starting a segment. */
   #rotation: 'key' | 'segment' | undefined;
   #isFormerOver = false;
 
-  /** `roll` goes on in a new segment, sealed by the newest data key. */
+  /** `roll` must start a new segment that is encrypted with the latest data key. */
   constructor(keys: LogKeys, roll: () => void) {
     this.#keys = keys;
     this.#roll = roll;
   }
 
   /**
-   * True when what was kept so far could have been opened without a key: all of it must be replaced. While there
-   * is no room for the change it is false; `idle` tells then.
+   * Sets the KEK. Returns true if the existing data was readable without a key and must be replaced. If the disk is
+   * full, it returns false and `idle` returns the result later.
    */
   set(kek: Uint8Array | undefined): boolean {
     const before = this.#keys.kek;
@@ -44,20 +44,20 @@ export class KekChange {
       this.#due = { kek };
       return false;
     }
-    // The disk may still remember what once lay on it: the data keys that it could open must go.
+    // The old KEK may be recoverable from the disk, so replace the data keys that it wrapped.
     return before === undefined && this.rotate();
   }
 
   /**
-   * What is written from now on is sealed with a new data key; the old one goes with its last file. False when
-   * that has to wait for room.
+   * Switches to a new data key. The old key is deleted with the last file that uses it. Returns false if the rotation
+   * has to wait for disk space.
    */
   rotate(): boolean {
     this.#rotation = 'key';
     return this.#goOn();
   }
 
-  /** As `set`, of what had to wait. */
+  /** Retries a change that is waiting for disk space. The result has the same meaning as for `set`. */
   idle(): boolean {
     this.#idles++;
     if (this.#idles % RETRY_ROOM_IDLES !== 0) return false;
@@ -90,7 +90,7 @@ export class KekChange {
     try {
       this.#keys.dropFormer();
     } catch (error) {
-      // Tried again when idle; the next start does it, too.
+      // On a full disk, this is retried by `idle` or at the next start.
       if (!isDiskFull(error)) throw error;
       return;
     }

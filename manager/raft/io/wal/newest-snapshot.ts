@@ -5,8 +5,8 @@ import type { Replay } from './replay.ts';
 import type { TermRuns } from './terms.ts';
 
 /**
- * The newest snapshot that can be read and that the log continues; undefined for a log that has none
- * and needs none. Removes those that were finished, but never counted.
+ * Returns the latest readable snapshot that the log continues from, or undefined if the log does not need one. Deletes
+ * snapshots that were completed but never recorded in the log.
  */
 export function newestSnapshot(
   { snapshot: recorded, compacted }: Replay,
@@ -14,7 +14,7 @@ export function newestSnapshot(
   terms: TermRuns,
   refuse: (what: string, cause?: unknown) => ShoalError,
 ): SnapshotMeta | undefined {
-  // Newer than recorded: finished, but the crash came before it counted.
+  // A snapshot newer than the recorded one was completed just before a crash.
   files.pruneFinished(({ index }) => index <= (recorded?.index ?? 0));
   if (recorded === undefined) {
     if (compacted.index === 0) return undefined;

@@ -14,7 +14,7 @@ import {
   segmentsOf,
 } from './segment.ts';
 
-/** A segment that is not written to any more. Its last entry is `firstIndex - 1` of the next one. */
+/** A closed segment. Its last entry is the one before the next segment's `firstIndex`. */
 export type OldSegment = Readonly<{
   sequence: number;
   firstIndex: number;
@@ -25,18 +25,18 @@ export type OldSegment = Readonly<{
 export type ReadLog = Readonly<{
   replay: Replay;
   segments: readonly OldSegment[];
-  /** Files of older ones that were being removed. */
+  /** Old segment files whose deletion was interrupted. */
   leftover: readonly string[];
-  /** Of the last record there is, and where it ends in the last segment. */
+  /** Checksum and end offset of the last record in the last segment. */
   crc: number;
   end: number;
-  /** Where the bytes of a torn write end, when the last segment has one. */
+  /** End offset of a torn write in the last segment, if there is one. */
   tornEnd: number | undefined;
 }>;
 
 /**
- * Reads all segments. Throws `failed-precondition`, naming file, offset and the way out, for anything
- * that a crash cannot explain. Writes nothing.
+ * Reads all segments without modifying them. Throws `failed-precondition` for damage that a crash cannot explain. The
+ * message includes the file, the offset and the recovery steps.
  */
 export function readLog(disk: Disk, keys: LogKeys): ReadLog {
   const { names, leftover } = neededSegments(disk.list());
@@ -65,8 +65,8 @@ export function readLog(disk: Disk, keys: LogKeys): ReadLog {
 }
 
 /**
- * Removals may reach the disk in any order: older segments before a gap were all to go. Each segment
- * begins with the state up to it, so that it shows when one is missing that is needed.
+ * Splits the segments at the last gap in their sequence. Deletions can reach the disk in any order, so segments before
+ * a gap were being deleted. Each segment starts with a state record, which reveals if a required one is missing.
  */
 function neededSegments(files: readonly string[]) {
   const all = segmentsOf(files);
@@ -122,8 +122,8 @@ class SegmentReader {
       crc = record.crc;
       at = record.end;
     }
-    // What follows the last record of an older segment is an end that may be torn; whether anything
-    // else is missing there, the next segment's checksum tells.
+    // The end record of an older segment may be torn. The checksum in the next segment's header reveals whether
+    // anything else is missing.
     if (!isLast) return { crc, end: at, tornEnd: undefined };
     if (ended) throw this.#refusal(at, 'the segment after it is missing');
     const damage = judge(this.#bytes, at);

@@ -2,21 +2,21 @@ import { crc32 } from 'node:zlib';
 import { TAG_BYTES } from './cipher.ts';
 
 /**
- * A record of the log, 8-byte aligned, numbers big-endian:
+ * Layout of a log record. Records are 8-byte aligned and numbers are big-endian.
  *
- *      0 u32  payload's length
- *      4 u32  checksum of the record before (of the segment's header, for the first)
- *      8 u64  index of the first entry in it; 0 for none
- *     16 u64  Raft's term when it was written
+ *      0 u32  payload length
+ *      4 u32  checksum of the previous record (or of the segment header, for the first record)
+ *      8 u64  index of the first entry, or 0 if there is none
+ *     16 u64  Raft term at the time of writing
  *     24 u8   type
  *     25 u8   0, then u16 MARK
- *     28 u32  checksum of the header so far
- *     32      payload: sealed, with its tag
- *        u32  checksum of everything before
- *        END bytes up to the alignment, at least one
+ *     28 u32  checksum of the preceding header bytes
+ *     32      encrypted payload and its tag
+ *        u32  checksum of the header and payload
+ *        padding of END bytes up to the alignment, at least one
  *
- * Checksums are CRC-32 (IEEE) and never 0, and the last byte never is: in a file of zeros each part
- * that a torn write left out can be told from one that arrived.
+ * Checksums are CRC-32 (IEEE). Neither a checksum nor the last byte is ever 0, so in a zero-filled file the parts that
+ * a torn write missed can be distinguished from the parts that were written.
  */
 export const HEADER_BYTES = 32;
 const ALIGNMENT = 8;
@@ -27,8 +27,8 @@ const HEADER_CRC_AT = 28;
 
 export const RECORD_TYPES = ['state', 'batch', 'end'] as const;
 /**
- * `state` begins a segment with all that its predecessors say but entries; `batch` is one append;
- * `end` says that another segment follows.
+ * A `state` record starts a segment and repeats the state of the earlier segments, except for their entries. A `batch`
+ * record is one append. An `end` record indicates that another segment follows.
  */
 export type RecordType = (typeof RECORD_TYPES)[number];
 
@@ -40,7 +40,7 @@ export type RecordHead = Readonly<{
   term: number;
 }>;
 
-/** Of a record whose payload, tag included, has so many bytes. */
+/** Returns the size of a record whose payload, including the tag, is `length` bytes. */
 export function recordBytes(length: number): number {
   const used = HEADER_BYTES + length + CRC_BYTES;
   return used + ALIGNMENT - (used % ALIGNMENT);
@@ -50,7 +50,7 @@ export function sealedRecordBytes(plainBytes: number): number {
   return recordBytes(plainBytes + TAG_BYTES);
 }
 
-/** The part that the payload's seal is bound to. */
+/** Returns the header bytes, which are the additional authenticated data (AAD) of the payload. */
 export function boundPart(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(0, HEADER_BYTES);
 }
@@ -67,7 +67,7 @@ export function writeHead(bytes: Uint8Array, head: RecordHead): void {
   view.setUint32(HEADER_CRC_AT, checksum(bytes.subarray(0, HEADER_CRC_AT)));
 }
 
-/** After head and payload are in place: checksum and end. Returns the checksum. */
+/** Writes the checksum and padding after the header and payload. Returns the checksum. */
 export function finishRecord(bytes: Uint8Array, length: number): number {
   const at = HEADER_BYTES + length;
   const crc = checksum(bytes.subarray(0, at));
@@ -76,7 +76,7 @@ export function finishRecord(bytes: Uint8Array, length: number): number {
   return crc;
 }
 
-/** Undefined when there is no whole header that checks out. */
+/** Returns the header at `at`, or undefined if it is incomplete or invalid. */
 export function readHead(bytes: Uint8Array, at: number): RecordHead | undefined {
   if (at + HEADER_BYTES > bytes.length) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, HEADER_BYTES);
@@ -96,7 +96,7 @@ export function readHead(bytes: Uint8Array, at: number): RecordHead | undefined 
 
 export type FoundRecord = RecordHead & Readonly<{ crc: number; payload: Uint8Array; end: number }>;
 
-/** The record at `at`, whole and with the right checksum; else undefined. */
+/** Returns the record at `at`, or undefined if it is incomplete or has a wrong checksum. */
 export function readRecord(bytes: Uint8Array, at: number): FoundRecord | undefined {
   const head = readHead(bytes, at);
   if (head === undefined) return undefined;
@@ -109,7 +109,7 @@ export function readRecord(bytes: Uint8Array, at: number): FoundRecord | undefin
   return { ...head, crc, payload: bytes.subarray(at + HEADER_BYTES, crcAt), end };
 }
 
-/** CRC-32 with 0 taken out. */
+/** Returns the CRC-32, with 0 mapped to 1. */
 export function checksum(bytes: Uint8Array): number {
   return crc32(bytes) || 1;
 }

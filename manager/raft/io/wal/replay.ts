@@ -1,12 +1,12 @@
 import type { Entry, HardState } from '../../core/types.ts';
 import type { Batch, Place, StateRecord } from './content.ts';
 
-/** What the records read so far add up to. Indexes are judged here, bytes elsewhere. */
+/** Rebuilds the log's state from decoded records and checks that their indexes are consistent. */
 export class Replay {
   hardState: HardState = { term: 0, vote: undefined, commit: 0 };
   compacted: Place = { index: 0, term: 0 };
   snapshot: Place | undefined;
-  /** The first follows `#base`: what lies before it was in segments that are gone. */
+  /** The entries after `#base`. Earlier entries were in deleted segments. */
   #entries: Entry[] = [];
   #base: Place = { index: 0, term: 0 };
   #begun = false;
@@ -16,7 +16,7 @@ export class Replay {
     return last === undefined ? this.#base : { index: last.index, term: last.term };
   }
 
-  /** Returns what does not fit; undefined when all does. */
+  /** Replays a state record. Returns a description of the inconsistency, or undefined if there is none. */
   state(state: StateRecord): string | undefined {
     if (!this.#begun) {
       this.#begun = true;
@@ -49,7 +49,7 @@ export class Replay {
     }
     const kept = first.index - this.#base.index - 1;
     if (kept < 0) {
-      // Replaces entries whose segments are gone: they were not needed, or the end check will tell.
+      // The batch overwrites entries of deleted segments. `entries()` detects if any of those were needed.
       this.#base = { index: first.index - 1, term: 0 };
       this.#entries = [];
     } else this.#entries.length = kept;
@@ -57,7 +57,7 @@ export class Replay {
     return undefined;
   }
 
-  /** All entries after the compaction point; a text when some are missing. */
+  /** Returns all entries after the compaction point, or an error message if some are missing. */
   entries(): Entry[] | string {
     const cut = this.compacted.index - this.#base.index;
     if (cut < 0) return `entry ${this.compacted.index + 1} is missing: its segment is gone`;

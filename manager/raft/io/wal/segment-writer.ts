@@ -11,11 +11,11 @@ import {
 } from './record.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 
-/** Kept for batches up to this; larger ones get memory of their own. */
+/** Records up to this size use a shared buffer. Larger records allocate their own. */
 const SCRATCH_BYTES = 256 << 10;
 const scratch = new Uint8Array(SCRATCH_BYTES);
 
-/** The segment that is written to. */
+/** Appends records to the active segment. */
 export class SegmentWriter {
   readonly file: DiskFile;
   readonly #cipher: FileCipher | undefined;
@@ -37,20 +37,20 @@ export class SegmentWriter {
     this.#crc = crc;
   }
 
-  /** Right after its header, whose checksum is `crc`. */
+  /** Returns a writer positioned after the segment header, whose checksum is `crc`. */
   static begin(file: DiskFile, cipher: FileCipher, size: number, crc: number): SegmentWriter {
     return new SegmentWriter(file, cipher, size, SEGMENT_HEADER_BYTES, crc);
   }
 
   /**
-   * One of an earlier run: it can only be ended. What lay behind its last record may have been a
-   * torn one, and no place is ever sealed twice with the same key.
+   * Opens a segment from an earlier run only to end it. A torn record may follow its last valid one, and writing at
+   * that offset again would reuse a nonce.
    */
   static ending(file: DiskFile, end: number, crc: number): SegmentWriter {
     return new SegmentWriter(file, undefined, end, end, crc);
   }
 
-  /** Of the last record. */
+  /** Checksum of the last record. */
   get crc(): number {
     return this.#crc;
   }
@@ -62,7 +62,7 @@ export class SegmentWriter {
     return this.#size;
   }
 
-  /** On disk when it returns. The caller has looked for room. */
+  /** Writes and syncs a record. The caller must check that it fits. */
   write(type: RecordType, index: number, term: number, plain: Uint8Array): void {
     const cipher = this.#cipher;
     if (cipher === undefined) throw new RangeError('a segment of an earlier run takes no records');
@@ -79,7 +79,7 @@ export class SegmentWriter {
     this.#crc = crc;
   }
 
-  /** Says that another segment follows, and lets go of the file. Not synced: it is a safeguard only. */
+  /** Writes the `end` record and closes the file. The record is only a safeguard, so it is not synced. */
   end(): void {
     const bytes = new Uint8Array(recordBytes(0));
     writeHead(bytes, { type: 'end', length: 0, previous: this.#crc, index: 0, term: 0 });

@@ -2,17 +2,17 @@ import { FileCipher, SALT_BYTES } from './cipher.ts';
 import { checksum } from './record.ts';
 
 /**
- * A segment: `wal-<sequence>-<first index>`, made of zeros in its full size before it is used. Header,
- * numbers big-endian, then records:
+ * A segment is a file named `wal-<sequence>-<first index>` that is zero-filled to its full size before use. It starts
+ * with this header, followed by records. Numbers are big-endian.
  *
  *      0 u32  magic
  *      4 u32  format
- *      8 u64  sequence: one more than that of the segment before
- *     16 u64  index of the first entry that it can hold
+ *      8 u64  sequence number, one higher than the previous segment's
+ *     16 u64  index of the first entry that the segment can hold
  *     24 u32  size of the file
- *     28 u32  checksum of the last record of the segment before
- *     32      id of the log (16 bytes), of the data key (8), salt (16), zeros
- *     92 u32  checksum of the header so far
+ *     28 u32  checksum of the last record of the previous segment
+ *     32      log id (16 bytes), data key id (8), salt (16), zeros
+ *     92 u32  checksum of the preceding header bytes
  */
 export const SEGMENT_HEADER_BYTES = 96;
 export const LOG_ID_BYTES = 16;
@@ -29,10 +29,10 @@ export type SegmentHeader = Readonly<{
   size: number;
   previous: number;
   logId: Uint8Array;
-  /** 16 hex digits. */
+  /** Id of the data key, as 16 hex digits. */
   keyId: string;
   salt: Uint8Array;
-  /** Of the header itself: what the first record follows. */
+  /** Checksum of the header. The first record's checksum chain starts from it. */
   crc: number;
 }>;
 
@@ -43,7 +43,7 @@ export function segmentFile(sequence: number, firstIndex: number): string {
   return `wal-${digits(sequence)}-${digits(firstIndex)}`;
 }
 
-/** In order. */
+/** Returns the segments among `files`, sorted by sequence number. */
 export function segmentsOf(files: readonly string[]): SegmentName[] {
   const names: SegmentName[] = [];
   for (const file of files) {
@@ -74,7 +74,7 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, 'crc'>): {
   return { bytes, crc };
 }
 
-/** Says what is wrong with it where something is. */
+/** Decodes a segment header, or returns an error message if it is invalid. */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return 'the file is too short';
   const view = new DataView(bytes.buffer, bytes.byteOffset, SEGMENT_HEADER_BYTES);

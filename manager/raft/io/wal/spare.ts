@@ -6,8 +6,8 @@ const CHUNK_BYTES = 256 << 10;
 export type SpareFile = Readonly<{ name: string; file: DiskFile; size: number }>;
 
 /**
- * Files of zeros to become segments: a sync of bytes written into space that is there already need not
- * wait for the file system's journal, and cannot fail for want of room. One is made ahead, beside this thread.
+ * Preallocates zero-filled files for new segments. Syncing writes to allocated space does not wait for the file
+ * system's journal and cannot fail on a full disk. One file is prepared ahead in the background.
  */
 export class Spares {
   readonly #disk: Disk;
@@ -22,12 +22,12 @@ export class Spares {
     this.#disk = disk;
   }
 
-  /** There was no room for the last one that was tried. */
+  /** True if the last allocation failed because the disk is full. */
   get full(): boolean {
     return this.#full;
   }
 
-  /** Begins to make one, if there is none. */
+  /** Starts preparing a file in the background, unless one is ready or in progress. */
   prepare(size: number): void {
     if (this.#ready !== undefined || this.#making || this.#closed) return;
     this.#making = true;
@@ -37,8 +37,8 @@ export class Spares {
   }
 
   /**
-   * One of at least `least` bytes, of `size` when it must be made now and there is room. Undefined
-   * when there is no room at all.
+   * Returns a file of at least `least` bytes, or undefined if the disk is full. If no suitable file is ready, it
+   * creates one synchronously, preferably of `size` bytes.
    */
   take(size: number, least: number): SpareFile | undefined {
     if (this.#failure !== undefined) throw this.#failure;
@@ -97,7 +97,7 @@ export class Spares {
 
   #discard({ name, file }: SpareFile): void {
     file.close();
-    // After close() the log may have been opened again, and its own have these names: it removes what is left over.
+    // After close(), a reopened log may be using the same names. That log deletes the leftovers itself.
     if (!this.#closed) this.#disk.remove(name);
   }
 }

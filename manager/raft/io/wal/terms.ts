@@ -1,15 +1,15 @@
 import type { Place } from './content.ts';
 
-/** Terms of a log's entries, as runs: they change with leaders and not with entries. */
+/** Stores the terms of a log's entries with run-length encoding, because the term changes only with the leader. */
 export class TermRuns {
   #runs: Place[] = [];
 
-  /** Of the run that `index` would lie in; undefined before the first one. */
+  /** Returns the term of the run that contains `index`, or undefined if it is before the first run. */
   at(index: number): number | undefined {
     return this.#runs.findLast((run) => run.index <= index)?.term;
   }
 
-  /** From `index` on entries have `term`: the log ends there so far, or is cut there. */
+  /** Records that entries from `index` onwards have `term`, replacing any later runs. */
   from(index: number, term: number): void {
     const last = this.#runs.at(-1);
     if (last !== undefined && last.term === term && last.index <= index) return;
@@ -17,7 +17,7 @@ export class TermRuns {
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ index, term });
   }
 
-  /** What lies before `index` is not asked for any more. */
+  /** Discards the runs that end before `index`. */
   forgetBefore(index: number): void {
     const at = this.#runs.findLastIndex((run) => run.index <= index);
     if (at > 0) this.#runs.splice(0, at);
