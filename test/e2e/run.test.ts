@@ -155,8 +155,18 @@ test.serial('containers find each other by name, and others find them by port', 
     ... Bind for 0.0.0.0:8080 failed: port is already allocated
     ...
     => 125
+    $ docker run -d --name sidecar --network container:front web httpd -f -p 81
+    <id>
+    $ docker run -d --name edited web; docker exec edited sh -c 'echo nameserver 192.0.2.53 >/etc/resolv.conf'
+    <id>
     $ docker network connect shop front; docker exec front wget -qO- http://db/hostname
     <id>
+    $ docker exec sidecar wget -qO- http://db/hostname
+    <id>
+    $ docker network connect shop edited; docker exec edited cat /etc/resolv.conf
+    nameserver 192.0.2.53
+    $ docker rm -f sidecar >/dev/null; docker rm -f edited
+    edited
     $ docker network rm shop
     ... has active endpoints ...
     => 1
