@@ -1,9 +1,9 @@
 import type { Authenticator } from '../../shared/access/authenticator.ts';
 import { bearerIn } from '../../shared/access/browser.ts';
+import type { Caller } from '../../shared/access/caller.ts';
 import type { Clock } from '../../shared/clock.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import type { Identify } from '../engine/clients.ts';
 import { callerWithCertificate } from './certificates.ts';
 
 /**
@@ -14,8 +14,12 @@ export function identifyBy(
   authenticator: Pick<Authenticator, 'identify'>,
   hostUsers: () => HostUsers | undefined,
   clock: Pick<Clock, 'now'>,
-): Identify {
-  return ({ certificateName, address, expiresAtMs }, authorization) => {
+) {
+  return (
+    client: Readonly<{ certificateName: string; address: string; expiresAtMs?: number }>,
+    authorization: string | undefined,
+  ): Caller | Promise<Caller> => {
+    const { certificateName, address, expiresAtMs } = client;
     if (expiresAtMs !== undefined && expiresAtMs < clock.now()) {
       throw new ShoalError('unauthenticated', 'the client certificate has expired: use a new one');
     }
