@@ -20,11 +20,11 @@ import type { WatchedService } from './watched-service.ts';
 export type AutoscalerDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
-    /** For one time of leadership; closed at its end. */
+    /** Opens a reader for external metrics. It is closed when leadership ends. */
     openOutside: () => OutsideReader;
   }>;
 
-/** The autoscaler of the manager that leads. What it knows of the load lives as long as the leadership. */
+/** The service autoscaler, which runs on the leader. Its load samples are discarded when leadership ends. */
 export class Autoscaler {
   readonly #deps: AutoscalerDeps;
   #loop: AutoscaleLoop | undefined;
@@ -33,7 +33,7 @@ export class Autoscaler {
     this.#deps = deps;
   }
 
-  /** A leader loop: from the beginning of leadership to its end. */
+  /** Runs the leader loop until leadership ends. */
   async run(signal: AbortSignal): Promise<void> {
     const outside = this.#deps.openOutside();
     const loop = new AutoscaleLoop({ ...this.#deps, outside });
@@ -46,14 +46,15 @@ export class Autoscaler {
     }
   }
 
-  /** What agents measured. Throws NotLeaderError while this manager is not at it. */
+  /** Accepts samples from agents. Throws NotLeaderError if the loop is not running on this manager. */
   report(batch: SampleBatch): void {
     this.#leading().report(batch);
   }
 
   /**
-   * How services follow their load. Those that are not scaled are told of without a spec when they are asked for by
-   * name, with what was recorded while they were. Throws ShoalError `not-found`, `invalid-argument`, and NotLeaderError as `report` does.
+   * Returns the autoscaling status of services. A service without autoscaling is included only if requested explicitly,
+   * and then has its earlier records but no spec. Throws ShoalError `not-found` or `invalid-argument`, or
+   * NotLeaderError if the loop is not running on this manager.
    */
   describe(request: GetAutoscalingRequest): GetAutoscalingResponse {
     const loop = this.#leading();
@@ -73,7 +74,7 @@ export class Autoscaler {
     };
   }
 
-  /** Whether `describe` can answer here. */
+  /** Reports whether this manager can answer `describe`. */
   get isLeading(): boolean {
     return this.#loop !== undefined;
   }
@@ -86,11 +87,11 @@ export class Autoscaler {
 
 type Detail = Pick<GetAutoscalingRequest, 'records' | 'replay'> &
   Readonly<{
-    /** Of all services: an answer must stay below what one message may hold. */
+    /** True when listing all services. Records are then trimmed to fit the maximum message size. */
     isOverview: boolean;
   }>;
 
-/** Of each service, in an overview. */
+/** Number of records per service when listing all services. */
 const OVERVIEW_RECORDS = 5;
 
 function describe(

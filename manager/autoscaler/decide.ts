@@ -14,9 +14,9 @@ import type { Decide, Decision, DecisionInput } from './types.ts';
 import { type Wanted, want } from './wanted.ts';
 
 /**
- * What the count of a service should be, and why. Kubernetes' HPA v2 rules between one and many, KEDA's
- * between none and one, Knative's for the fast window; README.md says where it differs from them.
- * About 4 µs for a service of ten tasks.
+ * Computes a service's replica count and the reason for it. It follows Kubernetes HPA v2 above zero replicas, KEDA for
+ * scaling to and from zero, and Knative for the fast window. README.md lists the differences. A service with ten tasks
+ * takes about 4 µs.
  */
 export const decide: Decide = (spec, memory, input, nowMs) => {
   const rules = rulesOf(spec);
@@ -29,7 +29,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   if (rules.mode === 'off') return answer('off', 'not scaled: its mode is off', EMPTY_MEMORY);
   const known = recall(memory, rules, replicas, nowMs);
   const limits = limitsAt(rules, nowMs);
-  // Before anything was set, none is an operator's doing only where the spec itself asks for more.
+  // If the autoscaler has not set a count yet, zero counts as a manual change only if the spec's minimum is above 0.
   const own = input.setReplicas ?? (rules.min > 0 ? undefined : 0);
   if (replicas === 0 && limits.min > 0 && own !== 0) {
     const message = `not scaled: set to none by hand, though the least is ${tasks(limits.min)}; scale it to 1 to begin again`;
@@ -59,7 +59,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
         recommended === undefined
           ? known.recommendations
           : remember(known.recommendations, { atMs: nowMs, replicas: recommended }, rules),
-      // Steps to none and back have rules of their own; a rate counted from none would allow nothing.
+      // Scaling to and from zero has its own rules. A rate limit relative to zero replicas would allow no change.
       events:
         changes && replicas > 0 && result > 0
           ? rememberEvent(known.events, { atMs: nowMs, change: result - replicas }, rules)
@@ -72,7 +72,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   };
 };
 
-/** Specs are never changed, and each is decided by once a second. */
+/** Caches specs with their defaults filled in. Specs are immutable and are evaluated once per second. */
 const remembered = new WeakMap<AutoscaleSpec, FilledAutoscaleSpec>();
 
 function rulesOf(spec: AutoscaleSpec): FilledAutoscaleSpec {
@@ -85,20 +85,20 @@ function rulesOf(spec: AutoscaleSpec): FilledAutoscaleSpec {
 
 type Hand = Readonly<{ sinceMs: number; from: number }>;
 
-/** Since when the count is another one than the autoscaler's; undefined: it is the autoscaler's. */
+/** Returns when the count was changed manually and from what, or undefined if the autoscaler set the current count. */
 function byHand(
   mode: string,
   known: ScaleMemory,
   { replicas, setReplicas }: DecisionInput,
   nowMs: number,
 ): Hand | undefined {
-  // In `recommend` nothing is set by the autoscaler, so nothing can differ from it.
+  // In `recommend` mode, the autoscaler sets no count to compare with.
   if (mode !== 'active' || setReplicas === undefined || setReplicas === replicas) return undefined;
   const since = known.handSinceMs > 0 && known.handReplicas === replicas;
   return { sinceMs: since ? known.handSinceMs : nowMs, from: setReplicas };
 }
 
-/** Why what is wanted is not to be written now; undefined: it may be. */
+/** Returns the reason not to apply the desired count yet, or undefined if it can be applied. */
 function holdOf(
   mode: string,
   { to, reason, message }: Wanted,
@@ -118,7 +118,7 @@ function holdOf(
     return { reason: 'updating', message: `held while an update is under way: ${message}` };
   }
   const unplaced = views.filter(({ phase }) => phase === 'unplaced').length;
-  // The least that is asked for is wanted with or without room; what load asks for waits for it.
+  // Scaling up for load waits until pending tasks are placed. Scaling up to the minimum does not.
   if (to > replicas && unplaced > 0 && reason !== 'below-min') {
     const waiting = unplaced === 1 ? '1 task waits' : `${unplaced} tasks wait`;
     return { reason: 'unplaced', message: `held while ${waiting} for room: ${message}` };

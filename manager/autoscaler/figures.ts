@@ -1,19 +1,19 @@
 import { byteText } from '../../shared/model/byte-text.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 
-/** How a metric's numbers are written for people. */
+/** The unit in which a metric is displayed. */
 export type Unit = 'percent' | 'cores' | 'bytes' | 'bytes/s' | '/s' | '';
 
 export function tasks(count: number): string {
   return count === 1 ? '1 task' : `${count} tasks`;
 }
 
-/** The clock time of day in UTC: 14:05:10. */
+/** Formats the time of day in UTC, for example 14:05:10. */
 export function clock(atMs: number): string {
   return new Date(atMs).toISOString().slice(11, 19);
 }
 
-/** The same, with the date where that is another day than today: 2026-11-23 14:05:10. */
+/** Like `clock`, but adds the date if it is not today, for example 2026-11-23 14:05:10. */
 export function dayAndClock(atMs: number, nowMs: number): string {
   const day = (ms: number) => new Date(ms).toISOString().slice(0, 10);
   return day(atMs) === day(nowMs) ? clock(atMs) : `${day(atMs)} ${clock(atMs)}`;

@@ -1,21 +1,24 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-// Recommendations are made each second and written with a decision only, so the next leader does not know the last ones.
-// What is written vouches for a ceiling instead: whoever leads writes again before it recommends more than that. So a
-// window that runs while leaders come and go ends all the same, and a load that stays costs no writes.
+// Recommendations are computed every second but stored only with a decision, so a new leader lacks the latest ones. The
+// stored memory therefore holds a ceiling, and the leader writes again before it recommends more than that. This lets a
+// stabilization window expire despite frequent leader changes, without any writes under steady load.
 
-/** What was not recommended for so long, milliseconds, is not soon again; the least between two writes that lower a ceiling. */
+/**
+ * The ceiling covers the recommendations of this period. It is also the minimum interval between writes that lower it.
+ */
 const STEADY_MS = 30_000;
 
-/** The memory as it is stored beside a service of so many replicas. */
+/** Returns the memory to store for a service, adding the ceiling if it is below `replicas`. */
 export function handedOn(memory: ScaleMemory, replicas: number, nowMs: number): ScaleMemory {
   const ceiling = ceilingOf(memory, nowMs);
   return ceiling !== undefined && ceiling < replicas ? { ...memory, ceiling } : memory;
 }
 
 /**
- * What is to be written of a memory though nothing was decided: `now` where more is recommended than the stored one
- * vouches for, `soon` where it could vouch for less. `atMs` is when that was written, 0 for never.
+ * Decides whether to store the memory although there is no decision to record. Returns `now` if recommendations exceed
+ * the stored ceiling, and `soon` if the ceiling can be lowered. `stored.atMs` is the time of the last write, or 0 if
+ * there was none.
  */
 export function worthHandingOn(
   stored: Readonly<{ memory: ScaleMemory | undefined; atMs: number }>,
@@ -32,7 +35,7 @@ export function worthHandingOn(
   return isSteady && ceiling < Math.min(replicas, known ?? replicas) ? 'soon' : undefined;
 }
 
-/** The most that was recommended lately; undefined: nothing was. */
+/** Returns the highest recent recommendation, or undefined if there is none. */
 function ceilingOf({ recommendations }: ScaleMemory, nowMs: number): number | undefined {
   let most: number | undefined;
   for (const { atMs, replicas } of recommendations) {

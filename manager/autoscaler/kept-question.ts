@@ -5,20 +5,23 @@ import type {
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { DecisionInput, MetricInput, TaskView, Windowed } from './types.ts';
 
-/** All that a decision was made from but the time, which the record has. */
+/** All inputs of a decision, stored for replay. The time is in the record itself. */
 export type KeptQuestion = Readonly<{
   spec: AutoscaleSpec;
   memory: ScaleMemory;
   input: DecisionInput;
 }>;
 
-/** Rows have no names: most of a question is its tasks, and it is written with each change. JSON has no undefined. */
+/**
+ * Tuples keep the JSON small, because tasks make up most of it and it is written with every change. Null replaces
+ * undefined.
+ */
 type TaskRow = readonly [phase: TaskView['phase'], readySinceMs: number];
 type LoadRow = readonly [stable: number | null, fast: number | null];
 
 /**
- * The record with what it was decided from: about 1 kB for ten tasks, and twice the work of the decision itself. So
- * it is done for records that are kept, and not for each decision.
+ * Adds the decision's inputs to its record. This takes about 1 kB for ten tasks and twice as much CPU as the decision,
+ * so it is done only for records that are stored.
  */
 export function withQuestion(record: ScaleRecord, question: KeptQuestion): ScaleRecord {
   const { spec, memory, input } = question;
@@ -34,7 +37,7 @@ function loadRow({ stable, fast }: Windowed): LoadRow {
   return [stable ?? null, fast ?? null];
 }
 
-/** Undefined when the text is not a question that this version understands. */
+/** Decodes stored inputs. Returns undefined if this version does not recognize the format. */
 export function decodeQuestion(json: string): KeptQuestion | undefined {
   let found: Partial<Written> | null;
   try {
@@ -54,7 +57,7 @@ export function decodeQuestion(json: string): KeptQuestion | undefined {
   return { spec, memory, input: { ...input, tasks: input.tasks.map(viewOf), metrics } };
 }
 
-/** As logs have it: in rows, or (until November 2026) by the tasks' ids. */
+/** The stored formats. Tasks are tuples, or are keyed by task id in records written until November 2026. */
 type Written = Pick<KeptQuestion, 'spec' | 'memory'> & {
   readonly input: Omit<DecisionInput, 'tasks' | 'metrics'> & {
     readonly tasks: readonly WrittenTask[];

@@ -7,13 +7,13 @@ export type Limits = Readonly<{
   min: number;
   /** Never below `min`. */
   max: number;
-  /** Whose limits these are, and when they end; undefined: the spec's. */
+  /** The active schedule and its end time, or undefined if the spec's own limits apply. */
   schedule: Readonly<{ cron: string; untilMs: number }> | undefined;
 }>;
 
 /**
- * What the count must be within now. A schedule in force stands for the spec's limits, of several the
- * one with the largest least (of equals the first).
+ * Returns the current replica limits. An active schedule overrides the spec's limits. If several are active, the one
+ * with the highest minimum wins, and the first one wins a tie.
  */
 export function limitsAt(rules: FilledAutoscaleSpec, nowMs: number): Limits {
   let chosen: { schedule: AutoscaleSchedule; sinceMs: number } | undefined;

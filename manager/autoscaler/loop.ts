@@ -20,14 +20,16 @@ import { WatchedService } from './watched-service.ts';
 import type { Moment } from './watched-tasks.ts';
 import { worthRecording } from './worth-recording.ts';
 
-/** Services that are written, and that are looked at, in one round; the rest has the next, at once: about 20 ms. */
+/**
+ * Maximum number of services written and evaluated per round (about 20 ms). The rest follow immediately in the next.
+ */
 const SLICE = 200;
 const MOST_LOOKS = 500;
-/** Records in one round that go with no change: the others are told a second later, if they are still true. */
+/** Maximum number of no-change records per round. The rest are recorded a second later if they still apply. */
 const MOST_REASONS = 64;
-/** A reason for no change must last for so long to be told: a new leader has no samples for a moment, each time. */
+/** A no-change reason is recorded only after lasting this long, because every new leader briefly has no samples. */
 const LASTING_MS = 3_000;
-/** A service whose decision breaks is a bug: it is said, but not each second. */
+/** Minimum interval between log messages for a service whose decision throws, which indicates a bug. */
 const COMPLAIN_MS = 60_000;
 
 export type AutoscaleLoopDeps = LeaderDeps &
@@ -37,18 +39,18 @@ export type AutoscaleLoopDeps = LeaderDeps &
   }>;
 
 /**
- * Decides about each scaled service once a second, about one that is knocked at at once. What was measured is only
- * here; what was decided goes to the store, with what the next leader must remember of it.
+ * Evaluates each autoscaled service once per second, and immediately when a held connection wakes it from zero. Samples
+ * are kept only in memory. Decisions are stored along with the state that the next leader needs.
  */
 export class AutoscaleLoop implements LoopBody {
   readonly name = 'autoscaler';
   readonly #deps: AutoscaleLoopDeps;
   readonly #services = new Map<string, WatchedService>();
-  /** Still to be decided about in this round. */
+  /** Services that still have to be evaluated in this round. */
   readonly #due = new Set<string>();
-  /** Logs of services that are gone: to be removed; and of such as are not scaled any more: to be told that. */
+  /** Decision logs that must be deleted (the service was removed) or closed (autoscaling was switched off). */
   readonly #leftOver = new Set<string>();
-  /** What is being written: it counts once it is committed. */
+  /** State of the decisions being written. It takes effect only when they are committed. */
   readonly #pending = new Map<string, Readonly<{ memory: ScaleMemory; knocks: number }>>();
   readonly #complainedAtMs = new Map<string, number>();
   #ring: () => void = () => undefined;
@@ -59,7 +61,7 @@ export class AutoscaleLoop implements LoopBody {
     this.#deps = deps;
   }
 
-  // ---- what others ask for ----
+  // ---- public API ----
 
   service(id: string): WatchedService | undefined {
     return this.#services.get(id);
@@ -69,7 +71,7 @@ export class AutoscaleLoop implements LoopBody {
     return this.#services.keys();
   }
 
-  /** What agents measured. What a node cannot know of (tasks of others, services out of its reach) is ignored. */
+  /** Accepts samples from agents. Data about other nodes' tasks, or services that a node cannot reach, is ignored. */
   report({ nodes }: SampleBatch): void {
     const { clock, store } = this.#deps;
     const monotonicMs = clock.monotonicMs();
@@ -86,7 +88,7 @@ export class AutoscaleLoop implements LoopBody {
         const service = this.#services.get(serviceId);
         if (service === undefined || !reaches(service.service)) continue;
         service.knocked(connections);
-        // One that has a task coming cannot be helped any sooner.
+        // Only a service at zero replicas needs an immediate decision.
         if (service.replicas > 0) continue;
         this.#due.add(serviceId);
         isUrgent = true;
@@ -150,16 +152,16 @@ export class AutoscaleLoop implements LoopBody {
       if (unit.length === 1) reasons -= 1;
       units.push(unit);
     }
-    // While nothing scales there is nothing to look at: the first service that does begins the rounds anew.
+    // Without autoscaled services, sleep until a commit adds one.
     if (this.#services.size === 0) return { units };
     return { units, wakeInMs: Math.max(1, this.#nextRoundMs - moment.monotonicMs) };
   }
 
-  /** All that was pending was seen to be committed; what remains was refused, or nobody knows. */
+  /** Re-evaluates the decisions that are still pending. Their writes were rejected or have an unknown outcome. */
   failed(): void {
     for (const [id, { knocks }] of this.#pending) {
       this.#due.add(id);
-      this.#services.get(id)?.knocked(knocks); // they wait still
+      this.#services.get(id)?.knocked(knocks); // the connections are still held
     }
     this.#pending.clear();
   }
@@ -169,7 +171,7 @@ export class AutoscaleLoop implements LoopBody {
     return { nowMs: clock.now(), monotonicMs: clock.monotonicMs() };
   }
 
-  // ---- which services ----
+  // ---- tracking services ----
 
   #watch(service: Service): void {
     const { store } = this.#deps;
@@ -225,7 +227,10 @@ export class AutoscaleLoop implements LoopBody {
 
   // ---- one decision ----
 
-  /** What is to be written of it; undefined: nothing. `mayTell`: also when nothing but the reason changed. */
+  /**
+   * Evaluates a service and returns the writes, if any. `mayTell` allows recording a decision that changes only the
+   * reason.
+   */
   #decideOne(service: WatchedService, moment: Moment, mayTell: boolean): Unit | undefined {
     const { monotonicMs } = moment;
     const input = service.input(this.#deps.outside, monotonicMs);
@@ -236,7 +241,7 @@ export class AutoscaleLoop implements LoopBody {
     if (service.last?.reason !== record.reason) service.reasonSinceMs = monotonicMs;
     service.last = record;
     service.knocks = 0;
-    // Whatever was decided: who only recommends writes no count.
+    // In `recommend` mode, the count is never written.
     const changes = service.isActive && decision.replicas !== input.replicas;
     const lasts = monotonicMs - service.reasonSinceMs >= LASTING_MS;
     const last = service.stored?.records.at(-1);
@@ -274,7 +279,7 @@ export class AutoscaleLoop implements LoopBody {
     }
   }
 
-  /** Of a write of this leader, or of one before it that came late. */
+  /** Handles a committed decision, from this leader or a late one from its predecessor. */
   #recorded(change: Extract<Change, { table: 'autoscaling' }>): void {
     const { id } = change.object;
     const service = this.#services.get(id);
@@ -284,7 +289,7 @@ export class AutoscaleLoop implements LoopBody {
     }
     const stored = change.action === 'remove' ? undefined : change.object;
     service.stored = stored;
-    // What nobody waits for any more was written after all: then what goes with it is true.
+    // If no decision is pending, a write that was given up on succeeded after all. Use its stored memory.
     const memory = this.#pending.get(id)?.memory ?? stored?.memory;
     if (memory !== undefined) service.memory = memory;
     this.#pending.delete(id);
@@ -297,7 +302,7 @@ function keep(
   told: Readonly<{ record: ScaleRecord | undefined; changes: boolean; nowMs: number }>,
 ): StoreAction {
   const { record, changes, nowMs } = told;
-  // The count that it begins with is as if it had set it, so that another one is known as set by hand.
+  // Treat the initial count as set by the autoscaler, so that a later manual change is detected.
   const before = stored?.setReplicas ?? (present > 0 ? present : undefined);
   const setReplicas = changes ? replicas : isActive ? before : undefined;
   return scaleDecisionAction({
@@ -309,13 +314,13 @@ function keep(
   });
 }
 
-/** The service with another count, and nothing else: whoever changed it meanwhile wins. */
+/** Returns a versioned update that changes only the replica count. A concurrent update of the service wins. */
 function scale(service: Service, replicas: number): StoreAction {
   const { spec, previousSpec } = service;
   return updateAction('service', {
     ...service,
     spec: spec && withReplicas(spec, replicas),
-    // A rollback goes back to what was declared before. The count was not declared: it stays what the load asks for.
+    // Also update the previous spec, so that a rollback keeps the count that the load requires.
     previousSpec:
       previousSpec !== undefined && scalingOfSpec(previousSpec) !== undefined
         ? withReplicas(previousSpec, replicas)

@@ -6,10 +6,10 @@ import type {
 import type { FilledAutoscaleSpec } from '../../shared/model/autoscale.ts';
 import { nsToMs } from '../../shared/model/units.ts';
 
-/** Without a recommendation for so many milliseconds nobody knows what would have been recommended. */
+/** After this long without a recommendation, the recommendation history is treated as incomplete. */
 export const GAP_MS = 5_000;
 
-/** At most so many entries of each kind; beyond, those of one slot of the time they cover become one. */
+/** Maximum number of recommendations or events. Beyond this, entries in the same time slot are merged. */
 const MOST_ENTRIES = 40;
 
 export const EMPTY_MEMORY: ScaleMemory = {
@@ -22,10 +22,9 @@ export const EMPTY_MEMORY: ScaleMemory = {
 };
 
 /**
- * What a new leader makes of the stored memory: since it was written it may have been decided many times that all
- * is well, so the most that can have been recommended, which is the present count where nothing lower is
- * vouched for (`handed-on.ts`), stands for a recommendation of now, and a service that has tasks
- * counts as active now.
+ * Restores the stored memory on a new leader. Recommendations since the last write are unknown, so this adds the
+ * highest possible one as of now. That is the current count, or the stored ceiling if it is lower (see `handed-on.ts`).
+ * A service with replicas counts as active now.
  */
 export function resumeMemory(
   memory: ScaleMemory | undefined,
@@ -43,9 +42,9 @@ export function resumeMemory(
 }
 
 /**
- * The memory as a decision may use it: nothing from the future (clocks step back), nothing older than
- * any window, and after a gap (a first sight, lost memory, a time without samples) the present
- * count as a recommendation, so that nothing is lowered within the window after it.
+ * Prepares the memory for a decision. It clamps future timestamps (the clock may have stepped back) and drops entries
+ * older than every window. After a gap (a new service, lost memory or missing samples), it adds the current count as a
+ * recommendation, which prevents scaling down for one window.
  */
 export function recall(
   memory: ScaleMemory,
@@ -70,14 +69,14 @@ export function recall(
   return gap ? resumeMemory(known, replicas, nowMs) : known;
 }
 
-/** The recommendations with one more, without those that no window can choose any more. */
+/** Adds a recommendation and drops those that can no longer determine any window's result. */
 export function remember(
   recommendations: readonly Recommendation[],
   added: Recommendation,
   rules: FilledAutoscaleSpec,
 ): Recommendation[] {
   const all = [...recommendations, added];
-  // Downwards the most in what is left of a window decides: only what exceeds all later ones can be it.
+  // Scaling down uses the window's maximum, so only entries higher than all later ones matter.
   const most = staircase(all, (a, b) => a > b, windowMs(rules));
   if (rules.up.stabilizeNs === 0) return most;
   const least = staircase(all, (a, b) => a < b, windowMs(rules));
@@ -88,7 +87,7 @@ export function remember(
   return [...most, ...extra].sort((a, b) => a.atMs - b.atMs);
 }
 
-/** The events with one more, those of one direction and slot as one when there are many. */
+/** Adds a scaling event. If there are too many, events with the same direction and time slot are merged. */
 export function rememberEvent(
   events: readonly ScaleEvent[],
   added: ScaleEvent,
@@ -129,14 +128,14 @@ function staircase(
     const last = bySlot.at(-1);
     const same =
       last !== undefined && Math.floor(last.atMs / slotMs) === Math.floor(entry.atMs / slotMs);
-    // The slot's first is its extreme, and it holds as long as the slot's last would.
+    // Keep the slot's first value, which is its most extreme, with the slot's last timestamp.
     if (same) bySlot[bySlot.length - 1] = { atMs: entry.atMs, replicas: last.replicas };
     else bySlot.push(entry);
   }
   return bySlot;
 }
 
-/** Slots are aligned to the clock, so an entry is moved by one slot at most however often lists are merged. */
+/** Returns the slot length. Slots are aligned to the clock, so repeated merging moves an entry by at most one slot. */
 function slotOf(forMs: number): number {
   return Math.max(1, Math.ceil(forMs / (MOST_ENTRIES - 1)));
 }

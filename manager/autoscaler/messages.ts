@@ -1,7 +1,7 @@
 import { quantity, tasks } from './figures.ts';
 import type { Read } from './readings.ts';
 
-/** `cpu at 93 % of a target of 70 % over 3 tasks, 1 not ready`. */
+/** Describes a metric's load, for example `cpu at 93 % of a target of 70 % over 3 tasks, 1 not ready`. */
 export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
   const { name, target, counted, missing, notReady, value, fastValue } = read.reading;
   const at = quantity((window === 'fast' ? fastValue : value) ?? 0, read.unit);
@@ -13,7 +13,7 @@ export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
   return `${name} at ${at} of a target of ${quantity(target, read.unit)}${per}${fast}${over}${without}${young}`;
 }
 
-/** `cpu at 68 % of 70 %`; `jobs at 11 of 12 (2 a replica)`, where all replicas share it. */
+/** Describes a load briefly: `cpu at 68 % of 70 %`, or `jobs at 11 of 12 (2 a replica)` for an external metric. */
 export function loadPhrase(read: Read, replicas: number): string {
   const { name, target, value, counted } = read.reading;
   const at = `${name} at ${quantity(value ?? 0, read.unit)} of`;

@@ -2,12 +2,12 @@ import type { ScaleEvent, ScalingPolicy } from '../../shared/gen/shoal/v1/autosc
 import { nsToMs } from '../../shared/model/units.ts';
 import { ceil, floor } from './ratio.ts';
 
-/** The rules of one direction: `select` is max, min or disabled. */
+/** The rate policies for one direction. `select` is max, min or disabled. */
 export type RateRules = Readonly<{ select: string; policies: readonly ScalingPolicy[] }>;
 
 /**
- * The most tasks that the policies allow now, never fewer than there are. Each counts from what there
- * was at the beginning of its period: the present count without the changes made in it.
+ * Returns the highest count that the policies allow now, which is at least `replicas`. Each policy is relative to the
+ * count at the start of its period.
  */
 export function upLimit(
   rules: RateRules,
@@ -19,7 +19,7 @@ export function upLimit(
   return Math.max(replicas, rules.select === 'min' ? Math.min(...allowed) : Math.max(...allowed));
 }
 
-/** The fewest tasks that the policies allow now, never more than there are and never fewer than none. */
+/** Returns the lowest count that the policies allow now, between 0 and `replicas`. */
 export function downLimit(
   rules: RateRules,
   replicas: number,
@@ -31,7 +31,7 @@ export function downLimit(
   return Math.max(0, Math.min(replicas, limit));
 }
 
-/** Of each policy; the present count alone where there is no way. */
+/** Returns each policy's limit, or only the current count if this direction is disabled or has no policies. */
 function limitsOf(
   { select, policies }: RateRules,
   replicas: number,
@@ -50,8 +50,8 @@ function limitsOf(
 }
 
 /**
- * What events that were made one have in a period they only partly lie in is not known any more. Those that
- * take of what is allowed count until the last of them is past, those that add to it until the first is.
+ * Sums the changes since `sinceMs`. A merged event that straddles that time is counted conservatively. It is included
+ * if it reduces the allowance, and excluded if it would increase it.
  */
 function changeSince(sinceMs: number, events: readonly ScaleEvent[], way: 'up' | 'down'): number {
   let sum = 0;

@@ -1,42 +1,41 @@
 /**
- * What one metric alone asks for, in HPA v2's way: the ratio of load and target over the tasks that were
- * measured, then again with tasks filled in that were not, so that what is unknown never makes a
- * change larger.
+ * Computes the replica count for a single metric, as HPA v2 does. The ratio of load to target is computed over the
+ * measured tasks and then again with assumed values for the others, so that missing data never makes a change larger.
  */
 
-/** Counts beyond it are as good as it. */
+/** Proposed counts are capped at this value. */
 const MOST_REPLICAS = 2 ** 31 - 1;
 
-/** Sums of decimal fractions are off by about 1e-15 of them; no operator means a difference below this. */
+/** Tolerance for floating-point errors, which are about 1e-15. No meaningful setting is as fine as this. */
 const ROUNDING = 1e-9;
 
 export type Tolerance = Readonly<{ up: number; down: number }>;
 
 export type Proposal = Readonly<{
-  /** Of load and target as it decided, tasks filled in. */
+  /** Ratio of load to target, including the assumed values for unmeasured tasks. */
   ratio: number;
   replicas: number;
 }>;
 
-/** Tasks of one metric and window, sorted as HPA sorts pods. */
+/** The tasks for one metric and window, grouped the way HPA groups pods. */
 export type Sampled = Readonly<{
-  /** Of the counted tasks. */
+  /** Mean load of the counted tasks. */
   mean: number;
   counted: number;
-  /** Ready for long enough, and without a sample. */
+  /** Tasks that are past their warm-up but have no sample. */
   missing: number;
-  /** Starting, without a place, or too young to be believed. */
+  /** Tasks that are starting, unplaced or still warming up. */
   notReady: number;
 }>;
 
 export type TaskTargets = Readonly<{
   target: number;
-  /** What a task that was not measured counts as where that makes a decrease smaller. */
+  /** The load assumed for an unmeasured task when scaling down. */
   missingLoad: number;
 }>;
 
 export function ceil(value: number): number {
-  // At least 0: the ceiling of what is just below it is -0.
+  // Clamp to 0, because the ceiling of a small negative number is -0.
   return Math.max(0, Math.min(Math.ceil(value - ROUNDING), MOST_REPLICAS));
 }
 
@@ -49,11 +48,11 @@ export function withinTolerance(ratio: number, tolerance: Tolerance): boolean {
 }
 
 /**
- * Of a mean over tasks (HPA: resource and pods metrics). A missing task counts as loaded when the count
- * would fall and as idle when it would rise; one that is not ready counts as idle when it would
- * rise. Nothing changes when that turns the direction or ends within the tolerance.
+ * Proposes a count from a per-task mean (HPA's resource and pods metrics). A task without samples counts as loaded when
+ * scaling down and as idle when scaling up. A task that is not ready counts as idle when scaling up. The count is kept
+ * if these assumptions reverse the direction or bring the ratio within the tolerance.
  *
- * @param sampled at least one counted task.
+ * @param sampled must have at least one counted task.
  */
 export function proposeByTasks(
   sampled: Sampled,
@@ -72,12 +71,12 @@ export function proposeByTasks(
   if ((seen < 1 && ratio > 1) || (seen > 1 && ratio < 1)) return keep;
   const wanted = ceil(ratio * all);
   const against = ratio < 1 ? wanted > replicas : wanted < replicas;
-  // Only what was filled in can speak against the direction; without it HPA takes the count as it is.
+  // Like HPA, reject a count that contradicts the ratio only if values were assumed for some tasks.
   if (against && idle + loaded > 0) return keep;
   return { ratio, replicas: wanted };
 }
 
-/** Of a total outside the cluster, so much of it per replica (HPA: external metrics by average value). */
+/** Proposes a count from an external total and a per-replica target (HPA's external metrics with AverageValue). */
 export function proposeByTotal(
   total: number,
   perReplica: number,

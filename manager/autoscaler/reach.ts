@@ -3,9 +3,9 @@ import { isHeld, isIngress, networksWithVip } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * Tells of which services a node can have seen connections: those that publish a port in ingress mode, which every host
- * has, and those with an address on a network that a task on the node is attached to. Who may be a client of a service
- * may wake it anyway, so more than this need not be known of a node that lies, nor how often it says so.
+ * Returns a predicate for the services that a node can have seen connections to. These are services that publish an
+ * ingress port, and services with a virtual IP on a network that one of the node's tasks is attached to. No stricter
+ * check or rate limit is needed, because a malicious node could wake these services by connecting anyway.
  */
 export function reachOf(
   view: Pick<ReadView, 'get' | 'tasksOfNode'>,

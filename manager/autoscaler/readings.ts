@@ -12,31 +12,31 @@ import {
 } from './ratio.ts';
 import type { DecisionInput, MetricInput, TaskView, Windowed } from './types.ts';
 
-/** One metric in one decision: what goes into the record, and what the decision needs beside it. */
+/** The evaluation of one metric, with the reading for the record and the values that the decision needs. */
 export type Read = Readonly<{
   reading: MetricReading;
   unit: Unit;
-  /** `unmeasured`: there are no samples (yet); `failed`: it could not be read. */
+  /** `unmeasured` means that there are no samples. `failed` means that the metric could not be read. */
   state: 'ok' | 'unmeasured' | 'failed';
   stable: Proposal | undefined;
   fast: Proposal | undefined;
-  /** Whether there is load at all; undefined: the metric cannot tell, now or ever. */
+  /** Whether there is any load, or undefined if this metric cannot determine that. */
   active: boolean | undefined;
-  /** Whether a metric of its kind can tell. */
+  /** Whether this kind of metric can show that a service is idle. */
   tellsActivity: boolean;
-  /** What the error policy asks for; undefined: nothing. */
+  /** The replica count from the error policy, if it applies. */
   fallback: number | undefined;
 }>;
 
-/** What a metric's spec comes down to. */
+/** The normalized form of a metric's spec. */
 type Rule =
   | Readonly<{
       kind: 'tasks';
       target: number;
-      /** The value of a whole reservation, of what utilization is a share; undefined: the value itself counts. */
+      /** The resource request that utilization is relative to, or undefined if the target is an absolute value. */
       request: number | undefined;
       unit: Unit;
-      /** The beginning of a task's life says nothing about its load. */
+      /** Whether samples from a task's warm-up period are ignored. */
       warmsUp: boolean;
       tellsActivity: boolean;
     }>
@@ -142,7 +142,7 @@ function readValue(
     state: 'ok',
     stable,
     fast,
-    // A message that has just come is load, though it is little in the mean of the stable window.
+    // Also check the fast window, because a message that just arrived barely affects the stable mean.
     active: value.stable > rule.activation || (value.fast ?? 0) > rule.activation,
     tellsActivity: true,
     fallback: undefined,
@@ -161,7 +161,7 @@ function readTasks(
   const believed = (task: TaskView) => {
     if (task.phase !== 'ready') return false;
     const readyForMs = nowMs - task.readySinceMs;
-    // A clock that stepped back would make all tasks young until it is where it was.
+    // If the clock stepped back, do not treat all tasks as warming up until it recovers.
     return readyForMs >= warmupMs || readyForMs < 0;
   };
   const seen = sample(input.tasks, believed, loads, 'stable');
@@ -172,14 +172,14 @@ function readTasks(
     return {
       ...unmeasured(name, rule, error),
       reading: { ...emptyReading(name, rule.target), ...counts, error },
-      // Nobody is at a task that is not ready: who wants it is held, and told by `knocks`. Else one that can never start
-      // would be tried for ever because of one client that gave up.
+      // Without a ready task there is no traffic, and waiting clients are reported through `knocks`. Treat this as
+      // idle, or a task that cannot start would be retried forever for a client that has left.
       active: rule.tellsActivity && isNoneReady(input.tasks) ? false : undefined,
     };
   }
   const tolerance = toleranceOf(rules);
-  // HPA counts thousandths without the rest, but whole percents of a reservation: 33 tasks at 2.4 % would become 2 % and
-  // so one task at 80 %, which becomes two again.
+  // HPA truncates to thousandths, but to whole percents for utilization. Use thousandths for both. Otherwise 33 tasks
+  // at 2.4% would count as 2% and shrink to one task at 80%, which then grows to two.
   const rounded = (mean: number) => floor((mean * 1000) / (rule.request ?? 1)) / 1000;
   const missingLoad = rule.request === undefined ? rule.target : Math.max(1, rule.target);
   const propose = (sampled: Sampled) =>
@@ -207,7 +207,7 @@ function readTasks(
     state: 'ok',
     stable,
     fast,
-    // One that was not measured may be the one that clients are at.
+    // An unmeasured task may be the one with traffic, so activity is unknown in that case.
     active: !rule.tellsActivity
       ? undefined
       : seen.mean > 0 || (quick?.mean ?? 0) > 0 || (seen.missing > 0 ? undefined : false),
@@ -220,7 +220,7 @@ export function isNoneReady(views: readonly TaskView[]): boolean {
   return views.length > 0 && views.every(({ phase }) => phase !== 'ready');
 }
 
-/** Why there is nothing to measure, where no task is ready for long enough. */
+/** Explains why there are no samples when no task is past its warm-up. */
 function noneReady(views: readonly TaskView[]): string {
   if (views.length === 0) return 'there is no task';
   if (!isNoneReady(views)) return 'no task has been ready long enough';
@@ -283,7 +283,7 @@ function toleranceOf(rules: FilledAutoscaleSpec): Tolerance {
   return { up: rules.toleranceUp, down: rules.toleranceDown };
 }
 
-/** No load is negative or infinite: such a number is a broken reading. */
+/** Reports whether a value is a valid load. Negative and infinite values indicate a broken reading. */
 function isLoad(value: number | undefined): value is number {
   return value !== undefined && value >= 0 && value < Infinity;
 }

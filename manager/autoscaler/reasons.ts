@@ -1,52 +1,55 @@
 /**
- * Why a decision is what it is: the `reason` of each record, for programs. Sentences are in messages.ts.
- * A code never changes its meaning; a new meaning gets a new code.
+ * Machine-readable codes for the `reason` of a decision record. See messages.ts for the human-readable text. Never
+ * change the meaning of a code. Add a new one instead.
  */
 export const SCALE_REASONS = [
-  /** Mode `off`. */
+  /** The mode is `off`. */
   'off',
-  /** Set to none by hand while the least is above none: the operator's way to say "not now". */
+  /** An operator scaled the service to zero although its minimum is higher, which suspends autoscaling. */
   'disabled-at-zero',
-  /** An operator set another count a short while ago. */
+  /** An operator recently changed the count manually. */
   'scaled-by-hand',
   'above-max',
   'below-min',
-  /** At none: a connection waits. */
+  /** Scaled up from zero because a connection is waiting. */
   'woken',
-  /** At none: a value is above its activation. */
+  /** Scaled up from zero because a metric exceeds its activation threshold. */
   'activated',
-  /** At none, and nothing asks for more. */
+  /** The service is at zero replicas and has no load. */
   'idle',
-  /** The last sign of load is longer ago than the cooldown. */
+  /** Scaled to zero because there was no load for the cooldown period. */
   'to-zero',
-  /** One task is left, and the cooldown is not over. */
+  /** One task is kept until the cooldown ends. */
   'cooling-down',
   'above-target',
   'below-target',
-  /** Raised by the fast window. */
+  /** Scaled up because of the fast window. */
   'fast-window',
-  /** Not lowered while the fast window is open. */
+  /** Not scaled down while the fast window is active. */
   'fast-window-holds',
   'within-tolerance',
-  /** Outside the tolerance, but no smaller and no larger count meets the target better. */
+  /** The load is outside the tolerance, but no other count would be closer to the target. */
   'as-needed',
-  /** Outside the tolerance, and within it or on the other side once missing and young tasks are counted. */
+  /**
+   * The load is outside the tolerance, but not once unmeasured and unready tasks are counted, or the direction
+   * reverses.
+   */
   'not-ready',
   'stabilized-up',
   'stabilized-down',
-  /** Rate policies allow no change now. */
+  /** The rate policies do not allow a change yet. */
   'rate-limited',
   'at-max',
   'at-min',
-  /** A metric that fails has a fallback. */
+  /** A metric is failing and its fallback count applies. */
   'fallback',
-  /** No metric could be read, or one that could not be read forbids to lower the count. */
+  /** No metric could be read, or a failing metric blocks scaling down. */
   'metric-failed',
-  /** Tasks have not been measured (yet). */
+  /** There are no samples for the tasks. */
   'no-samples',
-  /** A rolling update is under way: not lowered. */
+  /** Not scaled down during a rolling update. */
   'updating',
-  /** Tasks wait for room: not raised. */
+  /** Not scaled up while tasks are waiting for capacity. */
   'unplaced',
 ] as const;
 

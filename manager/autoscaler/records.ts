@@ -1,13 +1,13 @@
 import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { ScaleReason } from './reasons.ts';
 
-/** Characters of what it was decided from; a longer question is left out. */
+/** Maximum length of a decision's stored inputs. Longer inputs are omitted. */
 const MOST_INPUT = 8 * 1024;
-/** Characters of what is said for people: of a record, and of a metric that cannot be read. */
+/** Maximum lengths of a record's message and of a metric's error message. */
 const MOST_MESSAGE = 1_000;
 const MOST_ERROR = 200;
 
-/** Of a decision that leaves the count as it is, and needed no metric for that. */
+/** Returns the record of a decision that keeps the count without consulting any metric. */
 export function plainRecord(
   replicas: number,
   reason: ScaleReason,
@@ -29,7 +29,7 @@ export function plainRecord(
   };
 }
 
-/** As it is kept: sixteen sources that fail have much to say, and an object has a largest size. */
+/** Truncates a record for storage. Errors from sixteen failing sources could otherwise exceed the object size limit. */
 export function inShort(record: ScaleRecord): ScaleRecord {
   return {
     ...record,

@@ -5,16 +5,16 @@ import { inShort } from './records.ts';
 
 export type Replayed = Readonly<{
   record: ScaleRecord;
-  /** What is decided from the record's input now; undefined: the record has none that is understood. */
+  /** The replayed decision, or undefined if the record has no usable inputs. */
   again: ScaleRecord | undefined;
-  /** What of the decision is another: of a record that cannot be replayed `input`. */
+  /** The parts of the decision that differ. It is `input` if the record cannot be replayed. */
   differs: readonly ('input' | 'to' | 'reason' | 'message' | 'held' | 'steps')[];
 }>;
 
 /**
- * Makes each decision again from what it was made from. With the spec undefined each record's own is
- * used, so that any difference is one of the program; with a spec the answer is what that
- * spec would have made of the same load and memory.
+ * Recomputes decisions from their recorded inputs. Without `spec`, each record's own spec is used, so any difference
+ * comes from a code change. With `spec`, the result shows what that spec would have decided for the same load and
+ * memory.
  */
 export function replay(
   spec: AutoscaleSpec | undefined,

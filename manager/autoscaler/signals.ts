@@ -2,7 +2,9 @@ import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Signal } from '../model/scaling.ts';
 import type { Windowed } from './types.ts';
 
-/** Levels are what they are at a moment; the others are means over the time since the sample before. */
+/**
+ * Each signal's offset in a sample. A level is an instantaneous value. The others are rates since the previous sample.
+ */
 const PLACE: Readonly<Record<Signal, Readonly<{ at: number; isLevel: boolean }>>> = {
   cpu: { at: 2, isLevel: false },
   memory: { at: 3, isLevel: true },
@@ -12,9 +14,9 @@ const PLACE: Readonly<Record<Signal, Readonly<{ at: number; isLevel: boolean }>>
   connections: { at: 7, isLevel: false },
 };
 
-/** Numbers of one sample: when it ended, how long it took, then the signals. */
+/** Values per sample: the end time, the duration and the six signals. */
 const STRIDE = 8;
-/** The longest window at one sample a second, and some that came early. */
+/** Enough for the longest window at one sample per second, plus some early samples. */
 const SLOTS = 24;
 
 export type Windows = Readonly<{ stableMs: number; fastMs: number }>;
@@ -22,8 +24,8 @@ export type Windows = Readonly<{ stableMs: number; fastMs: number }>;
 const NOTHING: Windowed = { stable: undefined, fast: undefined };
 
 /**
- * The last samples of one task, by the leader's monotonic clock. A task that is started anew is another task with
- * other counters, so that rates never span a restart.
+ * A ring buffer of one task's recent samples, timed by the leader's monotonic clock. A restarted task is a new task
+ * with its own buffer, so rates never span a restart.
  */
 export class SampleRing {
   readonly #values = new Float64Array(SLOTS * STRIDE);
@@ -31,7 +33,7 @@ export class SampleRing {
   #count = 0;
   #lastEndMs = Number.NEGATIVE_INFINITY;
 
-  /** `endMs`: monotonic, when it was taken. One that ended before the last one is not news. */
+  /** Adds a sample taken at the monotonic time `endMs`. Samples that are not newer than the last one are ignored. */
   add(sample: TaskSample, endMs: number): void {
     if (endMs <= this.#lastEndMs) return;
     this.#lastEndMs = endMs;
@@ -50,9 +52,9 @@ export class SampleRing {
   }
 
   /**
-   * Means over the two windows that end at `nowMs`. A sample counts for the part of it that is in the window. What a
-   * sample says of the time before `sinceMs`, when the task became ready, is about its start and not about its load:
-   * rates that began and levels that were read before are left out.
+   * Returns the means over the stable and fast windows that end at `nowMs`. Rates are weighted by their overlap with
+   * the window. Samples that began before `sinceMs`, when the task became ready, are ignored because they measure
+   * startup rather than load.
    */
   windowed(
     signal: Signal,
@@ -91,15 +93,15 @@ export class SampleRing {
   }
 }
 
-/** An exbibyte. Sums of what no host can measure would be infinite, and so would be what is told of them. */
+/** Maximum plausible value (an exbibyte). Larger values could make sums and reported figures overflow to infinity. */
 const MOST = 2 ** 60;
 
-/** To millionths: what a decision is made from is kept in text, and of no mean are more digits true. */
+/** Rounds to six decimal places, because decision inputs are stored as text and further digits are noise. */
 function rounded(mean: number): number {
   return Math.round(mean * 1e6) / 1e6;
 }
 
-/** NaN for what is absent, or cannot be. */
+/** Returns NaN for a missing or implausible value. */
 function sane(value: number | undefined): number {
   return value !== undefined && value >= 0 && value <= MOST ? value : Number.NaN;
 }

@@ -1,32 +1,32 @@
 import type { AutoscaleMetric } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { MetricInput } from './types.ts';
 
-/** A metric whose value is outside of the cluster's own measurements. */
+/** A metric that is read from an external source rather than measured by agents. */
 export type OutsideMetric = Readonly<{
-  /** Unique among all that are followed: `SERVICE_ID/METRIC`. */
+  /** A unique key of the form `SERVICE_ID/METRIC`. */
   key: string;
   metric: AutoscaleMetric;
 }>;
 
-/** What was read last: a value, or why there is none. */
+/** The latest reading, which is a value or an error. */
 export type OutsideReading = Extract<MetricInput, { kind: 'value' | 'error' }>;
 
 /**
- * Reads values outside of the cluster, in the background: whoever asks for one never waits for a source. It lives as
- * long as this manager leads.
+ * Polls external metrics in the background, so that callers never wait for a source. It exists while this manager is
+ * the leader.
  */
 export interface OutsideReader {
   /**
-   * Exactly these are read from now on, each every two seconds. One with the same key and another metric
-   * begins anew: nothing of the former one is told. Cheap when nothing changed.
+   * Sets the metrics to poll, each every two seconds. If a key's metric changes, its earlier readings are discarded.
+   * The call is cheap if nothing changed.
    */
   follow(wanted: readonly OutsideMetric[]): void;
   /**
-   * Undefined: not read yet, or not followed. Both windows of a queue's value are the last reading: its length is what
-   * it is now. Of a gauge (a query, a page) the stable one is a mean. After a failed reading, or when the last one is
-   * too old to be believed, it is an error, with the failures in a row.
+   * Returns the latest reading, or undefined if the metric is not followed or has not been read yet. For a queue, both
+   * windows hold the last value. For a gauge (Prometheus or HTTP), the stable window holds a mean. If the last read
+   * failed or is stale, the result is an error with the number of consecutive failures.
    */
   latest(key: string): OutsideReading | undefined;
-  /** Gives up what is under way. */
+  /** Stops polling and aborts reads in progress. */
   close(): Promise<void>;
 }

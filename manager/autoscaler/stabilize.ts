@@ -2,14 +2,14 @@ import type { Recommendation } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 export type Stabilized = Readonly<{
   replicas: number;
-  /** What kept the count from going where the proposal points; undefined: nothing did. */
+  /** The earlier recommendation that kept the count from following the proposal, if any. */
   by: Recommendation | undefined;
 }>;
 
 /**
- * HPA's stabilization: the count rises to the least that was recommended in the window upwards and
- * falls to the most that was recommended in the window downwards, the present proposal among
- * them. A recommendation counts while it is younger than the window.
+ * Applies HPA's stabilization. The count rises to the lowest recommendation in the scale-up window and falls to the
+ * highest recommendation in the scale-down window. Both windows include the current proposal. A recommendation counts
+ * while it is younger than the window.
  */
 export function stabilize(
   replicas: number,
@@ -22,7 +22,7 @@ export function stabilize(
   let most = least;
   for (const recommendation of recommendations) {
     const ageMs = nowMs - recommendation.atMs;
-    // Of equals the younger one holds longer, so it is the one to tell about.
+    // On a tie, report the newer recommendation, because it applies for longer.
     if (ageMs < windows.upMs && recommendation.replicas < least.replicas) least = recommendation;
     if (ageMs < windows.downMs && later(recommendation, most)) most = recommendation;
   }

@@ -6,8 +6,9 @@ import { EMPTY_MEMORY } from './memory.ts';
 import { plainRecord } from './records.ts';
 
 /**
- * Ends the log of a service that is not scaled any more. It lives as long as the service, since it tells how the count
- * came to be; what decisions remembered does not: whoever switches scaling on again begins anew, from the count there is.
+ * Appends a final record for a service that is no longer autoscaled. The log is kept as long as the service exists,
+ * because it explains the current count. The memory is cleared, so re-enabling autoscaling starts fresh from that
+ * count.
  */
 export function switchOff(service: Service, nowMs: number): StoreAction {
   const message = 'scaling was switched off: the count stays as it is';

@@ -4,52 +4,58 @@ import type {
   ScaleRecord,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-/** A task of the service that is wanted: its desired state is at most RUNNING. */
+/** A task of the service whose desired state is at most RUNNING. */
 export type TaskView = Readonly<{
-  /** `unplaced`: no node has room or fits; `starting`: on its way; `ready`: running, and healthy where it is checked. */
+  /** An `unplaced` task has no suitable node. A `ready` task is running, and healthy if it has a health check. */
   phase: 'unplaced' | 'starting' | 'ready';
-  /** Since when it is ready, milliseconds since 1970; 0 while it is not. */
+  /** When the task became ready, in Unix milliseconds, or 0 if it is not ready. */
   readySinceMs: number;
 }>;
 
-/** Means over two windows that end now; undefined: no sample in it (or only from before the task was ready). */
+/**
+ * Means over the stable and fast windows. A mean is undefined if its window has no sample since the task became ready.
+ */
 export type Windowed = Readonly<{ stable: number | undefined; fast: number | undefined }>;
 
-/** One metric of the spec as it was read, in the unit of its target. */
+/** The reading of one metric, in the unit of its target. */
 export type MetricInput =
-  /** Of each of the service's tasks, in the order of the input's. */
+  /** One load per task, in the order of `DecisionInput.tasks`. */
   | Readonly<{ kind: 'tasks'; loads: readonly Windowed[] }>
   | Readonly<{ kind: 'value'; value: Windowed }>
-  /** `failures`: readings in a row that failed. */
+  /** `failures` is the number of consecutive failed reads. */
   | Readonly<{ kind: 'error'; error: string; failures: number }>;
 
-/** Everything that a decision is made from beside the spec and the memory. Plain JSON, so that it can be kept and made again. */
+/**
+ * The inputs of a decision besides the spec and memory. They are plain JSON so that they can be stored and replayed.
+ */
 export type DecisionInput = Readonly<{
-  /** What the service's spec says now. */
+  /** The current count in the service's spec. */
   replicas: number;
-  /** What the autoscaler set last; undefined: it has set nothing yet. */
+  /** The count that the autoscaler last set, if any. */
   setReplicas: number | undefined;
   tasks: readonly TaskView[];
-  /** In the order of the spec's metrics. */
+  /** The readings, in the order of the spec's metrics. */
   metrics: readonly MetricInput[];
-  /** Of one task, what utilization is a share of: its reservation, else its limit. */
+  /** The per-task resources that utilization is relative to: the reservation, or the limit if there is none. */
   request: Readonly<{ cores: number | undefined; memoryBytes: number | undefined }>;
-  /** A rolling update or rollback is under way (or paused): tasks come and go by it. */
+  /** True while a rolling update or rollback is in progress or paused. */
   updating: boolean;
-  /** Connections held since the last decision because the service has no task. */
+  /** Number of connections held since the last decision because the service has no task. */
   knocks: number;
 }>;
 
 export type Decision = Readonly<{
-  /** What the service's replicas should be. The present number where nothing changes. */
+  /** The count to set. It equals the current count if nothing changes. */
   replicas: number;
-  /** Why, whether or not anything changes. Without `inputJson`: whoever keeps the record puts it in (kept-question.ts). */
+  /**
+   * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (kept-question.ts).
+   */
   record: ScaleRecord;
-  /** For the next decision. */
+  /** The memory to pass to the next decision. */
   memory: ScaleMemory;
 }>;
 
-/** The one rule of scaling: pure, the same answer for the same question. */
+/** The scaling algorithm. It is a pure function. */
 export type Decide = (
   spec: AutoscaleSpec,
   memory: ScaleMemory,

@@ -11,10 +11,13 @@ import type { ScaleReason } from './reasons.ts';
 import { stabilize } from './stabilize.ts';
 import type { DecisionInput } from './types.ts';
 
-/** A client that is held asks again after 1, 2, 4 ... 64 s, and gives up after 127 s (Linux' tcp_syn_retries of 6). */
+/**
+ * How long a held client may wait. Linux retries a SYN after 1, 2, 4 ... 64 s and gives up at 127 s (tcp_syn_retries
+ * 6).
+ */
 const HELD_FOR_MS = 130_000;
 
-/** What the count is decided from. `replicas` is the present one. */
+/** The inputs of the scaling rules. `replicas` is the current count. */
 export type Question = Readonly<{
   rules: FilledAutoscaleSpec;
   limits: Limits;
@@ -25,23 +28,23 @@ export type Question = Readonly<{
   nowMs: number;
 }>;
 
-/** What the count should be, whatever may forbid to write it now. */
+/** The desired count, before checking whether anything blocks applying it. */
 export type Wanted = Readonly<{
   to: number;
   reason: ScaleReason;
   message: string;
-  /** After each step; equal to the present count where a step did not come into it. */
+  /** The count after each step. A step that did not run has the current count. */
   proposed: number;
   stabilized: number;
   limited: number;
-  /** What to remember as recommended; undefined: nothing could be. */
+  /** The recommendation to add to the memory, or undefined if none could be made. */
   recommended: number | undefined;
   activeAtMs: number;
-  /** When the fast window was above its threshold last; 0: it is closed. */
+  /** When the fast window last exceeded its threshold, or 0 if it is not active. */
   fastAtMs: number;
 }>;
 
-/** The rules in their order: none and back, limits, then the metrics. */
+/** Applies the rules in order: scaling from zero, limits, scaling to zero, and metrics. */
 export function want(question: Question): Wanted {
   const { limits, replicas, nowMs } = question;
   if (replicas === 0 && limits.min === 0) return atNone(question);
@@ -57,7 +60,7 @@ export function want(question: Question): Wanted {
   return toNone(question) ?? byMetrics(question);
 }
 
-/** KEDA's way back: anything above its activation brings the first task at once, more come by the metrics. */
+/** Scales up from zero, like KEDA. Any load above the activation threshold starts the first task immediately. */
 function atNone(question: Question): Wanted {
   const { reads, input, limits, nowMs } = question;
   const first = Math.min(Math.max(1, limits.min), limits.max);
@@ -83,7 +86,7 @@ function atNone(question: Question): Wanted {
   return { ...idle, reason: 'idle', message: 'nothing asks for a task' };
 }
 
-/** KEDA's way to none: by the time since the last sign of load alone, from whatever count there is. */
+/** Scales to zero from any count, like KEDA, based only on the time since the last load. */
 function toNone(question: Question): Wanted | undefined {
   const { limits, reads, rules, replicas, input, nowMs } = question;
   if (limits.min > 0) return undefined;
@@ -95,7 +98,7 @@ function toNone(question: Question): Wanted | undefined {
   return { ...unchanged(question), to: 0, reason: 'to-zero', message, recommended: 0 };
 }
 
-/** HPA's way, with Knative's fast window beside it. */
+/** Scales by the metrics, like HPA, with the addition of Knative's fast window. */
 function byMetrics(question: Question): Wanted {
   const { reads, rules, limits, known, replicas, nowMs } = question;
   const base = unchanged(question);
@@ -105,7 +108,7 @@ function byMetrics(question: Question): Wanted {
   if (measured.length === 0 && fallback === undefined) {
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
     const message = `kept at ${replicas}: ${failures(broken)}`;
-    // That nobody wants what cannot start is known: a gap would begin the cooldown again.
+    // If the service is known to be idle, record a recommendation. A gap would restart the cooldown.
     return { ...base, reason, message, recommended: isQuiet(reads) ? replicas : undefined };
   }
 
@@ -113,7 +116,7 @@ function byMetrics(question: Question): Wanted {
   const fastAtMs = exceeded ? nowMs : base.fastAtMs;
   const open = fastAtMs > 0;
   const best = largest(measured, open);
-  // An operator's fallback may raise the count but never lower it: nobody knows what is asked for.
+  // A fallback can raise the count but never lower it, because the real load is unknown.
   const fallbackReplicas = fallback === undefined ? 0 : Math.max(fallback.replicas, replicas);
   const byFallback = fallback !== undefined && fallbackReplicas > (best?.replicas ?? -1);
   const proposed = byFallback ? fallbackReplicas : (best?.replicas ?? replicas);
@@ -156,7 +159,7 @@ function byMetrics(question: Question): Wanted {
   }
   if (proposed === replicas)
     return { ...result, ...steady(question, byFallback ? undefined : best, load) };
-  // Nothing but the limits is in the way for good; what else holds does not matter there.
+  // If a limit blocks the change, report that. The other reasons are only temporary.
   const goal = allowed(proposed);
   if (goal === replicas) return { ...result, ...atLimit(question, to, proposed, load) };
   if (stable.replicas === replicas && stable.by !== undefined) {
@@ -231,7 +234,7 @@ function atLimit(question: Question, to: number, proposed: number, load: string)
   };
 }
 
-/** What a schedule has to do with the limits in force. */
+/** Returns a message suffix that names the active schedule, if any. */
 function bySchedule({ schedule }: Limits, nowMs: number): string {
   return schedule === undefined
     ? ''
@@ -263,7 +266,7 @@ function fallbackOf(reads: readonly Read[]): { read: Read; replicas: number } | 
   return found;
 }
 
-/** That there is no load is known, not just that none is seen. */
+/** Reports whether the metrics confirm that there is no load. Missing data is not enough. */
 function isQuiet(reads: readonly Read[]): boolean {
   const telling = reads.filter((read) => read.tellsActivity);
   return telling.length > 0 && telling.every((read) => read.active === false);
@@ -296,7 +299,7 @@ function failures(reads: readonly Read[]): string {
   return said.join(', ');
 }
 
-/** `9 were recommended at 14:05:10`. */
+/** Formats a recommendation, for example `9 were recommended at 14:05:10`. */
 function recommended({ atMs, replicas }: { atMs: number; replicas: number }): string {
   return `${replicas} ${replicas === 1 ? 'was' : 'were'} recommended at ${clock(atMs)}`;
 }

@@ -21,28 +21,28 @@ import type { OutsideMetric, OutsideReader } from './sources.ts';
 import type { DecisionInput, MetricInput } from './types.ts';
 import { type Moment, WatchedTasks } from './watched-tasks.ts';
 
-/** Where the value of a metric comes from. */
+/** The origin of a metric's value, which is agent samples or an external source. */
 type Origin =
   | Readonly<{ kind: 'signal'; signal: Signal }>
   | Readonly<{ kind: 'outside'; wanted: OutsideMetric }>;
 
-/** More are not needed to know that somebody waits. */
+/** Cap on the count of held connections. Only whether any are waiting affects the decision. */
 const MOST_KNOCKS = 1_000_000;
 const NOT_READ: MetricInput = { kind: 'value', value: { stable: undefined, fast: undefined } };
 
-/** All that the leader knows of one service that is scaled. */
+/** The leader's state for one autoscaled service. */
 export class WatchedService {
   readonly id: string;
   readonly tasks = new WatchedTasks();
-  /** As the store has it; undefined: nothing was recorded yet. */
+  /** The stored autoscaling object, or undefined if nothing has been recorded yet. */
   stored: Autoscaling | undefined;
-  /** Of the next decision. */
+  /** The memory for the next decision. */
   memory: ScaleMemory;
   /** Connections held since the last decision. */
   knocks = 0;
-  /** Of the last decision, worth keeping or not, without what it was made from. */
+  /** The last decision's record without its inputs, whether or not it was stored. */
   last: ScaleRecord | undefined;
-  /** Since when decisions have the reason they have now, monotonic. */
+  /** The monotonic time since which decisions have had the current reason. */
   reasonSinceMs = 0;
   #service: Service;
   #spec: AutoscaleSpec;
@@ -72,7 +72,7 @@ export class WatchedService {
     return this.#service;
   }
 
-  /** As it is in force, without defaults. */
+  /** The effective autoscaling spec, without defaults filled in. */
   get spec(): AutoscaleSpec {
     return this.#spec;
   }
@@ -85,12 +85,12 @@ export class WatchedService {
     return replicasOf(this.#service.spec) ?? 0;
   }
 
-  /** Whoever only recommends has no count of its own that another one could be compared with. */
+  /** The count that the autoscaler last set. It is undefined in `recommend` mode, which sets no count. */
   get setReplicas(): number | undefined {
     return this.isActive ? this.stored?.setReplicas : undefined;
   }
 
-  /** What the next leader would begin with, and since when. */
+  /** The stored memory that the next leader would start with, and the time it was written. */
   get handed(): Readonly<{ memory: ScaleMemory | undefined; atMs: number }> {
     return { memory: this.stored?.memory, atMs: this.stored?.meta?.updatedAtMs ?? 0 };
   }
@@ -100,7 +100,7 @@ export class WatchedService {
     return UPDATING.has(state);
   }
 
-  /** True when other values outside of the cluster are needed now. */
+  /** Updates the service. Returns true if the external metrics may have changed. */
   changed(service: Service, spec: AutoscaleSpec): boolean {
     const before = this.#service.spec;
     this.#service = service;
@@ -141,7 +141,7 @@ export class WatchedService {
   }
 }
 
-/** Docker's words; also of an update that was stopped half-way: its tasks are of two kinds. */
+/** Docker's update states in which old and new tasks coexist, including paused updates. */
 const UPDATING: ReadonlySet<string> = new Set([
   'updating',
   'paused',
@@ -162,7 +162,7 @@ function windowsOf({ fast }: FilledAutoscaleSpec): Windows {
   };
 }
 
-/** Of one task: what it reserves, else what it may use. */
+/** Returns a task's reservations, falling back to its limits. */
 function requestOf(service: Service): DecisionInput['request'] {
   const { reservations, limits } = service.spec?.task?.resources ?? {};
   const first = (read: (resources: Resources) => number): number | undefined =>

@@ -5,26 +5,26 @@ import type { Signal } from '../model/scaling.ts';
 import { SampleRing, type Windows } from './signals.ts';
 import type { MetricInput, TaskView, Windowed } from './types.ts';
 
-/** The same moment on both clocks: wall time is for what is kept and shown, monotonic time for intervals. */
+/** One instant on both clocks. Wall time is for storage and display, and monotonic time is for intervals. */
 export type Moment = Readonly<{ nowMs: number; monotonicMs: number }>;
 
 type WatchedTask = {
   readonly nodeId: string;
   view: TaskView;
-  /** Since when it is ready, monotonic. */
+  /** The monotonic time at which the task became ready. */
   readyAtMs: number;
   ring: SampleRing | undefined;
 };
 
 const NOTHING: Windowed = { stable: undefined, fast: undefined };
 
-/** The tasks of one service that are wanted, and what was measured of them. */
+/** Tracks a service's desired tasks and their samples. */
 export class WatchedTasks {
   readonly #tasks = new Map<string, WatchedTask>();
   #views: readonly TaskView[] | undefined;
   #ready = 0;
 
-  /** A task that was there when this leader began: when it became ready is in its status, by its host's clock. */
+  /** Adds a task that existed before tracking started. Its ready time comes from its status, by its node's clock. */
   found(task: Task, at: Moment): void {
     if (!concerns(task)) return;
     const readyForMs = Math.max(0, at.nowMs - (task.status?.atMs ?? at.nowMs));
@@ -47,7 +47,7 @@ export class WatchedTasks {
     this.#views = undefined;
   }
 
-  /** Ignores what is no task of this service and node that is wanted: a node speaks for its own tasks only. */
+  /** Adds a sample, unless the task is not tracked or is not on the reporting node. */
   sampled(nodeId: string, sample: TaskSample, endMs: number): void {
     const task = this.#tasks.get(sample.taskId);
     if (task === undefined || task.nodeId !== nodeId) return;
@@ -59,13 +59,13 @@ export class WatchedTasks {
     return this.#ready;
   }
 
-  /** The same list until something changes; `metric` has the same order. */
+  /** Returns the tasks. The list is cached until a task changes. */
   views(): readonly TaskView[] {
     this.#views ??= Array.from(this.#tasks.values(), ({ view }) => view);
     return this.#views;
   }
 
-  /** Of each task, in the order of `views`. */
+  /** Returns each task's load, in the order of `views`. */
   metric(signal: Signal, windows: Windows, monotonicMs: number): MetricInput {
     const loads: Windowed[] = [];
     for (const task of this.#tasks.values()) {
@@ -102,7 +102,7 @@ function concerns(task: Task): boolean {
 
 function phaseOf({ nodeId, status }: Task): TaskView['phase'] {
   if (status?.state === TaskState.RUNNING && status.healthy) return 'ready';
-  // One that was made a moment ago has no place either, but nobody has looked for one yet.
+  // A new task has no node either. It counts as unplaced only after the scheduler has reported an error.
   const isRefused = nodeId === '' && status !== undefined && status.err !== '';
   return isRefused ? 'unplaced' : 'starting';
 }

@@ -1,10 +1,10 @@
 import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-/** Two reasons for no change that take turns are told at most so often, milliseconds. */
+/** Minimum intervals between no-change records with different reasons. CALM_MS applies if both are in CALM. */
 const CALM_MS = 60_000;
 const OTHER_MS = 10_000;
 
-/** Noise in the load makes these take turns; none of them asks anything of an operator. */
+/** Reasons that alternate because of noise in the load and need no operator action. */
 const CALM: ReadonlySet<string> = new Set([
   'within-tolerance',
   'as-needed',
@@ -18,14 +18,14 @@ const CALM: ReadonlySet<string> = new Set([
   'at-max',
 ]);
 
-/** Whether two records say the same: the same change or none, for the same reason. */
+/** Reports whether two records have the same reason and the same change. */
 function sameReason(a: ScaleRecord, b: ScaleRecord): boolean {
   return a.reason === b.reason && a.held === b.held && a.to - a.from === b.to - b.from;
 }
 
 /**
- * Whether a record is worth keeping after `last`, the one kept last: each change is, and another reason
- * for no change is unless it comes so soon that the log would tell of nothing else.
+ * Reports whether to store `next`, given the last stored record. Every change is stored. A new no-change reason is
+ * rate-limited so that it cannot flood the log.
  */
 export function worthRecording(last: ScaleRecord | undefined, next: ScaleRecord): boolean {
   if (last === undefined) return true;

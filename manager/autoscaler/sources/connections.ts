@@ -1,6 +1,6 @@
-/** Something to be closed that can be lost by itself. */
+/** A connection that can be closed by its owner or lost at any time. */
 export interface Connection {
-  /** It cannot be used any more. */
+  /** True once the connection is unusable. */
   readonly closed: boolean;
   /** Never throws. */
   close(): void;
@@ -13,13 +13,13 @@ type Shared<C> = {
 };
 
 /**
- * Connections by server, shared by all who ask the same one: opened when the first of them does, closed when the last
- * one lets go. `open` must settle in bounded time: it is not given up when one of those who wait for it does.
+ * A pool with one shared connection per server. A connection is opened for its first user and closed when the last one
+ * releases it. `open` must have its own timeout, because it is not cancelled when a waiting user gives up.
  */
 export class Connections<C extends Connection> {
   readonly #shared = new Map<string, Shared<C>>();
 
-  /** Servers that somebody holds. */
+  /** Number of servers that have at least one lease. */
   get size(): number {
     return this.#shared.size;
   }
@@ -29,7 +29,7 @@ export class Connections<C extends Connection> {
   }
 }
 
-/** Holds at most one connection: the last one it was asked for. */
+/** Holds at most one connection, the most recently requested one. */
 export class Lease<C extends Connection> {
   readonly #shared: Map<string, Shared<C>>;
   #held: string | undefined;
@@ -39,7 +39,7 @@ export class Lease<C extends Connection> {
     this.#shared = shared;
   }
 
-  /** `id`: equal for equal servers with equal credentials. Rejects as `open` does. */
+  /** Returns the connection for `id`, which identifies a server and its credentials. Rejects if `open` fails. */
   async use(id: string, open: () => Promise<C>): Promise<C> {
     if (this.#closed) throw new Error('the source is closed');
     if (this.#held !== id) this.release();
@@ -52,7 +52,7 @@ export class Lease<C extends Connection> {
     return await entry.opening;
   }
 
-  /** Lets go of the connection; the next use opens or shares one again. */
+  /** Releases the connection. The next `use` acquires one again. */
   release(): void {
     const id = this.#held;
     this.#held = undefined;
@@ -80,7 +80,7 @@ export class Lease<C extends Connection> {
   async #open(id: string, entry: Shared<C>, open: () => Promise<C>): Promise<C> {
     try {
       const connection = await open();
-      // All who wanted it let go in the meantime.
+      // Close the connection if all users released it while it was opening.
       if (this.#shared.get(id) !== entry) connection.close();
       else entry.connection = connection;
       return connection;

@@ -2,25 +2,25 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { decodeText } from '../../../shared/text.ts';
 
-/** The content of a secret of the cluster as it is now; undefined: there is none of the name. */
+/** Returns the current content of a cluster secret, or undefined if it does not exist. */
 export type SecretLookup = (name: string) => Uint8Array | undefined;
 
-/** What a source is given; an empty text: nothing. */
+/** The credentials for a source. Unset fields are empty strings. */
 export type Credentials = Readonly<{
   username: string;
   password: string;
   token: string;
-  /** Root certificates, PEM. */
+  /** Root certificates in PEM format. */
   ca: string;
-  /** Of NATS: a credentials file, or a seed alone. */
+  /** A NATS credentials file or a bare NKey seed. */
   credentials: string;
-  /** A certificate and its private key, PEM. */
+  /** A client certificate and its private key in PEM format. */
   certificate: string;
 }>;
 
 /**
- * Reads the secrets that `auth` names. A line break at the end is not part of one: files that were written by an editor
- * end with it. Throws ShoalError `not-found` with the secret's name.
+ * Reads the secrets that `auth` refers to. A trailing newline is stripped, because editors add one to files. Throws
+ * ShoalError `not-found` with the name of a missing secret.
  */
 export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup): Credentials {
   const read = (name: string): string => {
@@ -41,21 +41,21 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
   };
 }
 
-/** A secret is bytes; of these, people save the text in files of all kinds. */
+/** Decodes a secret as text. It may come from a file in any common encoding. */
 function textOf(data: Uint8Array): string {
   try {
     return decodeText(data).text;
   } catch {
-    // A password may hold what no text file does.
+    // A password can contain bytes that are not valid in a text file.
     return new TextDecoder().decode(data);
   }
 }
 
-/** What must not be seen of them. */
+/** Returns the strings to redact from messages. */
 export function hiddenOf({ password, token, credentials }: Credentials): string[] {
   const seeds = credentials.match(NKEY_SEED) ?? [];
   return [password, token, ...seeds].filter((text) => text !== '');
 }
 
-/** A private key of NATS, in base 32. */
+/** Matches a NATS private key (an NKey seed) in base32. */
 const NKEY_SEED = /\bS[A-Z2-7]{57}\b/g;

@@ -7,22 +7,22 @@ import type { OutsideMetric, OutsideReader, OutsideReading } from '../sources.ts
 import { firstPause, pauseAfter, READ_EVERY_MS, READ_WITHIN_MS } from './pace.ts';
 import { type ReadingKind, Readings } from './readings.ts';
 
-/** One metric's way to its source. */
+/** Reads one metric from its external source. */
 export interface Source {
   readonly kind: ReadingKind;
-  /** How messages call it. */
+  /** The source's name in error messages. */
   readonly where: string;
   /**
-   * What the source says now. Rejects with a message for people that holds no secret; gives up, and does not use the
-   * connection again that it was waiting for, when the signal aborts.
+   * Reads the current value. Rejects with a user-facing message that contains no secrets. If the signal aborts, the
+   * read stops and the connection that it was waiting on is not reused.
    */
   read(signal: AbortSignal): Promise<number>;
-  /** No reading follows: lets go of its connection. */
+  /** Releases the connection. No further reads follow. */
   close(): void;
 }
 
 export type FollowerDeps = Readonly<{
-  /** Never throws: what is wrong with a metric, its readings tell. */
+  /** Creates a source. It must not throw. An invalid metric is reported by its reads. */
   open: (metric: OutsideMetric) => Source;
   clock: Clock;
   random: Random;
@@ -37,11 +37,11 @@ type Followed = {
   readonly ended: Promise<void>;
 };
 
-/** Reads each metric in a loop of its own: however one source fails, it holds up no other one and no decision. */
+/** Polls each metric in its own loop, so that a failing source cannot delay other sources or decisions. */
 export class Follower implements OutsideReader {
   readonly #deps: FollowerDeps;
   readonly #followed = new Map<string, Followed>();
-  /** Loops that were told to end. */
+  /** Loops that were aborted and have not finished yet. */
   readonly #ending = new Set<Promise<void>>();
   #closed = false;
 
@@ -58,7 +58,7 @@ export class Follower implements OutsideReader {
       if (known?.metric === one.metric) continue;
       const identity = identityOf(one.metric);
       if (known?.identity === identity) {
-        known.metric = one.metric; // the same in a newer version of its service
+        known.metric = one.metric; // the same metric in a newer version of the service
         continue;
       }
       if (known !== undefined) this.#end(one.key, known);
@@ -125,7 +125,7 @@ export class Follower implements OutsideReader {
     }
   }
 
-  /** Settles in time, whether or not the source keeps its word about signals. */
+  /** Reads with a timeout that holds even if the source ignores the abort signal. */
   async #read(source: Source, signal: AbortSignal): Promise<number> {
     const giveUp = new AbortController();
     const outer = () => giveUp.abort(signal.reason);
@@ -154,7 +154,7 @@ export class Follower implements OutsideReader {
   }
 }
 
-/** Equal for metrics that are read the same way. What the value is compared with does not matter here. */
+/** Returns a key that is equal for metrics that are read the same way. The target is ignored. */
 function identityOf({ kind }: AutoscaleMetric): string {
   if (kind === undefined) return '';
   return JSON.stringify([kind.$case, { ...kind.value, target: undefined }]);

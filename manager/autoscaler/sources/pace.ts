@@ -1,23 +1,23 @@
 import { backoffMs } from '../../../shared/backoff.ts';
 import type { Random } from '../../../shared/random.ts';
 
-/** From one reading to the next. The decision comes once a second; half as many questions do a server no harm. */
+/** Polling interval. Decisions run every second, and polling half as often keeps the load on the server negligible. */
 export const READ_EVERY_MS = 2_000;
-/** A source that has not answered by then has failed. */
+/** Timeout for one read. */
 export const READ_WITHIN_MS = 2_000;
-/** The longest pause between tries of a source that fails. */
+/** Maximum backoff for a failing source. */
 export const RETRY_AT_MOST_MS = 30_000;
 
 /**
- * The pause after a reading, milliseconds. Failures in a row double it, and chance (between half of it and all)
- * keeps those apart that failed together.
+ * Returns the delay in milliseconds before the next read. It doubles with consecutive failures, and jitter (50 to 100%)
+ * spreads out sources that failed together.
  */
 export function pauseAfter(failures: number, random: Random): number {
   if (failures === 0) return READ_EVERY_MS;
   return backoffMs(failures, { firstMs: READ_EVERY_MS, lastMs: RETRY_AT_MOST_MS }, random);
 }
 
-/** Before the first reading: so that all of a new leader's metrics do not come in the same millisecond. */
+/** Returns a random delay before the first read, so that a new leader does not poll all metrics at once. */
 export function firstPause(random: Random): number {
   return Math.floor((random.next() * READ_EVERY_MS) / 8);
 }

@@ -1,9 +1,9 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
 /**
- * The one value of an instant query's answer (Prometheus HTTP API, `/api/v1/query`): a scalar, or a vector of one
- * element; a vector without elements is 0. Throws ShoalError `failed-precondition` for everything else, with what the
- * server said when it refused the query.
+ * Extracts the value from an instant query's response (Prometheus HTTP API, `/api/v1/query`). It accepts a scalar or a
+ * one-element vector, and treats an empty vector as 0. Otherwise it throws ShoalError `failed-precondition`, with the
+ * server's message if the query was rejected.
  */
 export function valueOfAnswer(answer: unknown): number {
   const body = fieldsOf(answer);
@@ -26,13 +26,13 @@ export function valueOfAnswer(answer: unknown): number {
   return sampleValue(fieldsOf(result[0]).value);
 }
 
-/** The path of an instant query, below the server's own: some are served under a prefix. */
+/** Returns the request path of an instant query. `basePath` supports servers behind a path prefix. */
 export function queryPath(basePath: string, query: string, timeoutMs: number): string {
   const parameters = new URLSearchParams({ query, timeout: `${timeoutMs}ms` });
   return `${basePath.replace(/\/+$/, '')}/api/v1/query?${parameters}`;
 }
 
-/** `[time, "value"]`. */
+/** Parses a sample of the form `[time, "value"]`. */
 function sampleValue(sample: unknown): number {
   const text: unknown = Array.isArray(sample) ? sample[1] : undefined;
   if (typeof text !== 'string' || text.trim() === '')

@@ -1,15 +1,16 @@
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale.ts';
 import type { OutsideReading } from '../sources.ts';
 
-/** What is older is not believed: five readings at the ordinary pace. */
+/** A reading is stale after this long, which is five polling intervals. */
 export const STALE_AFTER_MS = 10_000;
 
 /**
- * Whether a value is worth its mean: that of a queue is what waits now, that of a gauge (a query, a page) jitters.
+ * Determines whether readings are averaged. A queue's length is used as is. A gauge (Prometheus or HTTP) is noisy, so
+ * it is averaged.
  */
 export type ReadingKind = 'queue' | 'gauge';
 
-/** The last readings of one metric, within the stable window. Times are monotonic. */
+/** Holds one metric's readings within the stable window. Times are monotonic. */
 export class Readings {
   readonly #kind: ReadingKind;
   #values: { atMs: number; value: number }[] = [];
@@ -36,7 +37,9 @@ export class Readings {
     this.#error = error;
   }
 
-  /** Undefined while nothing was read. A failure hides the values before it: they may long be wrong. */
+  /**
+   * Returns the current reading, or undefined before the first. A failure hides earlier values, which may be outdated.
+   */
   latest(nowMs: number): OutsideReading | undefined {
     if (this.#failures > 0) return { kind: 'error', error: this.#error, failures: this.#failures };
     const last = this.#values.at(-1);

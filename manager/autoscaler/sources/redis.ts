@@ -1,15 +1,15 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** Where an answer says that a key or a master is; an empty host: where it was asked for. */
+/** The location of a key or master. An empty host means the host that was queried. */
 export type Elsewhere = Readonly<{ host: string; port: number }>;
 
-/** What a node of a Redis Cluster says of a key that another one has; undefined: the message says something else. */
+/** Parses a Redis Cluster MOVED error. Returns undefined for any other message. */
 export function movedTo(message: string): Elsewhere | undefined {
   const [, host, port] = /^MOVED \d+ (\S*):(\d+)$/.exec(message) ?? [];
   return host === undefined ? undefined : { host, port: Number(port) };
 }
 
-/** The master that a Sentinel knows by the name. Throws ShoalError `failed-precondition` when it knows none. */
+/** Asks a Sentinel for the address of a master. Throws ShoalError `failed-precondition` if the name is unknown. */
 export async function masterOf(call: RedisCall, name: string): Promise<Elsewhere> {
   const answer = await call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name);
   if (answer === null) throw refused(`this Sentinel knows no master ${name}`);
@@ -21,10 +21,10 @@ export async function masterOf(call: RedisCall, name: string): Promise<Elsewhere
   return { host, port: Number(port) };
 }
 
-/** A command and its arguments; answers as RESP 2 has them: texts, numbers, null and arrays of them. */
+/** Runs a command and returns its RESP2 reply, which is a string, number, null or an array of those. */
 export type RedisCall = (command: string, ...args: (string | number)[]) => Promise<unknown>;
 
-/** What counts the elements of a key, by its type. */
+/** The command that counts a key's elements, by key type. */
 const COUNTERS: Readonly<Record<string, string>> = {
   list: 'LLEN',
   zset: 'ZCARD',
@@ -32,12 +32,12 @@ const COUNTERS: Readonly<Record<string, string>> = {
   hash: 'HLEN',
 };
 
-/** Entries that are counted one by one at most: they come with their content. */
+/** Maximum number of stream entries counted with XRANGE, which also returns their content. */
 export const COUNT_AT_MOST = 500;
 
 /**
- * How many elements a list, sorted set, set or hash has. A key that does not exist is empty: Redis removes one with its
- * last element. Throws ShoalError `failed-precondition` for other types.
+ * Returns the number of elements in a list, sorted set, set or hash. A missing key counts as empty, because Redis
+ * deletes a key with its last element. Throws ShoalError `failed-precondition` for other types.
  */
 export async function elementsOf(call: RedisCall, key: string): Promise<number> {
   const type = await typeOf(call, key);
@@ -50,12 +50,12 @@ export async function elementsOf(call: RedisCall, key: string): Promise<number> 
 }
 
 /**
- * What a group has still to do of a stream: entries that none of its consumers got yet (its lag) and those that were
- * delivered and not acknowledged. Without a group, or while the group does not exist, all entries; without a stream
- * none. Throws ShoalError `failed-precondition` when the key is no stream.
+ * Returns a consumer group's backlog, which is its undelivered entries (the lag) plus its unacknowledged entries.
+ * Without a group, or if the group does not exist, it returns the stream's length. A missing stream counts as 0. Throws
+ * ShoalError `failed-precondition` if the key is not a stream.
  *
- * Redis counts the lag itself from version 7.0 on, and not always (after XDEL): else the entries behind the last one
- * delivered are counted, up to `COUNT_AT_MOST`.
+ * Redis reports the lag only from version 7.0, and not always (for example, after XDEL). In those cases the entries
+ * after the last delivered one are counted, up to `COUNT_AT_MOST`.
  */
 export async function backlogOf(call: RedisCall, stream: string, group: string): Promise<number> {
   const type = await typeOf(call, stream);
@@ -69,7 +69,7 @@ export async function backlogOf(call: RedisCall, stream: string, group: string):
 
 type Group = Readonly<{ pending: number; lag: number | undefined; lastDelivered: string }>;
 
-/** Of the answer of XINFO GROUPS: an array of groups, each an array of names and values in turn. */
+/** Finds a group in an XINFO GROUPS reply, where each group is an array of alternating names and values. */
 function groupOf(answer: unknown, group: string): Group | undefined {
   if (!Array.isArray(answer)) throw unexpected('XINFO GROUPS');
   for (const one of answer) {
@@ -78,7 +78,7 @@ function groupOf(answer: unknown, group: string): Group | undefined {
     const lag = fields.get('lag');
     return {
       pending: count(fields.get('pending'), 'XINFO GROUPS'),
-      // A lag that is not known is null; versions before 7.0 have none.
+      // The lag is null if it is unknown, and absent before Redis 7.0.
       lag: lag === undefined || lag === null ? undefined : count(lag, 'XINFO GROUPS'),
       lastDelivered: String(fields.get('last-delivered-id')),
     };
@@ -94,7 +94,7 @@ async function countBehind(call: RedisCall, stream: string, id: string): Promise
 
 const LAST_SEQUENCE = 2n ** 64n - 1n;
 
-/** The id after this one: `5-1` is followed by `5-2`. Exclusive ranges are of version 6.2. */
+/** Returns the next entry id, for example `5-2` for `5-1`. Exclusive ranges would require Redis 6.2. */
 function following(id: string): string {
   const [, milliseconds, sequence] = /^(\d+)-(\d+)$/.exec(id) ?? [];
   if (milliseconds === undefined || sequence === undefined) throw unexpected('XINFO GROUPS');

@@ -4,7 +4,7 @@ import type { Address } from '../../model/address.ts';
 /** Set by `docker stack deploy`. */
 const STACK_LABEL = 'com.docker.stack.namespace';
 
-/** What is asked of the store's services. */
+/** The service lookups that address resolution needs from the store. */
 export interface ServiceLookup {
   byId(id: string): Service | undefined;
   byName(name: string): Service | undefined;
@@ -12,27 +12,27 @@ export interface ServiceLookup {
 }
 
 export type Resolution =
-  /** The routing mesh carries it: `port` is published on every host of the cluster, this one among them. */
+  /** The address is a service, reachable through the routing mesh at `port` on every node, including this one. */
   | Readonly<{ kind: 'published'; port: number; service: string }>
   /**
-   * A host outside of the cluster, or none. `hint`: a service is called so, but cannot be reached from a manager; said
-   * when the host cannot be reached either.
+   * The address is treated as an external host. If a service has that name but managers cannot reach it, `hint`
+   * explains why. The hint is shown if the host is unreachable too.
    */
   | Readonly<{ kind: 'host'; hint?: string }>;
 
 /**
- * Where `address` leads that a metric of the service `askedBy` names. Names are those that a container of the service
- * would use: of a service in its own stack without the stack's name, of any service in full, and a name that only one
- * stack has. A manager is on no overlay network, so the service must publish the port, in ingress mode.
+ * Resolves an address from a metric of the service `askedBy`. A name can be the short name of a service in the same
+ * stack, the full name of any service, or a short name that exists in only one stack. Managers are not attached to
+ * overlay networks, so the target service must publish the port in ingress mode.
  *
- * Work is proportional to the number of services only for a name that is no service's in full and has no dot.
+ * All services are scanned only for a name that has no dot and no direct match.
  */
 export function resolveAddress(
   services: ServiceLookup,
   askedBy: string,
   { host, port }: Address,
 ): Resolution {
-  // Names of services have neither: an address or a host's full name is not looked for.
+  // Service names contain no dots or colons, so this is an IP address or a qualified host name.
   if (/[.:]/.test(host)) return { kind: 'host' };
   const stack = services.byId(askedBy)?.spec?.labels[STACK_LABEL] ?? '';
   const own = stack === '' ? undefined : services.byName(`${stack}_${host}`);
@@ -67,7 +67,7 @@ function inSomeStack(services: ServiceLookup, host: string): Service[] {
   return found;
 }
 
-/** The port as it was allocated: of the spec it may be 0. */
+/** Returns the allocated ingress port. It is read from the endpoint because the spec's port can be 0. */
 function publishedBy(service: Service, targetPort: number): number | undefined {
   return service.endpoint?.ports.find(
     (port) =>

@@ -17,7 +17,7 @@ export type AccessDeps = Readonly<{
   names: Names;
 }>;
 
-/** The cluster's services and secrets as they are at each use. */
+/** Returns lookups that read the current services and secrets from the store on each use. */
 export function accessDeps(
   store: Pick<ReadView, 'get' | 'all' | 'byName'>,
   clock: Clock,
@@ -33,10 +33,10 @@ export function accessDeps(
   };
 }
 
-/** Fingerprints tell nothing outside of this process. */
+/** A per-process salt, so that fingerprints reveal nothing outside this process. */
 const salt = randomBytes(16);
 
-/** What the metrics of one service may use to reach their sources. */
+/** Provides credentials and address resolution for the metrics of one service. */
 export class Access {
   readonly #deps: AccessDeps;
   readonly #serviceId: string;
@@ -46,12 +46,12 @@ export class Access {
     this.#serviceId = serviceId;
   }
 
-  /** As the secrets are now. Throws ShoalError `not-found`. */
+  /** Returns the current credentials. Throws ShoalError `not-found` if a secret is missing. */
   credentials(auth: SourceAuth | undefined): Credentials {
     return credentialsOf(auth, this.#deps.secret);
   }
 
-  /** Where to open the socket for an address, as the services are now. Rejects with ShoalError `unavailable`. */
+  /** Resolves an address to the host and port to dial. Rejects with ShoalError `unavailable`. */
   async dial(address: Address): Promise<Dial> {
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
     if (resolution.kind === 'published') {
@@ -61,19 +61,22 @@ export class Access {
     return { host, port: address.port, serverName: address.host };
   }
 
-  /** What may be wrong with an address that cannot be reached; empty: nothing is known. */
+  /** Returns a hint on why an address may be unreachable, or an empty string. */
   hintFor(address: Address): string {
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
     return resolution.kind === 'host' ? (resolution.hint ?? '') : '';
   }
 }
 
-/** Equal for equal parts, so that a connection can be found again without keeping what it was opened with. */
+/** Hashes connection parameters into a pool key, so that the pool does not have to keep credentials. */
 export function fingerprint(...parts: readonly (string | number | boolean)[]): string {
   return createHmac('sha256', salt).update(JSON.stringify(parts)).digest('base64');
 }
 
-/** An error of a source for people: where it was met, what was said, no secrets, and nothing of the error itself. */
+/**
+ * Builds a user-facing error with the address and the redacted message. The cause is omitted because it may hold
+ * secrets.
+ */
 export function sourceError(
   error: unknown,
   where: Address,
@@ -86,7 +89,7 @@ export function sourceError(
   return new ShoalError('unavailable', `${joinHostPort(where.host, where.port)}: ${said}${more}`);
 }
 
-/** What OpenSSL calls a certificate of an authority that it does not know. */
+/** OpenSSL's error codes for a certificate from an unknown certificate authority. */
 const UNTRUSTED = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',
@@ -95,12 +98,12 @@ const UNTRUSTED = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
 
-/** Errors of a socket that tried several addresses have no message, only their code. */
+/** Returns an error's message, or its code if it has none, as happens when a socket has tried several addresses. */
 function textOf(error: unknown): string {
   const message = messageOf(error);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
   if (message.includes('wrong version number')) return 'the server speaks no TLS on this port';
-  // Node would tell of a flag of its own here.
+  // Node.js's own message would suggest a Node.js command-line flag.
   if (UNTRUSTED.has(code)) {
     return 'nobody trusted here vouches for its certificate: name a secret with that of its CA (ca-secret)';
   }

@@ -15,12 +15,12 @@ import { queryPath, valueOfAnswer } from '../prometheus.ts';
 import { type Access, fingerprint, sourceError } from './access.ts';
 import { tlsOptions } from './tls.ts';
 
-/** A page with one number in it is small; one without end must not fill the leader's memory. */
+/** Maximum response size. Valid responses are small, and an endless one must not exhaust the leader's memory. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
-/** Sockets of one server. */
+/** Maximum number of sockets per server. */
 const MAX_SOCKETS = 4;
 
-/** The source of a number in a page of JSON. */
+/** Returns a source that reads a number from a JSON document. */
 export function httpSource(
   { url, path, auth }: HttpMetric,
   access: Access,
@@ -36,7 +36,7 @@ export function httpSource(
   });
 }
 
-/** The source of a query's value. */
+/** Returns a source that reads the value of a Prometheus query. */
 export function prometheusSource(
   { url, query, auth }: PrometheusMetric,
   access: Access,
@@ -44,16 +44,16 @@ export function prometheusSource(
 ): Source {
   return jsonSource(url, auth, access, connections, ({ pathname }) => ({
     target: queryPath(pathname, query, READ_WITHIN_MS),
-    // What is wrong with a query is told in JSON too, with these.
+    // Prometheus reports query errors as JSON with these status codes.
     okStatus: [200, 400, 422, 503],
     toValue: valueOfAnswer,
   }));
 }
 
 type Question = Readonly<{
-  /** Path and query of the request. */
+  /** Path and query string of the request. */
   target: string;
-  /** With these the answer is what `toValue` understands. */
+  /** Status codes whose response body is passed to `toValue`. */
   okStatus: readonly number[];
   toValue: (document: unknown) => number;
 }>;
@@ -92,10 +92,10 @@ function jsonSource(
   };
 }
 
-/** Of node:http or node:https. */
+/** The `request` function of node:http or node:https. */
 type Request = typeof import('node:http').request;
 
-/** Opens no socket yet: what it loads is 2 MB, so it is loaded at first use. */
+/** Creates a client without opening a socket. The HTTP modules take 2 MB, so they are loaded on first use. */
 async function openHttp(
   isTls: boolean,
   dial: Dial,
@@ -113,7 +113,7 @@ async function openHttp(
 
 type Answer = Readonly<{ status: number; body: Buffer }>;
 
-/** Sockets of one server, kept open between readings. */
+/** An HTTP client for one server that keeps its sockets open between reads. */
 export class HttpConnection implements Connection {
   readonly #request: Request;
   readonly #agent: Agent;
@@ -137,12 +137,12 @@ export class HttpConnection implements Connection {
     this.#agent.destroy();
   }
 
-  /** `host`: what the server is called in the request, whatever address was dialled. Redirects are not followed. */
+  /** Sends a GET request. `host` is the Host header, regardless of the dialled address. Redirects are not followed. */
   async get(host: string, target: string, signal: AbortSignal): Promise<Answer> {
     try {
       return await this.#get(host, target, signal);
     } catch (error) {
-      // The server closed a kept socket just when it was used again: says nothing about the server.
+      // Retry once if the server closed a keep-alive socket just as it was reused.
       if (!(error instanceof ReusedSocketError) || signal.aborted) throw error;
       return await this.#get(host, target, signal);
     }

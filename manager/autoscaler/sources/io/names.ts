@@ -4,15 +4,16 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 
 const KEEP_MS = 10_000;
-/** Look-ups take one of the process's four threads each, which files need too. */
+/** Maximum concurrent lookups. Each occupies one of the four libuv threads, which file I/O also needs. */
 const AT_ONCE = 2;
 const MAX_NAMES = 1_000;
 
 type Known = { address: string; untilMs: number };
 
 /**
- * The machine's resolver, so that its hosts file counts. A name is asked once for all who want it; an answer is kept for
- * ten seconds, and longer where it cannot be had again: servers outlive their name servers' bad moments.
+ * A DNS cache on top of the system resolver, so that the hosts file applies. Concurrent lookups of a name are merged.
+ * Results are cached for ten seconds, or longer if refreshing fails, so that a DNS outage does not fail a working
+ * source.
  */
 export class Names {
   readonly #clock: Clock;
@@ -25,14 +26,14 @@ export class Names {
     this.#clock = clock;
   }
 
-  /** An address of the host, IPv4 if it has one. Rejects with ShoalError `unavailable`. */
+  /** Resolves a host name, preferring IPv4. Rejects with ShoalError `unavailable`. */
   async addressOf(host: string): Promise<string> {
     if (isIP(host) !== 0) return host;
     const known = this.#known.get(host);
     if (known !== undefined && known.untilMs > this.#clock.monotonicMs()) return known.address;
     const asking = this.#asking.get(host) ?? this.#ask(host);
     if (known === undefined) return await asking;
-    // The old answer is as good as it was; the new one is for the next time.
+    // Return the stale address and refresh it in the background.
     asking.catch(() => undefined);
     return known.address;
   }

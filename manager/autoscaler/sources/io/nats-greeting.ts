@@ -2,15 +2,15 @@ import { connect } from 'node:net';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Address } from '../../../model/address.ts';
 
-/** Servers of large clusters list them all. */
+/** Maximum size of the INFO line, which lists every server of a cluster. */
 const MAX_GREETING_BYTES = 256 * 1024;
 
 export type Greeting = Readonly<{ tlsRequired: boolean }>;
 
 /**
- * What a server of NATS says to whoever connects: INFO and a document of JSON, in one line, before all else. Asked on a
- * connection of its own: the client (3.4.0) leaves the socket open for ever when a server accepts it and says nothing,
- * which would be one for each try, and has no words for a server that wants TLS. Rejects within `withinMs`.
+ * Reads the INFO line that a NATS server sends first, and rejects after `withinMs`. This probe uses its own connection
+ * to work around the NATS client (3.4.0), which leaks a socket on every attempt if a server accepts but stays silent,
+ * and has no clear error for a server that requires TLS.
  */
 export function greetingOf(address: Address, withinMs: number): Promise<Greeting> {
   const { promise, resolve, reject } = Promise.withResolvers<Greeting>();

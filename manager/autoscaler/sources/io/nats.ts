@@ -16,10 +16,10 @@ import { type Access, fingerprint, sourceError } from './access.ts';
 import { greetingOf } from './nats-greeting.ts';
 import { tlsOptions } from './tls.ts';
 
-/** A silent server is noticed after two of these. */
+/** Ping interval. An unresponsive server is detected after two intervals. */
 const PING_EVERY_MS = 5_000;
 
-/** The source of a JetStream consumer's backlog. `withinMs`: how long a server may take, connecting included. */
+/** Returns a source for a JetStream consumer's backlog. `withinMs` is the timeout, including connecting. */
 export function natsSource(
   metric: NatsMetric,
   access: Access,
@@ -34,7 +34,7 @@ export function natsSource(
     close: () => lease.close(),
     async read() {
       const servers = parseNatsUrls(metric.url);
-      // One server a try, the next one after a failure: one that does not answer takes all the time there is.
+      // Try one server per read and move on after a failure, because an unresponsive server uses the whole timeout.
       const server = servers[attempt % servers.length] ?? servers[0];
       if (server === undefined) throw new TypeError('a URL has one server at least');
       let credentials: Credentials | undefined;
@@ -70,7 +70,7 @@ export class NatsConnection implements Connection {
     this.#client.close().catch(() => undefined);
   }
 
-  /** Messages that the consumer did not get yet, and those it got and did not acknowledge. */
+  /** Returns the number of messages that are undelivered, or delivered but not acknowledged. */
   async backlog(stream: string, consumer: string): Promise<number> {
     try {
       const info = await this.#manager.consumers.info(stream, consumer);
@@ -99,7 +99,7 @@ async function openNats(
   }
 }
 
-/** A connection that ends when it is lost. */
+/** Connects to a NATS server. The connection does not reconnect. */
 export async function connectNats(
   server: Server,
   { host, port, serverName }: Dial,
@@ -112,7 +112,7 @@ export async function connectNats(
   if (tlsRequired && !wantsTls) {
     throw new ShoalError('failed-precondition', 'the server wants TLS: write tls:// in the URL');
   }
-  // At first use: managers without such metrics do not pay for them.
+  // Import lazily, so that managers without NATS metrics do not load the client.
   const nats = await import('@nats-io/transport-node');
   const options: ConnectionOptions = {
     servers: joinHostPort(host, port),
@@ -125,7 +125,7 @@ export async function connectNats(
     timeout: withinMs / 2,
     reconnect: false,
     resolve: false,
-    ignoreClusterUpdates: true, // the addresses that a server tells of may be of its own network
+    ignoreClusterUpdates: true, // advertised addresses may be internal to the server's network
     pingInterval: PING_EVERY_MS,
     maxPingOut: 1,
   };
@@ -137,7 +137,7 @@ type Library = Pick<
   'credsAuthenticator' | 'nkeyAuthenticator'
 >;
 
-/** Signs what the server sends. Throws ShoalError `invalid-argument` for what is neither kind of key. */
+/** Returns an authenticator for an NKey seed or a credentials file. Throws ShoalError `invalid-argument` otherwise. */
 function authenticatorOf(
   credentials: string,
   { credsAuthenticator, nkeyAuthenticator }: Library,

@@ -12,14 +12,16 @@ import { type NatsConnection, natsSource } from './nats.ts';
 import { type RedisConnection, redisSource } from './redis.ts';
 
 export type OutsideReaderDeps = Readonly<{
-  /** For the secrets that metrics name, and the services that addresses name. */
+  /** Used to look up the secrets and services that metrics refer to. */
   store: Pick<ReadView, 'get' | 'all' | 'byName'>;
   clock: Clock;
   random: Random;
   log: Log;
 }>;
 
-/** Reads metrics from Redis, NATS, Prometheus and pages of JSON, from this host. One for each term of a leader. */
+/**
+ * Creates a reader that polls Redis, NATS, Prometheus and JSON endpoints from this node. Each leader term has its own.
+ */
 export function createOutsideReader({ store, ...deps }: OutsideReaderDeps): OutsideReader {
   const access = accessDeps(store, deps.clock);
   const connections: AllConnections = {
@@ -58,7 +60,7 @@ function sourceOf(
   }
 }
 
-/** Metrics that agents measure are not asked for here: to do so is a mistake, and does no harm. */
+/** Returns a source that always fails, for a metric that agents measure and that was passed here by mistake. */
 function noSource(kind: string): Source {
   const error = new ShoalError('invalid-argument', `${kind} is no metric of an outside source`);
   return {

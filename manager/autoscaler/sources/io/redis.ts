@@ -29,7 +29,7 @@ import { tlsOptions } from './tls.ts';
 
 type RedisMetric = RedisListMetric | RedisStreamMetric;
 
-/** The source of a Redis list or stream. */
+/** Returns a source for a Redis list or stream. */
 export function redisSource(
   metric: RedisMetric,
   access: Access,
@@ -37,7 +37,7 @@ export function redisSource(
 ): Source {
   const lease = connections.lease();
   let attempt = 0;
-  /** Where a Sentinel, or a node of a cluster, sent us: until it fails. */
+  /** The server that a Sentinel or cluster node redirected to. It is used until a read fails. */
   let found: Server | undefined;
 
   async function readAt(server: Server, known: Credentials, signal: AbortSignal): Promise<number> {
@@ -55,7 +55,7 @@ export function redisSource(
     async read(signal) {
       const isSentinel = metric.sentinel !== '';
       const servers = parseRedisAddresses(metric.address, isSentinel ? SENTINEL_PORT : REDIS_PORT);
-      // One server a try, the next one after a failure: one that does not answer takes all the time there is.
+      // Try one server per read and move on after a failure, because an unresponsive server uses the whole timeout.
       const declared = servers[attempt % servers.length];
       if (declared === undefined) throw new TypeError('a list has one address at least');
       let server = found ?? declared;
@@ -90,12 +90,15 @@ export function redisSource(
   };
 }
 
-/** Roots and a certificate of one's own are of use for nothing else. */
+/** Reports whether to use TLS. Configuring a CA or client certificate implies it. */
 function wantsTls(metric: RedisMetric, server: Server, { ca, certificate }: Credentials): boolean {
   return metric.tls || server.tls || ca !== '' || certificate !== '';
 }
 
-/** Many Sentinels have no password though their masters have; those that do are given the same. */
+/**
+ * Asks a Sentinel for the master. It tries without a password first, because many Sentinels have none, and then with
+ * the master's credentials.
+ */
 async function askSentinel(
   name: string,
   tls: boolean,
@@ -105,7 +108,7 @@ async function askSentinel(
 ): Promise<Elsewhere> {
   const ask = async (credentials: Credentials) => {
     const connection = await openRedis({ database: 0, tls }, dial, credentials);
-    const close = () => connection.close(); // nobody shares it
+    const close = () => connection.close(); // this connection is not pooled
     signal.addEventListener('abort', close, { once: true });
     try {
       return await connection.whileOpen(signal, (call) => masterOf(call, name));
@@ -127,10 +130,12 @@ function ask(metric: RedisMetric, call: RedisCall): Promise<number> {
   return elementsOf(call, metric.key);
 }
 
-/** What the client says of a connection that ended: before its last event it names a stream and an option of its own. */
+/**
+ * Matches the client's errors for a lost connection. Before its `end` event, the message refers to client internals.
+ */
 const LOST = /^Connection is closed\.|^Stream isn't writeable/;
 
-/** A connection that ends when it is lost: opening another one is the business of the next reading. */
+/** A Redis connection that does not reconnect. If it is lost, the next read opens a new one. */
 export class RedisConnection implements Connection {
   readonly #redis: Redis;
   #closed = false;
@@ -149,7 +154,7 @@ export class RedisConnection implements Connection {
     this.#redis.disconnect();
   }
 
-  /** A server that did not answer in time is asked on a new connection: its late answers would be taken for others. */
+  /** Runs `work` and closes the connection on a timeout, because late replies could be mistaken for later ones. */
   async whileOpen<T>(signal: AbortSignal, work: (call: RedisCall) => Promise<T>): Promise<T> {
     signal.throwIfAborted();
     const onAbort = () => {
@@ -173,20 +178,20 @@ export async function openRedis(
   credentials: Credentials,
 ): Promise<RedisConnection> {
   const { username, password } = credentials;
-  const { Redis } = await import('ioredis'); // at first use: managers without such metrics do not pay for it
+  const { Redis } = await import('ioredis'); // loaded only if a Redis metric is used
   const redis = new Redis({
     host,
     port,
     ...(tls ? { tls: tlsOptions(serverName, credentials) } : {}),
-    protocol: 2, // servers before version 6 know no other
+    protocol: 2, // servers before Redis 6 support only RESP2
     lazyConnect: true,
     retryStrategy: () => null,
     maxRetriesPerRequest: 0,
     enableOfflineQueue: false,
-    enableReadyCheck: false, // by INFO, which a user for metrics need not be allowed
+    enableReadyCheck: false, // the check uses INFO, which a metrics user may not be allowed to run
     disableClientInfo: true,
   });
-  // The event is the only place where the reason of a failed connection is told.
+  // Only the `error` event carries the cause of a connection failure.
   let failure: Error | undefined;
   redis.on('error', (error: Error) => {
     failure = error;
@@ -197,7 +202,7 @@ export async function openRedis(
   }, READ_WITHIN_MS);
   try {
     await redis.connect();
-    // Not left to the client: it goes on with a connection on which one of them failed, so to another database.
+    // Send AUTH and SELECT here. The client would continue after a failure and could read the wrong database.
     const user = username === '' ? [] : [username];
     if (password !== '') await redis.call('AUTH', ...user, password);
     if (database !== 0) await redis.call('SELECT', database);

@@ -9,7 +9,7 @@ import {
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Credentials } from '../credentials.ts';
 
-/** Contexts hold all roots parsed; sources use few different ones. */
+/** Size of the context cache. A context holds all parsed roots, and sources use only a few distinct ones. */
 const MAX_CONTEXTS = 16;
 const contexts = new Map<string, SecureContext>();
 
@@ -20,9 +20,9 @@ export type SourceTls = Readonly<{
 }>;
 
 /**
- * Options of a connection to a source. Its certificate must be `serverName`'s, whatever address was dialled. `ca`: root
- * certificates, PEM; empty: this machine's. `certificate`: what this side shows, with its private key, PEM; empty:
- * nothing. Throws ShoalError `invalid-argument` when they do not hold that.
+ * Returns the TLS options for a source. The server's certificate must match `serverName`, regardless of the dialled
+ * address. `ca` holds PEM root certificates and defaults to the system's. `certificate` holds an optional PEM client
+ * certificate and private key. Throws ShoalError `invalid-argument` if either is malformed.
  */
 export function tlsOptions(
   serverName: string,
@@ -30,7 +30,7 @@ export function tlsOptions(
 ): SourceTls {
   return {
     secureContext: certificate === '' ? contextOf(ca) : contextWith(ca, certificate),
-    // Names only: an address in this field is an error of the protocol.
+    // SNI does not allow IP addresses.
     servername: isIP(serverName) === 0 ? serverName : '',
     checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate),
   };
@@ -46,7 +46,7 @@ function contextOf(ca: string): SecureContext {
   return made;
 }
 
-/** Not kept: it holds a private key, which must not outlive its connection. */
+/** Creates an uncached context, because the private key must not outlive its connection. */
 function contextWith(ca: string, certificate: string): SecureContext {
   try {
     return createSecureContext({ ca: rootsOf(ca), cert: certificate, key: certificate });
@@ -61,7 +61,7 @@ function rootsOf(ca: string): string | string[] {
   return ca === '' ? machineRoots() : onlyCertificates(ca);
 }
 
-/** Slim machines have no package of roots: then Node's own. */
+/** Returns the system's root certificates, or those bundled with Node.js on a minimal system that has none. */
 function machineRoots(): string[] {
   const roots = getCACertificates('system');
   return roots.length > 0 ? roots : getCACertificates('bundled');
