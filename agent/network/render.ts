@@ -108,7 +108,9 @@ function elements(
 /** `ip` command that makes a network's VXLAN device. Its UDP socket stays in the namespace that this is run in. */
 export function makeVxlan(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
-  const source = local === '' ? '' : ` local ${local}`;
+  // Linux NAT corrupts the outer checksum of a tunnel packet whose inner checksum is still offloaded, as it is on virtual links.
+  // RFC 7348 recommends a zero checksum, and the inner packet has its own.
+  const source = local === '' ? ' noudpcsum' : ` local ${local}`;
   return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} nolearning`;
 }
 

@@ -121,3 +121,9 @@ for (const [key, backend, args] of [
     t.is(conntrackArguments({ key, backend })?.join(' '), args);
   });
 }
+
+test('makeVxlan() omits the source address and the outer checksum behind NAT', (t) => {
+  const vxlan = { vni: 5000, port: 4789, local: '' };
+  const line = makeVxlan('vx', 'sw-n-a', { kind: 'vxlan', up: true, vxlan });
+  t.regex(line, / type vxlan id 5000 dstport 4789 noudpcsum nolearning$/);
+});

@@ -6,6 +6,7 @@ const leadingTo = (...addresses: string[]) =>
     [],
     addresses.map((address) => ({
       protocol: 'udp',
+      bridge: 'shoal0',
       published: 514,
       target: 5514,
       hostAddress: address.includes(':') ? '::' : '0.0.0.0',
