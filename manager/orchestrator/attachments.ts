@@ -4,8 +4,8 @@ import type { ClusterContext, Outcome } from './context.ts';
 import { ORPHAN_AFTER_MS } from './reap.ts';
 
 /**
- * Takes away the attachments of hosts that were removed, or are down for a day. All others go when their hosts give them
- * up: a host that comes back asks again for those that its containers still have.
+ * Removes the network attachments of nodes that were removed or have been down for a day. Nodes release all other
+ * attachments themselves, and a returning node requests the ones that its containers still need.
  */
 export function reapAttachments(tasks: Iterable<Task>, cluster: ClusterContext): Outcome {
   const units: Outcome['units'][number][] = [];

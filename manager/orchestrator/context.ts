@@ -2,34 +2,36 @@ import type { LogDriver, Node, Task } from '../../shared/gen/shoal/v1/objects.ts
 import type { Unit } from '../model/loop.ts';
 import type { DirtyCheck } from './dirty.ts';
 
-/** What the leader saw of a task's run, by its own clock. Undefined: not seen since it leads. */
+/**
+ * When a task started running and exited, by the leader's clock. A field is unset if this leader did not observe it.
+ */
 export type Life = Readonly<{ runningSinceMs?: number; endedAtMs?: number }>;
 
-/** The cluster around one service, as it is when a round begins. */
+/** The cluster state that reconciling a service depends on, as of the start of a round. */
 export interface ClusterContext {
   readonly nowMs: number;
-  /** Tasks kept per slot, the present one included; negative: all. */
+  /** Number of tasks kept per slot, including the current one. A negative value keeps all. */
   readonly historyLimit: number;
   readonly defaultLogDriver: LogDriver | undefined;
   node(id: string): Node | undefined;
   nodes(): Iterable<Node>;
-  /** From when on the tasks of a node that is down may be replaced. */
+  /** Returns the earliest time at which the tasks of a down node can be replaced. */
   mayReplaceAtMs(nodeId: string): number;
-  /** Undefined: it is not down. */
+  /** Returns when the node went down, or undefined if it is not down. */
   downSinceMs(nodeId: string): number | undefined;
-  /** For how long this leader has seen the node down, by a clock that nobody sets; 0: it is not. */
+  /** Returns how long this leader has seen the node down, by the monotonic clock, or 0 if it is not down. */
   downForMs(nodeId: string): number;
-  /** Only of tasks of services that are being updated. */
+  /** Returns a task's observed lifetime. It is tracked only while the service is being updated. */
   life(taskId: string): Life | undefined;
   newId(): string;
 }
 
-/** The same with what is fixed while one service is looked at. */
+/** The context for reconciling one service. */
 export type ServiceContext = Readonly<{
   cluster: ClusterContext;
   nowMs: number;
   dirty: DirtyCheck;
-  /** Whether a task shall run on another node although it works on its own. */
+  /** Reports whether a task must move to another node although it has not failed. */
   leaving: (task: Task) => boolean;
 }>;
 
@@ -41,5 +43,5 @@ export function nodeOf({ cluster }: ServiceContext, task: Task): Node | undefine
   return task.nodeId === '' ? undefined : cluster.node(task.nodeId);
 }
 
-/** What to write for one service, and when to look at it again though nothing changes. */
+/** The writes for one service, and when to reconcile it again even if nothing changes. */
 export type Outcome = Readonly<{ units: readonly Unit[]; wakeAtMs: number | undefined }>;

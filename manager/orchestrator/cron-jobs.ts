@@ -20,8 +20,8 @@ type Run = Readonly<{
 }>;
 
 /**
- * A job with a schedule: each of its runs is looked at as a job of its own, so that runs can go on beside each other.
- * A run that is over stays so, also when the spec changes or a node joins: the next one begins by the schedule.
+ * Reconciles a cron job. Each run is treated as a separate job, so runs can overlap. A finished run stays finished even
+ * if the spec changes or a node joins. Only the schedule starts the next one.
  */
 export function reconcileCron(
   service: Service,
@@ -39,7 +39,7 @@ export function reconcileCron(
   for (const { draft } of past) {
     for (const slot of draft.slots.values()) retire(draft, slot, undefined);
   }
-  // A run that was replaced stops before the next one starts: both could work on the same data.
+  // A replaced run must stop before the next one starts, because both could work on the same data.
   const isHeldUp = past.some(isStopping);
   const open = runs.filter(isOpen);
   const over: number[] = [];
@@ -61,7 +61,7 @@ export function reconcileCron(
   return { units, wakeAtMs: wakes.length === 0 ? undefined : Math.min(...wakes) };
 }
 
-/** Newest first. */
+/** Groups the tasks by run, newest run first. */
 function runsOf(
   service: Service,
   openRuns: readonly number[],
@@ -94,7 +94,9 @@ function isStopping({ draft, context }: Run): boolean {
   return entriesOf(draft).some((entry) => !entry.removed && mayStillRun(entry.task, context));
 }
 
-/** The newest run stays in any case: clients read from its tasks how the job went. */
+/**
+ * Deletes runs beyond the history limits. The newest is always kept, because clients read the result from its tasks.
+ */
 function forgetRuns(
   past: readonly Run[],
   newest: number | undefined,

@@ -10,7 +10,7 @@ import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import { decideCron } from './cron.ts';
 
-/** Timers do not see that the clock was set: so long after that, schedules go by the new time at the latest. */
+/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
 const LONGEST_SLEEP_MS = 3600_000;
 const MESSAGES = {
   run: 'a job runs by its schedule',
@@ -19,16 +19,16 @@ const MESSAGES = {
   reset: 'the schedule of a job was followed by a wrong clock: it goes on from now',
 };
 
-/** The leader's clock for jobs with a schedule; resolves when `signal` aborts. */
+/** Runs the leader loop that starts cron jobs. Resolves when `signal` aborts. */
 export function runCron(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new CronLoop(deps), signal);
 }
 
-/** Knows when to look at which job; what is due is `decideCron`'s. */
+/** Tracks when to check each cron job. `decideCron` decides what is due. */
 class CronLoop implements LoopBody {
   readonly name = 'cron';
   readonly #deps: LeaderDeps;
-  /** By service. */
+  /** The next check time, by service id. */
   readonly #lookAtMs = new Map<string, number>();
   #taken: string[] = [];
   #lastRoundMs = 0;
@@ -61,7 +61,7 @@ class CronLoop implements LoopBody {
     const { store, clock, log } = this.#deps;
     const nowMs = clock.now();
     const units: Unit[] = [];
-    // The clock was set back: what was to be looked at in an hour may be a year away.
+    // The clock was set back, so the stored check times may be far in the future. Recheck all jobs.
     if (nowMs < this.#lastRoundMs)
       for (const id of this.#lookAtMs.keys()) this.#lookAtMs.set(id, 0);
     this.#lastRoundMs = nowMs;
@@ -74,7 +74,7 @@ class CronLoop implements LoopBody {
         continue;
       }
       const decision = decideCron(service, nowMs);
-      // After a write the commit brings it back here.
+      // After a write, the commit schedules the next check.
       const nextMs = decision.kind === 'wait' ? decision.atMs : undefined;
       this.#lookAtMs.set(id, nextMs ?? Number.POSITIVE_INFINITY);
       earliestMs = Math.min(earliestMs, nextMs ?? Number.POSITIVE_INFINITY);

@@ -4,17 +4,17 @@ import { cronOf } from '../../shared/model/cron-labels.ts';
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/cron-runs.ts';
 
 export type CronDecision =
-  /** Nothing is due; `atMs` is when to look again, undefined: never. */
+  /** Nothing is due. `atMs` is the next time to check, or undefined if there is none. */
   | Readonly<{ kind: 'wait'; atMs: number | undefined }>
-  /** Each is a service to write; `atMs` is the time of the schedule that was decided. */
+  /** `service` must be written to the store. `atMs` is the scheduled time that the decision is for. */
   | Readonly<{ kind: 'run' | 'skip' | 'miss' | 'reset'; atMs: number; service: Service }>;
 
-/** Schedules followed further into the future than this were followed by a clock that was wrong. */
+/** If a schedule's progress is further in the future than this, it was recorded with a wrong clock. */
 const CLOCK_TOLERANCE_MS = 3600_000;
 
 /**
- * What is due of a job's schedule. Of several times that passed only the last one counts. The answer follows from the
- * stored service, so a leader that decides again after another one finds nothing due.
+ * Decides what a cron job's schedule requires now. If several scheduled times have passed, only the last counts. The
+ * result depends on the stored service, so a new leader does not repeat a run.
  */
 export function decideCron(service: Service, nowMs: number): CronDecision {
   const settings = cronOf(service.spec);

@@ -6,9 +6,9 @@ import { meets } from './nodes.ts';
 type Difference = 'none' | 'constraints' | 'other';
 
 /**
- * Whether tasks are not what their service asks for now and have to be replaced. `node` is the one that a
- * task runs on. A change of nothing but placement constraints leaves tasks alone whose node meets them; new
- * registry credentials concern the next pull only. Specs that are one object are compared once.
+ * Checks whether tasks are dirty, meaning that they differ from the service's spec and must be replaced. If only the
+ * placement constraints changed, a task whose `node` meets them is kept. New registry credentials affect only the next
+ * pull. Results are cached per spec object.
  */
 export class DirtyCheck {
   readonly #service: Service;
@@ -42,7 +42,7 @@ export class DirtyCheck {
 }
 
 function compare(spec: TaskSpec, wanted: TaskSpec): Difference {
-  // A task takes the cluster's default when its service names no log driver.
+  // Ignore the task's log driver if the service sets none, because it is then the cluster's default.
   const comparable: TaskSpec =
     wanted.logDriver === undefined ? { ...spec, logDriver: undefined } : spec;
   if (sameTaskSpec(comparable, wanted)) return 'none';

@@ -10,15 +10,15 @@ import {
   updateAction,
 } from '../store/tables.ts';
 
-/** A task as it will be after the round. */
+/** A task as it will be after this round. */
 export type Entry = {
   task: Task;
-  /** As it is now; undefined: the round makes it. */
+  /** The task in the store, or undefined if this round creates it. */
   readonly stored: Task | undefined;
   removed: boolean;
 };
 
-/** All tasks of one slot number, or of one node of a global service. */
+/** All tasks with one slot number, or all tasks of a global service on one node. */
 export class Slot {
   readonly key: string;
   /** 0 for global services. */
@@ -51,7 +51,7 @@ export function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;
 }
 
-/** Whether something of it may run on its node. */
+/** Reports whether the task is assigned and has not terminated, so it may be running on its node. */
 export function isOnNode(task: Task): boolean {
   const state = stateOf(task);
   return state >= TaskState.ASSIGNED && !isTerminal(state);
@@ -62,17 +62,17 @@ export function isRunning(entry: Entry): boolean {
 }
 
 /**
- * One service with its tasks, changed step by step: each step of the reconciliation sees what those
- * before it decided. At the end the difference is what has to be written.
+ * A working copy of a service and its tasks. Each reconciliation step sees the changes of the earlier steps, and
+ * `units()` returns the resulting writes.
  */
 export class ServiceDraft {
   readonly serviceId: string;
   service: Service | undefined;
   readonly #storedService: Service | undefined;
   readonly slots = new Map<string, Slot>();
-  /** Whether clients connect to its tasks, once `update.ts` asked. */
+  /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
   hasClients: boolean | undefined;
-  /** When to look again though nothing changes. */
+  /** When to reconcile again even if nothing changes. */
   wakeAtMs: number | undefined;
 
   constructor(serviceId: string, service: Service | undefined, tasks: Iterable<Task>) {
@@ -90,7 +90,7 @@ export class ServiceDraft {
     return this.service?.spec?.mode?.$case === 'global';
   }
 
-  /** The slot of a replicated service by its number (from 1), of a global one by its node. */
+  /** Returns or creates a slot, identified by number (from 1) for a replicated service and by node for a global one. */
   slot(number: number, nodeId: string): Slot {
     const key = number > 0 ? String(number) : nodeId;
     const known = this.slots.get(key);
@@ -104,14 +104,14 @@ export class ServiceDraft {
     slot.entries.unshift({ task, stored: undefined, removed: false });
   }
 
-  /** Moves the desired state on. A task that never got a node needs no stopping: it goes at once. */
+  /** Advances a task's desired state. Stopping a task that was never assigned deletes it immediately. */
   want(entry: Entry, desiredState: TaskState): void {
     if (entry.task.desiredState >= desiredState) return;
     entry.task = { ...entry.task, desiredState };
     if (!isWanted(desiredState) && observed(entry) < TaskState.ASSIGNED) entry.removed = true;
   }
 
-  /** Gives up a task whose node will not report about it any more. */
+  /** Marks a task as ORPHANED because its node will never report on it again. */
   orphan(entry: Entry, nowMs: number, reason: string): void {
     const { status } = entry.task;
     if (status === undefined || isTerminal(status.state)) return;
@@ -128,7 +128,9 @@ export class ServiceDraft {
     this.wakeAtMs = Math.min(this.wakeAtMs ?? atMs, atMs);
   }
 
-  /** What to write: the service, and per slot what belongs together (stop the old, make the new). */
+  /**
+   * Returns the writes as atomic units. One updates the service, and one per slot stops old tasks and creates new ones.
+   */
   units(): Unit[] {
     const units: Unit[] = [];
     if (this.service !== undefined && this.service !== this.#storedService) {
@@ -144,9 +146,9 @@ export class ServiceDraft {
 
 function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
   if (stored === undefined) return removed ? [] : [createAction('task', task)];
-  // With its version: the scheduler may be giving it a node just now.
+  // Include the version, because the scheduler may be assigning the task concurrently.
   if (removed) return [removeAction('task', task.id, stored.meta?.version ?? 0)];
-  // Only a write of the whole task has the reason.
+  // Only a full update can set the stop reason.
   if (task.stopReason !== stored.stopReason) return [updateAction('task', task)];
   const actions: StoreAction[] = [];
   if (task.status !== undefined && task.status !== stored.status) {

@@ -1,24 +1,23 @@
-/** More than this part of the nodes, and at least so many nodes in all: not a failure of hosts. */
-const MASS_RATIO = 0.55; // where Kubernetes draws the line
+/** If more than this fraction of at least MASS_MIN_NODES nodes goes down together, it counts as a mass outage. */
+const MASS_RATIO = 0.55; // the same threshold as in Kubernetes
 const MASS_MIN_NODES = 4;
-/** Nodes that went down further apart than this did not go down together. */
+/** Nodes that go down within this period count as going down together. */
 const TOGETHER_MS = 60_000;
-/** Then one node's tasks are replaced per this time: Kubernetes' 0.1 nodes per second. */
+/** Interval between node evictions during a mass outage. It matches Kubernetes' 0.1 nodes per second. */
 const ONE_NODE_PER_MS = 10_000;
 
 type DownNode = { readonly sinceMs: number; mayReplaceAtMs: number };
 
 /**
- * When the tasks of nodes that are down may be replaced. At once, except when most of the cluster
- * went down together: then the network, or this manager, is likelier to be at fault than the hosts,
- * and starting everything again on what is left would only bring that down, too. Kept in the
- * leader's memory; another leader begins with what nodes say about when they changed.
+ * Decides when the tasks of down nodes can be replaced. That is immediately, unless most of the cluster went down
+ * together. The network or this manager is then the more likely cause, and restarting everything could overload the
+ * remaining nodes. The state is kept in memory, and a new leader rebuilds it from the nodes' update times.
  */
 export class EvictionLimiter {
   readonly #down = new Map<string, DownNode>();
   #lastSlotMs = Number.NEGATIVE_INFINITY;
 
-  /** Nodes that went down at the same time, of `total` nodes. */
+  /** Records nodes that went down at `sinceMs`. `total` is the number of nodes in the cluster. */
   wentDown(nodeIds: readonly string[], sinceMs: number, total: number): void {
     const fresh = nodeIds.filter((id) => !this.#down.has(id)).sort();
     for (const id of fresh) this.#down.set(id, { sinceMs, mayReplaceAtMs: sinceMs });
@@ -30,8 +29,8 @@ export class EvictionLimiter {
   }
 
   /**
-   * The node is back or was removed. Returns nodes whose turn comes at once because not so many are
-   * down any more.
+   * Records that a node recovered or was removed. If that ends a mass outage, it returns the nodes that can now be
+   * evicted immediately.
    */
   cameBack(nodeId: string, nowMs: number, total: number): string[] {
     if (!this.#down.delete(nodeId) || this.#isMass(nowMs, total)) return [];
@@ -49,7 +48,7 @@ export class EvictionLimiter {
     return this.#down.get(nodeId)?.sinceMs;
   }
 
-  /** A time in the past: now. */
+  /** Returns when a node's tasks can be replaced. A time in the past means immediately. */
   mayReplaceAtMs(nodeId: string): number {
     return this.#down.get(nodeId)?.mayReplaceAtMs ?? Number.NEGATIVE_INFINITY;
   }

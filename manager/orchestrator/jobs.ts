@@ -11,8 +11,8 @@ import { newTask } from './tasks.ts';
 import { finishSlot } from './update.ts';
 
 /**
- * One step of a job: each slot needs one task that completes. A slot whose task failed for good is given up, and the
- * others go on. Each change of the spec is another iteration, for which tasks of those before it count nothing.
+ * Reconciles a job, in which each slot needs one completed task. A slot whose task failed permanently is abandoned
+ * while the others continue. Every spec change starts a new iteration, and tasks of earlier iterations do not count.
  */
 export function stepJob(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const iteration = jobIterationOf(service) ?? 0;
@@ -30,7 +30,7 @@ export function stepJob(draft: ServiceDraft, service: Service, context: ServiceC
           .map(({ id }) => draft.slot(0, id))
           .filter((slot) => isFree(slot, iteration));
   for (const slot of free) {
-    // What the last iteration left running stops first: two runs of one slot could work on the same data.
+    // The previous iteration's task must stop first, because both could work on the same data.
     const isHeldUp = slot.entries.some(
       (entry) => !entry.removed && mayStillRun(entry.task, context),
     );
@@ -43,7 +43,10 @@ export function stepJob(draft: ServiceDraft, service: Service, context: ServiceC
   }
 }
 
-/** Stops what other iterations than the present one left (undefined: all), and keeps what ended as history. */
+/**
+ * Stops the tasks of all iterations except `iteration`, and keeps terminated tasks as history. If `iteration` is
+ * undefined, all are stopped.
+ */
 export function retire(draft: ServiceDraft, slot: Slot, iteration: number | undefined): void {
   for (const entry of slot.entries) {
     const isPast = entry.task.jobIteration !== iteration;
@@ -55,7 +58,7 @@ export function retire(draft: ServiceDraft, slot: Slot, iteration: number | unde
   }
 }
 
-/** The next slots to run, as many as may run beside the present ones. */
+/** Returns the next slots to run, within the concurrency limit. */
 function freeSlots(
   draft: ServiceDraft,
   { maxConcurrent = 1, totalCompletions = maxConcurrent }: JobSize,
@@ -91,8 +94,8 @@ function ofIteration(slot: Slot, iteration: number): Entry[] {
 }
 
 /**
- * A host that was given up may come back with its task completed, when another one was made already. That one is not
- * started any more; if it runs, it ends by itself, since half done work may be worse than work done twice.
+ * Cancels surplus tasks in a completed slot. They occur if a lost node returns with a completed task that was already
+ * replaced. A replacement that has started is allowed to finish, because partial work can be worse than repeated work.
  */
 function dropSpares(draft: ServiceDraft, slot: Slot): void {
   for (const entry of slot.wanted) {

@@ -7,12 +7,14 @@ import { restartPolicyOf, updatePolicyOf } from './policy.ts';
 import { isPaused, moveAway } from './restart.ts';
 import { newTask } from './tasks.ts';
 
-/** A replacement that is not up by then holds up the next one no longer: all of them shall look for room. */
+/**
+ * A replacement that is not ready by then stops blocking the next move, so that every task gets a chance to be placed.
+ */
 const UP_WITHIN_MS = 60_000;
 
 /**
- * Whether a task shall run elsewhere although it works where it is: its node is drained and its time is not over, or the
- * operator asked for it. Only of replicated services: others have one task for each node.
+ * Returns a predicate for tasks that should move gracefully, because their node is being drained and its deadline has
+ * not passed, or because a move was requested. Only tasks of replicated services can move.
  */
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
   const mode = service.spec?.mode?.$case ?? 'replicated';
@@ -27,8 +29,8 @@ export function leavingCheck(service: Service, cluster: ClusterContext): (task: 
 }
 
 /**
- * Moves tasks by the rules of the service's updates: replacements first where it says start-first, no more at once than
- * its parallelism, with its delay in between. A service without such rules leaves a drained node at once.
+ * Moves tasks according to the service's update order, parallelism and delay. A service without an update configuration
+ * leaves a drained node all at once.
  */
 export function moveTasks(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const { cluster, nowMs, leaving } = context;
@@ -48,12 +50,12 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
       draft.wakeAt(untilMs);
     }
   }
-  // What serves nobody moves first, and counts: its place is empty until the next task is ready.
+  // Tasks that are not serving move first. They count towards the parallelism until their replacement is ready.
   const serves = (slot: Slot) => Number(slot.wanted.some(isServing));
   for (const slot of slots.sort((a, b) => serves(a) - serves(b) || a.number - b.number)) {
     const old = slot.wanted.filter(({ task }) => leaving(task));
     for (const { task } of old) draft.wakeAt(untilMsOf(task, service, cluster));
-    // `finishSlot` ends the old one when the new one is ready.
+    // Skip a slot that has a replacement. `finishSlot` stops the old task when the new one is ready.
     if (slot.wanted.some((entry) => !old.includes(entry) && !isTerminal(observed(entry)))) continue;
     const isUp = old.some(isServing);
     if (isUp && free <= 0) continue;
@@ -61,7 +63,7 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
     const [first] = old;
     if (first === undefined) continue;
     if (isUp && order === 'start-first' && mayReplace(first)) {
-      // A paused update spreads no further: what ran before it moves as it was.
+      // While an update is paused, move the task with its current spec so that the update does not spread.
       const like = isPaused(service) ? { like: first.task } : {};
       draft.create(
         slot,
@@ -71,7 +73,7 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
   }
 }
 
-/** Says why, of the tasks that this round stops because they were asked to move. */
+/** Sets the stop reason on tasks that this round stops because of a requested move. */
 export function explainMoves(
   draft: ServiceDraft,
   { moves }: Service,
@@ -97,7 +99,7 @@ function mayReplace({ task }: Entry): boolean {
   return restartPolicyOf(task).condition !== 'none';
 }
 
-/** Until when the slot's new task counts as on its way; a time in the past: it does not. */
+/** Returns the time until which the slot's new task counts towards the parallelism. It may be in the past. */
 function inMotionUntilMs(slot: Slot, delayMs: number, { leaving, nowMs }: ServiceContext): number {
   const current = slot.wanted.find(({ task }) => !leaving(task));
   if (current === undefined) return 0;
@@ -113,7 +115,7 @@ function isAsked({ moves }: Service): boolean {
   return moves !== undefined;
 }
 
-/** Without a time, as of a node that was drained by an earlier version: at once. */
+/** Returns the drain deadline. It is 0 (immediately) if there is none, as on a node drained by an older version. */
 function drainUntilMs({ nodeId }: Task, cluster: ClusterContext): number {
   return cluster.node(nodeId)?.spec?.drainUntilMs ?? 0;
 }
@@ -122,7 +124,7 @@ function untilMsOf(task: Task, { moves }: Service, cluster: ClusterContext): num
   return drainUntilMs(task, cluster) || (moves?.untilMs ?? 0);
 }
 
-/** Tasks no longer wait for a volume whose copy was given up without a word. */
+/** Clears a volume move that expired because its client went silent, so that tasks stop waiting for it. */
 export function forgetVolumeMove(draft: ServiceDraft, nowMs: number): void {
   const { service } = draft;
   if (service?.volumeMove === undefined) return;
@@ -131,7 +133,7 @@ export function forgetVolumeMove(draft: ServiceDraft, nowMs: number): void {
   else draft.service = { ...service, volumeMove: undefined };
 }
 
-/** Tasks that moved, or that found no place elsewhere in time, are asked for no longer. */
+/** Clears the move request once its tasks have moved or its deadline has passed. */
 function forgetMoves(
   draft: ServiceDraft,
   service: Service,

@@ -3,7 +3,7 @@ import type { ReadView } from '../store/types.ts';
 import { Slot } from './draft.ts';
 import { newTask } from './tasks.ts';
 
-/** One more task of the service, as it would be made; of no slot yet. */
+/** Returns a hypothetical next task of the service, without a slot. */
 export function nextTask(
   store: Pick<ReadView, 'cluster'>,
   service: Service,

@@ -9,7 +9,7 @@ export function isDrained(node: Node): boolean {
   return node.spec?.availability === NodeAvailability.DRAIN;
 }
 
-/** Whether a global service may start a task here now. */
+/** Reports whether a global service can start a task on the node. */
 export function takesNewTasks(node: Node): boolean {
   return (
     node.status?.state === NodeState.READY && node.spec?.availability === NodeAvailability.ACTIVE
@@ -21,6 +21,6 @@ export function meets(constraints: readonly string[], node: Node): boolean {
   try {
     return meetsConstraints(parseConstraints(constraints), node);
   } catch {
-    return false; // control refuses what cannot be read
+    return false; // the control API rejects invalid constraints
   }
 }

@@ -6,12 +6,13 @@ import { isOnNode } from './draft.ts';
 import { isDown } from './nodes.ts';
 import { stopGraceMs } from './policy.ts';
 
-/** What a host needs to stop a task beyond the times that its service names, and its clock's drift. */
+/** Margin for a node to stop a task beyond the service's configured delays, and for clock drift. */
 const STOP_MARGIN_MS = 15_000;
 
 /**
- * Until when a task of a host that is down is left alone, as its service asks; a time in the past: it may be replaced. Counts
- * from when this leader saw the host down. The host counts from its last sign that a leader knew of, which was before.
+ * Returns the time until which a task on a down node must not be replaced, according to its partition policy. The time
+ * may be in the past. The wait starts when this leader saw the node go down. The node's own timer starts earlier, at
+ * its last contact that a leader confirmed.
  */
 export function awaitedUntilMs(task: Task, context: ServiceContext): number {
   const policy = partitionPolicyOf(task.serviceLabels);
@@ -22,14 +23,14 @@ export function awaitedUntilMs(task: Task, context: ServiceContext): number {
   return context.nowMs + waitMs - context.cluster.downForMs(node.id);
 }
 
-/** Whether a task that shall stop may still be running somewhere. */
+/** Reports whether a task that is being stopped may still be running. */
 export function mayStillRun(task: Task, context: ServiceContext): boolean {
   const node = nodeOf(context, task);
   if (!isOnNode(task) || node === undefined) return false;
   return !isDown(node) || awaitedUntilMs(task, context) > context.nowMs;
 }
 
-/** Whether its successor must not start before this task has ended for sure. */
+/** Reports whether this task must have stopped for certain before its replacement starts. */
 export function isExclusive(task: Task): boolean {
   return partitionPolicyOf(task.serviceLabels).kind === 'stop-after';
 }

@@ -7,18 +7,18 @@ import { nsToMs } from '../../shared/model/units.ts';
 
 export type RestartPolicy = Readonly<{
   condition: 'none' | 'on-failure' | 'any';
-  /** Undefined: not given, then the pause grows with failures in a row. */
+  /** The restart delay. If it is undefined, a backoff that grows with consecutive failures is used. */
   delayMs: number | undefined;
-  /** 0: no limit. */
+  /** Maximum number of restarts, or 0 for no limit. */
   maxAttempts: number;
-  /** Only restarts this short before a failure count as attempts; 0: all do. */
+  /** Only restarts within this period before a failure count as attempts. If it is 0, all restarts count. */
   windowMs: number;
 }>;
 
 export function restartPolicyOf(task: Task): RestartPolicy {
   const restart = task.spec?.restart;
   const condition = restart?.condition;
-  // A job's task that completed has done its work, whatever the policy.
+  // A completed job task is never restarted, regardless of the policy.
   const otherwise = task.jobIteration === undefined ? 'any' : 'on-failure';
   return {
     condition: condition === 'none' || condition === 'on-failure' ? condition : otherwise,
@@ -29,26 +29,26 @@ export function restartPolicyOf(task: Task): RestartPolicy {
 }
 
 export type UpdatePolicy = Readonly<{
-  /** 0: all at once. */
+  /** Number of slots to update at a time, or 0 for all at once. */
   parallelism: number;
   delayMs: number;
   failureAction: 'pause' | 'continue' | 'rollback';
-  /** How long a new task is watched after it came up. */
+  /** How long a new task is monitored for failure after it starts. */
   monitorMs: number;
-  /** 0 to 1: failed slots over slots to update. */
+  /** Tolerated fraction (0 to 1) of the slots to update that may fail. */
   maxFailureRatio: number;
   order: 'stop-first' | 'start-first';
-  /** A new task that does not run by then counts as failed; undefined: it is waited for. */
+  /** A new task that is not running within this time counts as failed. If undefined, the update waits indefinitely. */
   deadlineMs: number | undefined;
-  /** Tasks that are updated before the operator says whether the others follow; 0: all are. */
+  /** Number of tasks to update before pausing for the operator's approval, or 0 for no canary. */
   canary: number;
 }>;
 
-const DEFAULT_MONITOR_MS = 5000; // Swarm's
-/** How long an image's tasks may take to stop when their service does not say: Docker's. */
+const DEFAULT_MONITOR_MS = 5000; // Swarm's default
+/** Docker's default stop grace period. */
 const DEFAULT_STOP_GRACE_MS = 10_000;
 
-/** A rollback that fails pauses: it is never rolled back itself. */
+/** Returns the update or rollback policy. A failed rollback is never rolled back. It pauses instead. */
 export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolicy {
   const config = rollback ? service.spec?.rollback : service.spec?.update;
   const action = config?.failureAction;
@@ -67,16 +67,16 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
 }
 
 /**
- * How many tasks of the service may stop now without leaving fewer than its updates do. Jobs promise nothing, and with
- * start-first all have to run.
+ * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
+ * no limit for a job. A start-first service cannot spare any.
  */
 export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
-  // Slots, not tasks: one with an old and a new task is about to lose the old one.
+  // Count slots rather than tasks, because a slot with an old and a new task is about to lose the old one.
   const serving = new Set<number | string>();
   const nodes = new Set<string>();
   for (const { desiredState, status, nodeId, slot } of tasks) {
-    // Also of a task that was just told to stop: its successor is yet to be made.
+    // Include tasks that are being stopped, because their replacements may not exist yet.
     if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);
     if (!isWanted(desiredState)) continue;
     if (status?.state === TaskState.RUNNING && status.healthy) serving.add(slot || nodeId);

@@ -7,10 +7,10 @@ import { isDown } from './nodes.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { restartPolicyOf } from './policy.ts';
 
-/** A node silent for this long is not expected to report how its tasks ended: Swarm's. */
+/** As in Swarm, a node that has been down this long is no longer expected to report on its tasks. */
 export const ORPHAN_AFTER_MS = 24 * 3600_000;
 
-/** Ends tasks that nobody will report about: of nodes that were removed, or are down for a day. */
+/** Marks tasks as orphaned if their node was removed or has been down for a day. */
 export function orphanLost(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
   const { cluster, nowMs } = context;
   for (const entry of slot.entries) {
@@ -29,8 +29,8 @@ export function orphanLost(draft: ServiceDraft, slot: Slot, context: ServiceCont
 }
 
 /**
- * Forgets tasks: those that were to be removed once nothing of them runs, and those beyond the
- * history limit of the slot, oldest first. `updating` keeps what tells how the update goes.
+ * Deletes tasks that are marked for removal and have stopped, and the oldest tasks beyond the slot's history limit. If
+ * `updating` is set, it keeps the history that the update needs to measure its progress.
  */
 export function reapSlot(
   draft: ServiceDraft,
@@ -57,7 +57,7 @@ export function reapSlot(
   }
 }
 
-/** Says that a slot of the job's present iteration is done: without it the slot would run again. */
+/** Reports whether the task completed a slot of the job's current iteration. Deleting it would rerun the slot. */
 function isResult({ service }: ServiceDraft, { task }: Entry): boolean {
   const iteration = service && jobIterationOf(service);
   return (
@@ -67,7 +67,10 @@ function isResult({ service }: ServiceDraft, { task }: Entry): boolean {
   );
 }
 
-/** Nothing runs, or the node is not there to say so: it will find the task gone when it is back. */
+/**
+ * Reports whether a task can be deleted because it is not running or its node is unavailable. A returning node detects
+ * the deletion.
+ */
 function isGone(entry: Entry, context: ServiceContext): boolean {
   const state = observed(entry);
   if (state < TaskState.ASSIGNED || isTerminal(state)) return true;
@@ -79,7 +82,7 @@ function historyLimit(slot: Slot, { cluster }: ServiceContext, updating: boolean
   if (cluster.historyLimit < 0) return -1;
   const newest = slot.newest;
   const attempts = newest === undefined ? 0 : restartPolicyOf(newest.task).maxAttempts;
-  // Attempts are counted over what is kept.
+  // Restart attempts are counted from the history, so keep enough of it.
   const forAttempts = attempts > 0 ? attempts + 1 : 0;
   return Math.max(cluster.historyLimit, forAttempts, updating ? 2 : 0, 1);
 }

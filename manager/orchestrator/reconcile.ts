@@ -13,9 +13,9 @@ import { startPrepared } from './start.ts';
 import { finishSlot, isUpdating, stepUpdate } from './update.ts';
 
 /**
- * Compares a service with its tasks and decides what brings them closer to its spec. Depends on its
- * arguments only and needs no memory of what was decided before: any leader may go on at any time.
- * `service` is undefined when it was removed: then its tasks go.
+ * Compares a service with its tasks and returns the writes that bring them closer to the spec. The function is pure and
+ * keeps no state, so any leader can continue at any point. If `service` is undefined, it was removed and its tasks are
+ * removed too.
  */
 export function reconcileService(
   serviceId: string,

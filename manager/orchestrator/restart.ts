@@ -8,17 +8,17 @@ import { newTask, startDueMs } from './tasks.ts';
 import { type Trouble, troubleOf } from './trouble.ts';
 
 /**
- * Pauses before restarts when the service names none: what failed once is back at once, what fails
- * again and again is not worth more than a try every half minute.
+ * Restart backoff for services without a configured delay. A single failure is retried almost immediately, and a crash
+ * loop every 30 s.
  */
 const BACKOFF_MS = [100, 1000, 5000, 10_000, 30_000] as const;
-/** A task that lived this long was no fast failure: the pauses begin anew. */
+/** A task that ran for this long resets the backoff. */
 const STABLE_MS = 30_000;
 
 /**
- * Replaces tasks of the slot that ended, or whose node left them no place. The old one is told to
- * stop and the new one is made in one transaction. Failures wait for the restart delay; what is a
- * node's fault waits for nothing, except when many nodes went down together.
+ * Replaces the slot's tasks that exited or cannot stay on their node. The old task is stopped and the new one is
+ * created in the same transaction. Task failures wait for the restart delay. Node failures are handled immediately,
+ * except during a mass outage.
  */
 export function superviseSlot(
   draft: ServiceDraft,
@@ -40,7 +40,7 @@ export function superviseSlot(
   }
 }
 
-/** A task that the scheduler stopped for others gets a successor in its slot, which waits for room. */
+/** Creates a replacement for a task that the scheduler preempted. It stays pending until there is capacity. */
 export function replaceDisplaced(
   draft: ServiceDraft,
   service: Service,
@@ -57,7 +57,7 @@ export function replaceDisplaced(
   draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
 }
 
-/** Whether a task of the slot that may still run somewhere has to end before the next one starts. */
+/** Reports whether the slot has a task that may still be running and must stop before the next one starts. */
 export function hasToEnd(slot: Slot, context: ServiceContext): boolean {
   return slot.entries.some(
     ({ removed, task }) =>
@@ -78,8 +78,8 @@ function restartEnded(
     draft.want(entry, TaskState.SHUTDOWN);
     return;
   }
-  // It failed (an image that cannot be pulled) before it was due: the next waits for that time, or
-  // a task that never gets to start would be tried without any pause.
+  // The task failed before its start time, for example while pulling its image. Wait for that time, or such tasks would
+  // be retried without any delay.
   const dueMs = startDueMs(task, nowMs);
   if (dueMs > nowMs) {
     draft.wakeAt(dueMs);
@@ -108,7 +108,7 @@ export function moveAway(
     draft.wakeAt(awaitedMs);
     return;
   }
-  // A job has to complete: that its tasks are not restarted concerns those that failed, not those that lost their host.
+  // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const staysAway = restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
   if (hasStandIn(service, slot, entry, context) || staysAway) {
     draft.want(entry, TaskState.SHUTDOWN);
@@ -131,7 +131,7 @@ function replace(
   const isLater = startNotBeforeMs > 0 || hasToEnd(slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
-  // A paused update spreads no further: what ran before it comes back as it was.
+  // While an update is paused, restart the task with its current spec so that the update does not spread.
   const like = isPaused(service) ? { like: entry.task } : {};
   draft.create(slot, newTask(cluster, service, { slot, desiredState, startNotBeforeMs, ...like }));
 }
@@ -141,26 +141,26 @@ export function isPaused(service: Service): boolean {
   return state === 'paused' || state === 'rollback_paused';
 }
 
-/** Whether another task of the slot does the work already, so that this one needs no successor. */
+/** Reports whether another task in the slot makes a replacement for this one unnecessary. */
 function hasStandIn(service: Service, slot: Slot, entry: Entry, context: ServiceContext): boolean {
   const others = slot.wanted.filter((other) => other !== entry && !isTerminal(observed(other)));
   if (others.length === 0) return false;
-  // The new task of an update (start-first) is worth another try while the old one still runs.
+  // The new task of a start-first update is retried even though the old task is still running.
   const mine = isDirty(context, entry.task);
   const staying = others.filter(({ task }) => !context.leaving(task));
   if (staying.length === 0) return false;
   return mine || isPaused(service) || staying.some(({ task }) => !isDirty(context, task));
 }
 
-/** Ended by itself, not because it was told to. */
+/** Reports whether the task exited on its own rather than being stopped. */
 export function endedItself(task: Task): boolean {
   const state = stateOf(task);
   return state === TaskState.COMPLETE || state === TaskState.FAILED || state === TaskState.REJECTED;
 }
 
 /**
- * Whether the policy allows another task after this one, which ended. Attempts are counted over the
- * tasks that the store keeps of the slot, so that every leader counts the same.
+ * Reports whether the restart policy allows replacing a terminated task. Attempts are counted from the slot's stored
+ * history, so every leader gets the same result.
  */
 export function shouldRestart(task: Task, slot: Slot): boolean {
   const policy = restartPolicyOf(task);
@@ -170,7 +170,7 @@ export function shouldRestart(task: Task, slot: Slot): boolean {
   return restartsBefore(task, slot, policy) < policy.maxAttempts;
 }
 
-/** Restarts within the window before this task's end: each made the successor of one that failed. */
+/** Counts the restarts in the window before this task exited. Each task that replaced an exited one is a restart. */
 function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
   const sinceMs =
     policy.windowMs > 0 ? (task.status?.atMs ?? 0) - policy.windowMs : Number.NEGATIVE_INFINITY;
@@ -188,20 +188,20 @@ function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
     ) {
       restarts += 1;
     }
-    // Only what is not younger than the task itself can be one of its forerunners.
+    // Entries are ordered newest first, so only those after `task` are its predecessors.
     if (older === task || successor !== undefined) successor = older;
   }
   return restarts;
 }
 
-/** The pause before the successor of a task that just ended. */
+/** Returns the delay before starting the replacement of a task that just exited. */
 export function restartDelayMs(task: Task, policy: RestartPolicy, nowMs: number): number {
   if (policy.delayMs !== undefined) return policy.delayMs;
   const madeAtMs = task.meta?.createdAtMs ?? nowMs;
   const livedMs = nowMs - Math.max(madeAtMs, task.startNotBeforeMs);
   if (livedMs >= STABLE_MS) return BACKOFF_MS[0];
-  // The pause that this task itself had to wait says how often it failed before: kept in the store,
-  // whatever the history limit, and known to a new leader.
+  // Derive the backoff step from this task's own delay. That is in the store, so it survives leader changes and does
+  // not depend on the history limit.
   const hadMs = Math.max(0, task.startNotBeforeMs - madeAtMs);
   return BACKOFF_MS.find((stepMs) => stepMs > 1.5 * hadMs) ?? 30_000;
 }

@@ -25,20 +25,20 @@ import { isDown } from './nodes.ts';
 import { reconcileService } from './reconcile.ts';
 import { isUpdating } from './update.ts';
 
-/** Units written in one round: what is left comes in the next one, so that others get the thread. */
+/** Maximum units written per round. The rest wait for the next round, so that the event loop is not blocked. */
 const SLICE = 5000;
-/** A service whose reconciliation throws is tried again after this time; the others go on. */
+/** Retry delay for a service whose reconciliation throws. Other services are not affected. */
 const BROKEN_RETRY_MS = 5000;
-const DEFAULT_HISTORY_LIMIT = 5; // Swarm's
-/** Of tasks that are containers' attachments to networks. */
+const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
+/** The service id of tasks that represent a standalone container's network attachment. */
 const NO_SERVICE = '';
 
-/** The leader's orchestrator of services and jobs; resolves when `signal` aborts. */
+/** Runs the leader loop that orchestrates services and jobs. Resolves when `signal` aborts. */
 export function runOrchestrator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Orchestrator(deps), signal);
 }
 
-/** Knows which services to look at, and when; what to do about them is `reconcileService`'s. */
+/** Tracks which services need reconciling and when. `reconcileService` makes the decisions. */
 class Orchestrator implements LoopBody {
   readonly name = 'orchestrator';
   readonly #deps: LeaderDeps;
@@ -46,9 +46,9 @@ class Orchestrator implements LoopBody {
   readonly #globals = new Set<string>();
   readonly #wakeAtMs = new Map<string, number>();
   readonly #eviction = new EvictionLimiter();
-  /** Of tasks of services that are being updated, by service. */
+  /** Observed task lifetimes of the services that are being updated, by service id and task id. */
   readonly #lives = new Map<string, Map<string, Life>>();
-  /** Nodes that are down, and since when this leader has seen it: monotonic. */
+  /** The monotonic time at which this leader saw each down node go down. */
   readonly #downAtMs = new Map<string, number>();
   #taken: string[] = [];
 
@@ -63,7 +63,7 @@ class Orchestrator implements LoopBody {
       this.#dirty.add(service.id);
       this.#follow(service, nowMs);
     }
-    // Tasks whose service went while nobody led.
+    // Find tasks whose service was removed but that no leader has cleaned up.
     for (const task of store.all('task')) {
       if (store.get('service', task.serviceId) === undefined) this.#dirty.add(task.serviceId);
     }
@@ -144,7 +144,7 @@ class Orchestrator implements LoopBody {
   #wakeInMs(nowMs: number): number | undefined {
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const atMs of this.#wakeAtMs.values()) earliestMs = Math.min(earliestMs, atMs);
-    // Timers count in 32 bits of milliseconds: what is further away is looked at once a day.
+    // Timer delays are limited to 32 bits of milliseconds, so sleep for at most a day.
     return earliestMs === Number.POSITIVE_INFINITY
       ? undefined
       : Math.min(Math.max(1, earliestMs - nowMs), 86_400_000);
@@ -154,11 +154,11 @@ class Orchestrator implements LoopBody {
 
   #onTask(change: Extract<Change, { table: 'task' }>, nowMs: number): void {
     const { object, previous, action } = change;
-    // Their hosts make and remove them; here only what becomes of the hosts matters.
+    // Nodes manage their own attachments. The orchestrator reacts only when the node itself changes.
     if (isAttachment(object)) return;
     if (action === 'create') {
-      // Made by this loop; it looks again because a write whose outcome was not known may have made
-      // a second one of the same.
+      // This loop created the task. Reconcile again, because a write with an unknown outcome may have created a
+      // duplicate.
       this.#dirty.add(object.serviceId);
       return;
     }
@@ -169,7 +169,7 @@ class Orchestrator implements LoopBody {
     }
     if (previous === undefined) return;
     const [was, is] = [stateOf(previous), stateOf(object)];
-    // On its way up a task needs nothing from here, except that an update tells what it waits for.
+    // States before RUNNING need no action, except for errors that an update reports (see below).
     if (is !== was && is >= TaskState.RUNNING) {
       this.#noteLife(object, nowMs);
       this.#dirty.add(object.serviceId);
@@ -223,7 +223,7 @@ class Orchestrator implements LoopBody {
     for (const task of this.#deps.store.tasksOfNode(nodeId)) this.#dirty.add(task.serviceId);
   }
 
-  // ---- what the leader saw of new tasks -------------------------------------------------------
+  // ---- observed task lifetimes ----------------------------------------------------------------
 
   #follow(service: Service, nowMs: number): void {
     const mode = service.spec?.mode?.$case;
@@ -235,7 +235,7 @@ class Orchestrator implements LoopBody {
     if (this.#lives.has(service.id)) return;
     this.#lives.set(service.id, new Map());
     for (const task of this.#deps.store.tasksOfService(service.id)) {
-      // When it came up is in its status, by its host's clock.
+      // The task is already running, so take the start time from its status, which uses its node's clock.
       if (stateOf(task) === TaskState.RUNNING) {
         this.#noteLife(task, Math.min(nowMs, task.status?.atMs ?? nowMs));
       }
@@ -260,7 +260,7 @@ function changedAtMs(node: Node): number {
   return node.meta?.updatedAtMs ?? 0;
 }
 
-/** Heartbeats and reports that change none of these concern no task. */
+/** Reports whether a node update can affect tasks. Heartbeats and routine reports do not. */
 function mattersToTasks(before: Node, after: Node): boolean {
   return (
     before.spec !== after.spec ||

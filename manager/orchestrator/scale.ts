@@ -9,8 +9,8 @@ import { endedItself, hasToEnd, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
 
 /**
- * A slot counts while a task of it is wanted, and also when its last task ended and its policy wants
- * no other: then it has done what it was for.
+ * Reports whether a slot counts as a replica. It does if it has a desired task, or if its last task terminated and the
+ * restart policy allows no replacement.
  */
 export function isOccupied(slot: Slot): boolean {
   return slot.wanted.length > 0 || isSettled(slot);
@@ -27,7 +27,7 @@ function isPolicyNone(slot: Slot): boolean {
   return slot.newest?.task.spec?.restart?.condition === 'none';
 }
 
-/** Fills the lowest free slot numbers, or takes the slots away that are needed least. */
+/** Scales up by filling the lowest free slot numbers, or down by removing the least needed slots. */
 export function scaleReplicated(
   draft: ServiceDraft,
   service: Service,
@@ -39,12 +39,12 @@ export function scaleReplicated(
   const surplus = occupied.length - replicas;
   const victims = new Set(surplus > 0 ? leastNeeded(occupied, cluster).slice(0, surplus) : []);
   const kept = new Set(occupied.filter((slot) => !victims.has(slot)));
-  // Also what is left of slots given up earlier: nobody looks at the history of no slot.
+  // This also removes the task history of slots that were scaled down earlier.
   for (const slot of draft.slots.values()) {
     if (!kept.has(slot)) removeAll(draft, slot);
   }
   let missing = -surplus;
-  // More tasks are no reason to run more of a version that is only tried out.
+  // While a canary is on hold, added replicas use the old version.
   const isTried = missing > 0 && service.updateStatus?.heldBy === 'canary';
   const old = isTried
     ? occupied.flatMap(({ wanted }) => wanted).find(({ task }) => isDirty(context, task))
@@ -60,9 +60,9 @@ export function scaleReplicated(
 }
 
 /**
- * What does not run goes first, then from the nodes with most tasks of the service, then high slot
- * numbers: what stays is spread as evenly as what was there allows. Of equals those on hosts of the pool go first, so that
- * such a host gets idle.
+ * Sorts slots in scale-down order. Slots without a running task come first, then those on the nodes with the most tasks
+ * of the service, which keeps the spread even. Ties prefer host pool nodes, so that they can become idle, and then high
+ * slot numbers.
  */
 function leastNeeded(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
   const isPooled = (nodeId: string) =>
@@ -84,7 +84,7 @@ function leastNeeded(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
     .map(({ slot }) => slot);
 }
 
-/** One task on each node that may have one. */
+/** Ensures that each eligible node has one task. */
 export function scaleGlobal(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   clearNodes(draft, service, context);
   for (const node of nodesFor(service, context)) {
@@ -95,7 +95,7 @@ export function scaleGlobal(draft: ServiceDraft, service: Service, context: Serv
   }
 }
 
-/** Stops what runs on nodes that a global service has to leave. */
+/** Stops a global service's tasks on nodes that are no longer eligible. */
 export function clearNodes(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const { cluster, nowMs } = context;
   for (const slot of draft.slots.values()) {
@@ -113,7 +113,7 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
   }
 }
 
-/** The nodes that a global service may start a task on now. */
+/** Returns the nodes on which a global service can start a task now. */
 export function nodesFor(service: Service, { cluster }: ServiceContext): Node[] {
   return [...cluster.nodes()].filter((node) => takesNewTasks(node) && mayKeep(service, node));
 }

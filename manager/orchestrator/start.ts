@@ -6,15 +6,15 @@ import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { stopGraceMs } from './policy.ts';
 import { isFromFuture, startDueMs } from './tasks.ts';
 
-/** A predecessor that has not stopped this long after its grace period holds nobody up any more. */
+/** A replacement starts anyway if the old task is still running this long after its grace period. */
 const STOP_ALLOWANCE_MS = 15_000;
-/** For a task that has to end first; its end is also seen when it comes. */
+/** Recheck interval while waiting for an exclusive task to stop. Its exit also triggers a reconciliation. */
 const LOOK_AGAIN_MS = 60_000;
-const MIN_STOP_LIMIT_MS = 60_000; // Swarm's limit, whatever the grace period
+const MIN_STOP_LIMIT_MS = 60_000; // Swarm's limit, regardless of the grace period
 
 /**
- * Lets tasks that were made READY run: once their restart delay is over and what they replace has
- * stopped.
+ * Moves tasks from desired state READY to RUNNING once their restart delay has passed and the tasks that they replace
+ * have stopped.
  */
 export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
   const { nowMs } = context;
@@ -30,7 +30,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
     let dueMs = startDueMs(task, nowMs);
     for (const other of stopping) {
       if (isExclusive(other.task)) {
-        // However long it takes: the host says when it has ended, or its time is over.
+        // Wait until the node reports the exit or the partition timeout expires, however long that takes.
         const awaitedMs = awaitedUntilMs(other.task, context);
         dueMs = Math.max(dueMs, awaitedMs > nowMs ? awaitedMs : nowMs + LOOK_AGAIN_MS);
         continue;

@@ -11,10 +11,10 @@ import type { Slot } from './draft.ts';
 
 export type NewTask = Readonly<{
   slot: Slot;
-  /** READY: prepared (image, volumes) but not started until it is wanted RUNNING. */
+  /** A READY task is prepared (image, volumes) but not started until its desired state becomes RUNNING. */
   desiredState: typeof TaskState.READY | typeof TaskState.RUNNING;
   startNotBeforeMs?: number;
-  /** A task of the same service to copy the spec from, when not the service's present one. */
+  /** A task of the same service whose spec is used instead of the service's current one. */
   like?: Task;
 }>;
 
@@ -55,7 +55,7 @@ export function newTask(
   };
 }
 
-/** Where the last task of the slot ran: its local volumes are there. Of global services each node has its own. */
+/** Returns the node where the slot last ran, which holds its local volumes. This does not apply to global services. */
 function volumeNodeOf(slot: Slot, spec: TaskSpec | undefined): string | undefined {
   if (slot.number === 0 || !hasLocalVolume(spec)) return undefined;
   for (const { task } of slot.entries) {
@@ -75,8 +75,8 @@ function withLogDriver(
 }
 
 /**
- * When a task may start. A time that lies ahead although the task seems to be made in the future is
- * of another clock (a leader's that was ahead, or one that was set back): it is not waited for.
+ * Returns the earliest start time of a task. If the task appears to be created in the future, its times come from a
+ * clock that was ahead or has since been set back, and the delay is ignored.
  */
 export function startDueMs(task: Task, nowMs: number): number {
   return isFromFuture(task, nowMs) ? nowMs : task.startNotBeforeMs;

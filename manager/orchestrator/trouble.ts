@@ -2,12 +2,12 @@ import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoa
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
 
-/** Why a task cannot stay where it is. */
+/** The reason why a task cannot stay on its node. */
 export type Trouble = 'gone' | 'down' | 'drained' | 'constraint';
 
 /**
- * A task that is still as its service wants it has to meet the service's constraints as they are;
- * one that a rolling update has yet to replace has to meet its own.
+ * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
+ * constraints. A task that a rolling update has yet to replace is checked against its own.
  */
 export function troubleOf(
   context: ServiceContext,
@@ -19,7 +19,7 @@ export function troubleOf(
   if (node === undefined) return 'gone';
   if (isDown(node)) return 'down';
   if (isDrained(node)) return 'drained';
-  // Who pauses a node wants it left alone.
+  // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
   const wanted = service.spec?.task?.placement?.constraints ?? [];
   const own = task.spec?.placement?.constraints ?? [];

@@ -15,11 +15,11 @@ import { endedItself, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { newTask } from './tasks.ts';
 
-/** A failure nobody saw begin (another manager led) counts when the task lived this much longer than the monitor. */
+/** Startup time added to the monitor period if this leader did not observe when a failed task started. */
 const START_ALLOWANCE_MS = 30_000;
-/** A running task that is not ready holds up the next step for so long: agents do not wait longer for an open port. */
+/** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
 const READY_WITHIN_MS = 30_000;
-/** What an update waits for is told at most this often. */
+/** Minimum interval between changes to the update's status message. */
 const TELL_MS = 1000;
 
 export function isUpdating(service: Service): boolean {
@@ -28,10 +28,9 @@ export function isUpdating(service: Service): boolean {
 }
 
 /**
- * One step of a rolling update: everything it has to know is in the store (which tasks are of which
- * version, when they were made, how they ended), so that it goes on under any leader. At most
- * `parallelism` slots are between their old and their new task at a time, each until its new task
- * has run for long enough (`pauseAfterStart`); slots that do not run anyway come first.
+ * Performs one step of a rolling update. Progress is derived from the tasks in the store (their versions, creation
+ * times and exit states), so any leader can continue it. At most `parallelism` slots are in transition at a time, each
+ * until its new task has run long enough (see `pauseAfterStart`). Slots without a running task are updated first.
  */
 export function stepUpdate(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const slots = [...draft.slots.values()].filter(isOccupied);
@@ -67,7 +66,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   for (const slot of picked) updateSlot(draft, service, slot, policy, context);
 
   const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
-  // The operator looks at the first tasks once they have lived through the monitor period.
+  // A canary update pauses only after its tasks have survived the monitor period.
   if (isHeld && picked.length === 0) draft.wakeAt(progress.watchedUntilMs);
   if (done && progress.watchedUntilMs <= context.nowMs) {
     const completedAtMs = context.nowMs;
@@ -86,7 +85,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   tell(draft, service, obstacle, startedAtMs, context);
 }
 
-/** Slots whose task was made by this version of the service. */
+/** Counts the slots that have a task of the current spec version. */
 function countNew(slots: readonly Slot[], { specVersion }: Service): number {
   return slots.filter(({ wanted }) => wanted.some(({ task }) => task.specVersion === specVersion))
     .length;
@@ -97,7 +96,7 @@ function isQuiet(progress: Progress, { nowMs }: ServiceContext): boolean {
   return waitingFor.length === 0 && inFlight === 0 && unready === 0 && watchedUntilMs <= nowMs;
 }
 
-/** The first tasks are well: whether the others follow is the operator's decision. */
+/** Pauses the update after the canary tasks have succeeded, until the operator promotes or aborts it. */
 function hold(
   draft: ServiceDraft,
   service: Service,
@@ -117,15 +116,15 @@ function hold(
   draft.service = { ...service, updateStatus };
 }
 
-/** A slot whose new task is ready needs no other. Outside of updates this ends duplicates as well. */
+/** Stops a slot's old task once its new task is ready. Also stops duplicate tasks, even outside of updates. */
 export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
   const { wanted } = slot;
   if (wanted.length < 2) return;
   const staying = wanted.filter(({ task }) => !context.leaving(task));
   const upToDate = staying.filter(({ task }) => !isDirty(context, task));
-  // Of a paused update also the task that takes an old one's place on another node is old.
+  // During a paused update, a moved task's replacement also has the old spec.
   const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
-  // Two clean ones (or two old ones) come of a write whose outcome was not known: one is enough.
+  // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
   const best = furthest(clean);
   const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
   for (const entry of wanted) {
@@ -139,7 +138,7 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   else draft.want(bestDirty, TaskState.SHUTDOWN);
 }
 
-/** Until when clients are better served if nothing follows this running task; 0: it is ready, or has no clients. */
+/** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
 function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceContext): number {
   const { status } = task;
   if (status === undefined || status.healthy) return 0;
@@ -149,7 +148,10 @@ function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceCo
   return (seenMs ?? Math.min(context.nowMs, status.atMs)) + READY_WITHIN_MS;
 }
 
-/** Not of a service whose old tasks all are silent, nor once a new one is: a port that nobody opens costs one wait. */
+/**
+ * Reports whether the service is assumed to accept connections. It is not if all old tasks, or any new task, opened no
+ * port. An update therefore waits at most once for a port that is never opened.
+ */
 function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
   const running = [...draft.slots.values()].flatMap(({ wanted }) => wanted.filter(isRunning));
   const isSilent = ({ task }: Entry) => task.status?.silent === true;
@@ -163,27 +165,27 @@ function furthest(entries: readonly Entry[]): Entry | undefined {
   return [...entries].sort((a, b) => rank(b) - rank(a) || (a.task.id < b.task.id ? -1 : 1))[0];
 }
 
-/** Nothing in it is, or is about to be, what the service asks for. */
+/** Reports whether the slot has no up-to-date task, either running or starting. */
 function isDirtySlot(slot: Slot, context: ServiceContext): boolean {
   const { wanted, newest } = slot;
   if (wanted.length > 0) return wanted.every((entry) => isDirty(context, entry.task));
   return newest !== undefined && isDirty(context, newest.task);
 }
 
-/** `lateMs`: it did not fail, but does not run for so long either. */
+/** A failed task. `lateMs` is set if the task missed the update deadline instead of exiting. */
 type Failure = Readonly<{ task: Task; lateMs?: number }>;
 
 type Progress = {
-  /** Slots of which a task was made by this update. */
+  /** Number of slots in which this update has created a task. */
   updatedSlots: number;
   inFlight: number;
-  /** Slots beside them whose new task runs and takes no connections yet. */
+  /** Number of additional slots whose new task is running but not yet accepting connections. */
   unready: number;
-  /** New tasks that are not up yet. */
+  /** New tasks that are not running yet. */
   waitingFor: Task[];
-  /** First failed task of each slot. */
+  /** The first failed task of each slot. */
   failed: Failure[];
-  /** Until when the new tasks that are up have to be watched. */
+  /** When the monitor period of all running new tasks ends. */
   watchedUntilMs: number;
 };
 
@@ -226,19 +228,19 @@ function measure(
       const watchedUntilMs = runningSinceMs + policy.monitorMs;
       progress.watchedUntilMs = Math.max(progress.watchedUntilMs, watchedUntilMs);
     } else if (failed !== undefined) {
-      // The slot had its turn. Restarts go on, but an update that may go on is not held up by them.
+      // The slot has been attempted. Its restarts continue, but do not block an update that tolerates the failure.
       const endedAtMs = cluster.life(failed.task.id)?.endedAtMs ?? failed.task.status?.atMs ?? 0;
       holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
     } else {
       const { deadlineMs } = policy;
-      // A task of this round has no time of creation yet.
+      // A task created in this round has no creation time yet.
       const sinceMs = Math.max(
         dueMs(current.task),
         current.stored === undefined ? nowMs : startedAtMs,
       );
       const lateAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
       if (deadlineMs !== undefined && lateAtMs !== undefined && lateAtMs <= nowMs) {
-        // An update that may fail goes on without it.
+        // Count the task as failed, so that an update that tolerates failures can continue.
         progress.failed.push({ task: current.task, lateMs: deadlineMs });
         continue;
       }
@@ -260,9 +262,9 @@ function measure(
 }
 
 /**
- * How long a new task has to run before another slot follows it. The first ones have to live through the monitor
- * period, or a version that does not work would take every slot before its first task fails. Once one has, the delay is
- * enough, until a task fails after all: to wait for each would make an update of 20 tasks take minutes.
+ * Returns how long a new task must run before the next slot is updated. The first tasks must survive the monitor
+ * period, or a broken version could reach every slot before its first failure. After one has survived, only the delay
+ * applies unless a task fails. Monitoring each task in turn would make an update of 20 tasks take minutes.
  */
 function pauseAfterStart(
   { delayMs, monitorMs, failureAction }: UpdatePolicy,
@@ -279,7 +281,7 @@ function isMadeBy(service: Service, startedAtMs: number, task: Task): boolean {
   return task.specVersion === service.specVersion && madeAtMs >= startedAtMs;
 }
 
-/** Ended by itself before it ran, or not longer after than the monitor. */
+/** Reports whether the task exited on its own before or during its monitor period. */
 function failedEarly(
   task: Task,
   { monitorMs }: UpdatePolicy,
@@ -303,7 +305,7 @@ function becauseOf({ task, lateMs }: Failure): string {
   return `due to no progress for ${lateMs / 1000} s: task ${slotName(task)}: ${why}`;
 }
 
-/** Carries out the failure action; false: the update goes on. */
+/** Applies the failure action. Returns false if the update continues. */
 function fail(
   draft: ServiceDraft,
   service: Service,
@@ -326,7 +328,7 @@ function fail(
       ...service,
       spec: service.previousSpec,
       previousSpec: undefined,
-      // Any number that no task has: those that kept the spec are told by comparing it.
+      // Use a new version. Tasks that still have the old spec are recognized by comparing specs.
       specVersion: service.specVersion + 1,
       updateStatus,
     };
@@ -352,7 +354,7 @@ function updateSlot(
     return;
   }
   for (const entry of wanted) draft.want(entry, TaskState.SHUTDOWN);
-  // READY until what runs has stopped (`start.ts`): the image is pulled meanwhile.
+  // The new task stays READY and pulls its image until the old one has stopped (see `start.ts`).
   const stopping = slot.entries.some((entry) => !entry.removed && mayStillRun(entry.task, context));
   const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newTask(cluster, service, { slot, desiredState }));
@@ -363,7 +365,7 @@ function brokenFirst(a: Slot, b: Slot): number {
   return broken(a) - broken(b) || a.number - b.number || (a.key < b.key ? -1 : 1);
 }
 
-/** Keeps the update's status: that it goes on, and what it waits for if there is something to say. */
+/** Sets the update status to in progress, and adds what the update is waiting for, if anything. */
 function tell(
   draft: ServiceDraft,
   service: Service,
