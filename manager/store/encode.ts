@@ -3,16 +3,16 @@ import type { StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
 type Writer = ReturnType<(typeof StoreTransaction)['encode']>;
 type Encodes<T> = Readonly<{ encode(message: T, writer?: Writer): Writer }>;
 
-/** Larger messages are rare, and their buffers not worth keeping. */
+/** The buffer is not reused after a message larger than this, because such messages are rare. */
 const LARGEST_KEPT_BYTES = 64 << 10;
 
-/** Its buffer has grown already: to let a new one grow costs a write more than its encoding. */
+/** A reused writer. Growing a new buffer would cost more than encoding a typical write. */
 let kept: Writer | undefined;
 
-/** The message's bytes, in memory of their own. */
+/** Encodes a message into a new buffer. */
 export function encodeWith<T>(codec: Encodes<T>, message: T): Uint8Array {
   const reused = kept;
-  kept = undefined; // and lost with what it holds, should encoding throw
+  kept = undefined; // discard the writer and its partial output if encoding throws
   const writer = reused === undefined ? codec.encode(message) : codec.encode(message, reused);
   if (reused === undefined) speedUp(writer);
   const bytes = writer.finish();
@@ -20,7 +20,7 @@ export function encodeWith<T>(codec: Encodes<T>, message: T): Uint8Array {
   return bytes;
 }
 
-/** Varints of so many groups of 7 bits are written here; above, and below 0, the library's way. */
+/** Maximum varint length, in 7-bit groups, for the fast path. Larger and negative values use the library. */
 const VARINT_GROUPS = 7;
 const LARGEST_FAST = 2 ** (7 * VARINT_GROUPS);
 const GROUPS: readonly Uint8Array[] = Array.from(
@@ -28,7 +28,10 @@ const GROUPS: readonly Uint8Array[] = Array.from(
   (_, length) => new Uint8Array(length),
 );
 
-/** Times and versions are numbers, but the library takes each through a BigInt: a third of an encoding. */
+/**
+ * Adds a fast path for int64. The library converts every timestamp and version to a BigInt, which takes a third of the
+ * encoding time.
+ */
 function speedUp(writer: Writer): void {
   const slow = writer.int64.bind(writer);
   writer.int64 = (value) => {

@@ -1,12 +1,12 @@
 import type { ChangeBatch } from './types.ts';
 
 /**
- * The last batches, for watchers: each reads at its own position, so a slow one costs nothing and
- * is told when its position fell out. Bounded by changes, not by batches: a batch may be large.
+ * A buffer of recent change batches for watchers. Each watcher has its own position, so a slow one costs nothing and
+ * gets an error if its position is evicted. The limit counts changes rather than batches, because a batch can be large.
  */
 export class History {
   readonly #maxChanges: number;
-  /** Batches before `#head` were dropped; the array is shortened now and then, not at each drop. */
+  /** Batches before `#head` have been evicted. The array is compacted only occasionally. */
   #batches: (ChangeBatch | undefined)[] = [];
   #head = 0;
   /** Position of `#batches[0]`. */
@@ -14,7 +14,7 @@ export class History {
   #changes = 0;
   #droppedThroughIndex = 0;
 
-  /** `maxChanges`: how many changes are kept; the latest batch is kept whatever its size. */
+  /** `maxChanges` is the number of changes to keep. The latest batch is always kept, regardless of its size. */
   constructor(maxChanges: number) {
     this.#maxChanges = maxChanges;
   }
@@ -24,7 +24,7 @@ export class History {
     this.#changes += batch.changes.length;
     while (this.#changes > this.#maxChanges && this.#head < this.#batches.length - 1) {
       const oldest = this.#batches[this.#head];
-      this.#batches[this.#head] = undefined; // or its objects would stay alive until the next cut
+      this.#batches[this.#head] = undefined; // release its objects before the array is compacted
       this.#head += 1;
       this.#changes -= oldest?.changes.length ?? 0;
       this.#droppedThroughIndex = oldest?.index ?? this.#droppedThroughIndex;
@@ -37,17 +37,17 @@ export class History {
   }
 
   /**
-   * A batch that stands for entries that were never seen here. Readers at the end get it; nobody
-   * can begin before it, because what lay between is not known.
+   * Adds a batch that summarizes entries replaced by a snapshot. Existing watchers receive it. A new watch cannot start
+   * before it, because the individual changes are unknown.
    */
   pushDifference(batch: ChangeBatch): void {
     this.push(batch);
     this.#droppedThroughIndex = batch.index;
   }
 
-  /** Forgets everything up to and including `index`: all readers are cut. */
+  /** Discards all history up to and including `index`, which fails every watcher. */
   clear(index: number): void {
-    // One position is skipped, so that a reader that stood at the end is cut as well.
+    // Skip one position, so that a watcher that was up to date fails too.
     this.#base += this.#batches.length + 1;
     this.#batches = [];
     this.#head = 0;
@@ -55,7 +55,7 @@ export class History {
     this.#droppedThroughIndex = index;
   }
 
-  /** Position of the first batch after index `from`; undefined when batches after it are gone. */
+  /** Returns the position of the first batch after index `from`, or undefined if that history has been evicted. */
   positionAfter(from: number): number | undefined {
     if (from < this.#droppedThroughIndex) return undefined;
     let [low, high] = [this.#head, this.#batches.length];
@@ -67,7 +67,7 @@ export class History {
     return this.#base + low;
   }
 
-  /** The batch at a position, `gone` when it fell out, undefined when it is still to come. */
+  /** Returns the batch at a position, `gone` if it has been evicted, or undefined if it does not exist yet. */
   at(position: number): ChangeBatch | 'gone' | undefined {
     const offset = position - this.#base;
     return offset < this.#head ? 'gone' : this.#batches[offset];

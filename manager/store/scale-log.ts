@@ -1,17 +1,17 @@
 import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling } from '../../shared/gen/shoal/v1/objects.ts';
 
-// The log of decisions beside a scaled service. Bounded by every replica as it applies a decision: another bound here is
-// another state machine.
+// The decision log of an autoscaled service. Every replica trims it while applying a decision, so these limits are part
+// of the state machine. Replicas with different limits would diverge.
 
-/** Of one service. */
+/** Maximum number of records per service. */
 const MOST_RECORDS = 50;
-/** Of these, such as changed nothing: a reason that comes and goes must not drive out what was done. */
+/** Maximum number of no-change records, so that a flapping reason cannot evict the actual changes. */
 const MOST_UNCHANGED = 25;
-/** Characters of all records' questions together. */
+/** Maximum total length of the records' stored inputs. */
 const MOST_INPUTS = 16 * 1024;
 
-/** The list with one more, within its bounds. What stays is the same object. */
+/** Appends a record and trims the log. Unmodified records keep their identity. */
 export function withRecord(records: readonly ScaleRecord[], added: ScaleRecord): ScaleRecord[] {
   const all = [...records, added];
   const unchanged = all.filter((record) => !isChange(record));
@@ -19,7 +19,7 @@ export function withRecord(records: readonly ScaleRecord[], added: ScaleRecord):
   return withinInputs(all.filter((record) => !surplus.has(record)).slice(-MOST_RECORDS));
 }
 
-/** Whether a change of the log put a record to it: else only what is remembered changed, which is for the leader alone. */
+/** Reports whether an update added a record. Otherwise it changed only the memory, which only the leader uses. */
 export function hasNewRecord(
   object: Pick<Autoscaling, 'records'>,
   previous: Pick<Autoscaling, 'records'> | undefined,
@@ -27,12 +27,12 @@ export function hasNewRecord(
   return object.records.at(-1) !== previous?.records.at(-1);
 }
 
-/** Whether the count was changed: what is held was not done. */
+/** Reports whether the decision changed the replica count. A held decision did not. */
 function isChange({ from, to, held }: ScaleRecord): boolean {
   return !held && from !== to;
 }
 
-/** The newest keep their questions. */
+/** Drops the stored inputs of the oldest records to stay within MOST_INPUTS. */
 function withinInputs(records: readonly ScaleRecord[]): ScaleRecord[] {
   let left = MOST_INPUTS;
   const bounded = records.toReversed().map((record) => {

@@ -7,13 +7,12 @@ import { type AnyObject, TABLE_NAMES, toStoreObject } from './tables.ts';
 import { shareWithService } from './transaction.ts';
 import type { Change, TableName } from './types.ts';
 
-/** Far below what a chunk may have: one is encoded in one go, in some 2 ms, and writes wait meanwhile. */
+/** Target chunk size. It is far below the limit because encoding a chunk blocks writes, for about 2 ms at this size. */
 const CHUNK_TARGET_BYTES = 128 * 1024;
 
 /**
- * The tables as they are at the call, in chunks; encoding happens while the caller takes them, and
- * commits in between are not seen, because objects never change and the lists are copied here.
- * Objects are sorted by table and id: replicas with equal state give equal bytes.
+ * Returns a snapshot of the tables as lazily encoded chunks. Later commits are not included, because objects are
+ * immutable and the lists are copied up front. Objects are sorted by table and id, so equal state produces equal bytes.
  */
 export function snapshotChunks(tables: TableSet, index: number): Iterable<Uint8Array> {
   const copies = TABLE_NAMES.map((table) => ({ table, objects: tables.copy(table) }));
@@ -27,7 +26,7 @@ function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<U
   let parts = [header];
   let size = header.length;
   for (const { table, objects } of copies) {
-    // Messages laid end to end decode as one with all their objects: each is encoded only once.
+    // Concatenated protobuf messages decode as one, so each object is encoded only once.
     for (const part of encodeGroups(table, objects)) {
       if (size + part.length > CHUNK_TARGET_BYTES && parts.length > 1) {
         yield Buffer.concat(parts);
@@ -38,11 +37,11 @@ function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<U
       size += part.length;
     }
   }
-  // Always one chunk, so that the snapshot of an empty store is told from a lost one.
+  // Always emit a chunk, so that an empty snapshot can be distinguished from a lost one.
   yield Buffer.concat(parts);
 }
 
-/** Some at a time: to take each one out of the buffer by itself costs half as much as its encoding. */
+/** Encodes objects in groups, because copying each out of the buffer separately would add half of the encoding time. */
 function* encodeGroups(table: TableName, objects: readonly AnyObject[]): Generator<Uint8Array> {
   let group: StoreObject[] = [];
   for (const object of byId(objects)) {
@@ -54,7 +53,7 @@ function* encodeGroups(table: TableName, objects: readonly AnyObject[]): Generat
   if (group.length > 0) yield* encodeGroup(group);
 }
 
-/** A group of large ones would make a chunk that is too large: those go each by itself. */
+/** Encodes a group, or each of its objects separately if the group would exceed the chunk size. */
 function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
   const encode = (objects: StoreObject[]) => encodeWith(StoreSnapshotChunk, { index: 0, objects });
   const whole = encode([...group]);
@@ -63,7 +62,7 @@ function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
 
 const GROUP_OBJECTS = 16;
 
-/** In the order of their ids, sorted in parts as they are taken: 24,000 in one go take 30 ms. */
+/** Yields objects in id order, sorting one bucket at a time. Sorting 24,000 objects at once would block for 30 ms. */
 function* byId(objects: readonly AnyObject[]): Generator<AnyObject> {
   const parts = new Map<number, AnyObject[]>();
   for (const object of objects) {
@@ -77,18 +76,20 @@ function* byId(objects: readonly AnyObject[]): Generator<AnyObject> {
   }
 }
 
-/** Two characters: ids are random, so that even 100,000 fall into parts of a few hundred. */
+/**
+ * Returns a bucket key from the first two characters. Ids are random, so even 100,000 give buckets of a few hundred.
+ */
 function prefixOf(id: string): number {
   const [first, second] = [id.charCodeAt(0), id.charCodeAt(1)];
   return (Number.isNaN(first) ? 0 : first) * 0x1_0000 + (Number.isNaN(second) ? 0 : second);
 }
 
 /**
- * Reads what `snapshotChunks` wrote. Objects that `before` holds in the same version are taken from
- * there: whoever follows the changes keeps those, and is told of none. `index` may be above the one
- * that the chunks name: entries that change members, or that a new leader begins with, are none of the
- * store's, and a snapshot may be taken right after one. Throws ShoalError `internal` when chunks do not
- * belong together.
+ * Decodes the output of `snapshotChunks`. Objects that have the same version in `before` are reused, so watchers see no
+ * change for them.
+ *
+ * `index` can be higher than the index in the chunks, because the store does not see membership changes or a new
+ * leader's no-op entry. Throws ShoalError `internal` if the chunks are inconsistent.
  */
 export function tablesFromChunks(
   index: number,
@@ -119,7 +120,7 @@ export function tablesFromChunks(
         tables.put(table, known);
         continue;
       }
-      // Services come before tasks in TABLE_NAMES, so their specs are here to be shared.
+      // Services precede tasks in TABLE_NAMES, so their specs are already available for sharing.
       const object =
         table === 'task' ? shareWithService(value, tables.get('service', value.serviceId)) : value;
       tables.put(table, object);
@@ -128,7 +129,7 @@ export function tablesFromChunks(
   return tables;
 }
 
-/** What turns `from` into `to`: removes first, so that names are free before they are taken again. */
+/** Returns the changes that turn `from` into `to`. Removals come first, so that names are released before reuse. */
 export function difference(from: TableSet, to: TableSet): Change[] {
   const removed: Change[] = [];
   const others: Change[] = [];

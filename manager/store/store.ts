@@ -8,15 +8,14 @@ import { TableSet } from './table-set.ts';
 import { evaluate, type Rejection } from './transaction.ts';
 import type { ChangeBatch, TableName, Tables, WatchableStore } from './types.ts';
 
-/** Changes kept for watchers. A change keeps an object's former value alive: some 10 MiB in all. */
+/** Number of changes kept for watchers. Each retains an object's previous value, for about 10 MiB in total. */
 const DEFAULT_HISTORY_CHANGES = 4096;
 
 export type Outcome = Readonly<{ kind: 'applied'; index: number }> | Rejection;
 
 /**
- * The replicated tables of this manager: the state machine behind consensus and what everybody
- * else reads. Calls of `apply` and `restore` come one at a time, in log order; entries that were
- * applied before (at or below `index`) are an error of the caller and end the program.
+ * This manager's copy of the replicated tables. It is the Raft state machine and the source of all reads. `apply` and
+ * `restore` must be called one at a time, in log order. Applying an entry at or below `index` is a fatal error.
  */
 export class Store implements WatchableStore, StateMachine {
   #tables = new TableSet();
@@ -27,7 +26,7 @@ export class Store implements WatchableStore, StateMachine {
   readonly #outcomeListeners = new Set<(id: string, outcome: Outcome) => void>();
   readonly #sleepers = new Set<() => void>();
 
-  /** `historyChanges`: how many changes a watcher may be behind. */
+  /** `historyChanges` is the number of changes that a watcher can fall behind. */
   constructor(options: { historyChanges?: number } = {}) {
     this.#historyChanges = options.historyChanges ?? DEFAULT_HISTORY_CHANGES;
     this.#history = new History(this.#historyChanges);
@@ -43,7 +42,7 @@ export class Store implements WatchableStore, StateMachine {
     return this.#tables.get(table, id);
   }
 
-  /** In no order that means anything: replicas differ in it. */
+  /** Returns all objects of a table. The order is unspecified and differs between replicas. */
   all<K extends TableName>(table: K): Iterable<Tables[K]> {
     return this.#tables.all(table);
   }
@@ -57,7 +56,7 @@ export class Store implements WatchableStore, StateMachine {
     return id === undefined ? undefined : this.#tables.get(table, id);
   }
 
-  /** Looks at every id of the table: for what a person typed, not for loops. */
+  /** Scans the whole table, so use it for user input and not in control loops. */
   byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): readonly Tables[K][] {
     const found: Tables[K][] = [];
     for (const object of this.#tables.all(table)) {
@@ -88,9 +87,9 @@ export class Store implements WatchableStore, StateMachine {
   }
 
   /**
-   * After a snapshot arrived in place of entries (on a follower that had fallen behind) watchers get
-   * one batch with the difference: nothing is missed, but what came and went in between is not seen.
-   * Ends when `signal` aborts. The position is taken at the call, not at the first read.
+   * Streams changes until `signal` aborts. The starting position is fixed by this call, not by the first read. If a
+   * lagging follower restores a snapshot, watchers receive one batch with the net difference, without intermediate
+   * states.
    */
   watch(options: { from?: number; signal: AbortSignal }): AsyncIterable<ChangeBatch> {
     const from = options.from ?? this.#index;
@@ -104,7 +103,10 @@ export class Store implements WatchableStore, StateMachine {
     return this.#read(position, from, options.signal);
   }
 
-  /** Told how each transaction ended, after the listeners of `onCommit`; for the writer. */
+  /**
+   * Registers a listener for the outcome of each transaction. It runs after the `onCommit` listeners. Used by the
+   * writer.
+   */
   onOutcome(listener: (id: string, outcome: Outcome) => void): () => void {
     this.#outcomeListeners.add(listener);
     return () => this.#outcomeListeners.delete(listener);
@@ -142,7 +144,7 @@ export class Store implements WatchableStore, StateMachine {
     this.#tables = tables;
     this.#index = index;
     const batch = { index, changes };
-    // A difference as large as the cluster would keep all of it alive twice: rather cut the readers.
+    // A very large difference would keep two copies of the state alive, so fail the watchers instead.
     if (changes.length <= this.#historyChanges) this.#history.pushDifference(batch);
     else this.#history.clear(index);
     if (changes.length > 0) this.#tell(batch);

@@ -5,9 +5,8 @@ import type { Change, TableName, Tables } from './types.ts';
 type Maps = { [K in TableName]: Map<string, Tables[K]> };
 
 /**
- * The objects and their indexes, as plain maps: a read is a lookup, a commit costs what it changes.
- * Iteration order is not part of the state (a restored replica has another one than a replica that
- * saw every entry): whoever decides by order sorts first.
+ * Holds the objects and their indexes in plain maps. A read is a lookup, and a commit's cost is proportional to its
+ * changes. Iteration order differs between replicas, for example after a restore, so sort first if the order matters.
  */
 export class TableSet {
   readonly #maps: Maps = {
@@ -24,9 +23,9 @@ export class TableSet {
     user: new Map(),
     credential: new Map(),
   };
-  /** Name to id, of the tables whose names are unique. */
+  /** Maps names to ids for the tables with unique names. */
   readonly #names = new Map<TableName, Map<string, string>>();
-  /** Hostnames are not unique: all ids, so that the answer does not depend on who came first. */
+  /** Maps each hostname to all of its nodes, so that lookups do not depend on insertion order. */
   readonly #hostnames = new Map<string, Set<string>>();
   readonly #tasksOfService = new Map<string, Map<string, Task>>();
   readonly #tasksOfNode = new Map<string, Map<string, Task>>();
@@ -57,9 +56,9 @@ export class TableSet {
     return this.#tasksOfNode.get(nodeId)?.values() ?? [];
   }
 
-  /** Carries out changes that were checked before. */
+  /** Applies changes that have already been validated. */
   commit(changes: readonly Change[]): void {
-    // Names first go, then come: a name may pass from one object to another in one transaction.
+    // Remove old index entries first, because a transaction can move a name from one object to another.
     for (const change of changes) {
       if (change.previous !== undefined && !keepsIndexes(change)) {
         this.#unindex(change.table, change.previous);
@@ -71,13 +70,13 @@ export class TableSet {
     }
   }
 
-  /** Stores an object that is new here; `commit` is the way to replace one. */
+  /** Adds a new object. Use `commit` to replace an existing one. */
   put(table: TableName, object: AnyObject): void {
     (this.#maps[table] as Map<string, AnyObject>).set(object.id, object);
     this.#index(table, object);
   }
 
-  /** All objects of one table as they are now, in no order. */
+  /** Returns a copy of a table's object list, in no particular order. */
   copy(table: TableName): AnyObject[] {
     return [...this.#maps[table].values()];
   }
@@ -92,7 +91,7 @@ export class TableSet {
     if (table === 'task') {
       const task = object as Task;
       for (const [index, key] of this.#taskIndexes(task)) {
-        // Not for those that wait for a node. Of no service are containers' attachments to networks.
+        // Unassigned tasks are not indexed by node. Network attachments are indexed under the empty service id.
         if (key !== '' || index === this.#tasksOfService)
           getOrAdd(index, key, () => new Map<string, Task>()).set(task.id, task);
       }
@@ -125,7 +124,7 @@ export class TableSet {
   }
 }
 
-/** Most changes are reports about tasks that stay where they are: those only replace the value. */
+/** Reports whether a change keeps all index keys, like most task status updates. It then only replaces the value. */
 function keepsIndexes(change: Change): boolean {
   return (
     change.table === 'task' &&

@@ -7,8 +7,8 @@ import type {
 import type { TableName, Tables } from './types.ts';
 
 /**
- * Every table, in the order of snapshots and of the changes that a restore tells: what is referred
- * to comes before what refers to it.
+ * All tables, in the order used for snapshots and for the changes of a restore. Referenced tables come before the
+ * tables that refer to them.
  */
 export const TABLE_NAMES = [
   'cluster',
@@ -38,41 +38,38 @@ function isNamedTable(table: TableName): table is NamedTable {
   return (NAMED_TABLES as readonly string[]).includes(table);
 }
 
-/**
- * The name that only one object of the table may have; undefined for tables whose names are not
- * unique, and for an object without a name.
- */
+/** Returns the object's unique name, or undefined if it has no name or its table does not require unique names. */
 export function uniqueName(table: TableName, object: AnyObject): string | undefined {
   if (!isNamedTable(table)) return undefined;
   return (object as Tables[NamedTable]).spec?.name || undefined;
 }
 
 export function toStoreObject<K extends TableName>(table: K, object: Tables[K]): StoreObject {
-  // The compiler cannot see that a table and its object belong together once K is generic.
+  // TypeScript cannot correlate the table with its object type when K is generic.
   return { kind: { $case: table, value: object } as unknown as NonNullable<StoreObject['kind']> };
 }
 
 // ---- actions --------------------------------------------------------------------------------
 
-/** Refused (`already-exists`) when the id or the unique name is taken. */
+/** Creates an object. Fails with `already-exists` if the id or unique name is taken. */
 export function createAction<K extends TableName>(table: K, object: Tables[K]): StoreAction {
   return { action: { $case: 'create', value: toStoreObject(table, object) } };
 }
 
 /**
- * The object as it shall be. `object.meta.version` names the version it was read at: another one
- * stored refuses the whole transaction (`out-of-sequence`). `{ ...read, field: changed }` does it.
+ * Replaces an object. `object.meta.version` must be the version that was read, which `{ ...read, field: changed }`
+ * preserves. If the stored version differs, the whole transaction fails with `out-of-sequence`.
  */
 export function updateAction<K extends TableName>(table: K, object: Tables[K]): StoreAction {
   return { action: { $case: 'update', value: toStoreObject(table, object) } };
 }
 
-/** `version` 0 removes whatever is stored; an object that is gone refuses (`not-found`). */
+/** Removes an object. A `version` of 0 skips the version check. Fails with `not-found` if the object does not exist. */
 export function removeAction(table: TableName, id: string, version = 0): StoreAction {
   return { action: { $case: 'remove', value: { kind: table, id, version } } };
 }
 
-/** Applied when it moves the task forward, dropped otherwise: never a conflict. */
+/** Updates a task's status. It never conflicts, because a status that does not advance the task is ignored. */
 export function taskStatusAction(
   taskId: string,
   status: NonNullable<TaskStatusChange['status']>,
@@ -80,17 +77,17 @@ export function taskStatusAction(
   return { action: { $case: 'taskStatus', value: { taskId, status } } };
 }
 
-/** Before what earlier versions cannot hold: a manager that does not know the feature refuses the whole entry. */
+/** Precedes actions that older versions cannot store. A manager without the named feature fails to apply the entry. */
 export function requireAction(name: string): StoreAction {
   return { action: { $case: 'require', value: { name } } };
 }
 
-/** Put to the end of the service's log, dropped when the service is gone: never a conflict. */
+/** Appends to a service's decision log. It never conflicts, and is ignored if the service no longer exists. */
 export function scaleDecisionAction(decision: ScaleDecision): StoreAction {
   return { action: { $case: 'scaleDecision', value: decision } };
 }
 
-/** Applied when it moves the task toward stop, dropped otherwise: never a conflict. */
+/** Advances a task's desired state. It never conflicts, because a state that is not later is ignored. */
 export function taskDesiredStateAction(
   taskId: string,
   desiredState: Tables['task']['desiredState'],

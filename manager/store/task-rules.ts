@@ -3,8 +3,8 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { taskStateName } from '../../shared/model/task-state.ts';
 
 /**
- * What a task's life allows, asserted where every replica applies it: observed state and desired
- * state only grow, and a task never changes its node. Returns what is wrong, or undefined.
+ * Checks the task lifecycle rules that every replica enforces. The observed and desired states only advance, and a task
+ * never changes its node. Returns the violation, or undefined if there is none.
  */
 export function forbiddenTaskChange(from: Task, to: Task): string | undefined {
   const [stateFrom, stateTo] = [from.status?.state ?? 0, to.status?.state ?? 0];
@@ -22,9 +22,9 @@ export function forbiddenTaskChange(from: Task, to: Task): string | undefined {
 }
 
 /**
- * Whether a report says more than what is stored: a later state, or the same state with other
- * content (health, ports) that is not older. Agents repeat reports until they are acknowledged, and
- * two managers may pass on an agent's reports in the wrong order, so all else is normal, no error.
+ * Reports whether a status report should replace the stored status. It must have a later state, or the same state with
+ * different content (health, ports) and a timestamp that is not older. Other reports are expected and ignored, because
+ * agents resend until acknowledged and two managers can forward reports out of order.
  */
 export function statusMovesForward(stored: TaskStatus | undefined, reported: TaskStatus): boolean {
   if (stored === undefined || reported.state > stored.state) return true;

@@ -18,14 +18,14 @@ import { type AnyObject, isTableName, uniqueName } from './tables.ts';
 import { forbiddenTaskChange, statusMovesForward } from './task-rules.ts';
 import type { Change, TableName, Tables } from './types.ts';
 
-/** What a transaction is checked against. */
+/** The state that a transaction is validated against. */
 export interface TransactionBase {
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined;
   count(table: TableName): number;
   idOfName(table: TableName, name: string): string | undefined;
 }
 
-/** Why nothing of a transaction was applied; the same on every replica. */
+/** The reason why a whole transaction was rejected. It is the same on every replica. */
 export type Rejection = Readonly<{
   kind: 'rejected';
   code:
@@ -39,10 +39,11 @@ export type Rejection = Readonly<{
 export type Evaluation = Readonly<{ kind: 'accepted'; changes: readonly Change[] }> | Rejection;
 
 /**
- * Checks all actions in order, each seeing those before it, and returns the net change of each
- * object in the order they were touched first; nothing is changed here. `index` becomes the version
- * of what was written. Several updates of one object in a transaction all name the version from
- * before the transaction (0 when the transaction itself created it). Depends on its arguments only.
+ * Validates a transaction and returns the net change to each object, in the order in which they were first touched.
+ * Each action sees the earlier ones. The function is pure.
+ *
+ * `index` becomes the version of the written objects. Multiple updates of one object must all specify its version from
+ * before the transaction, or 0 if the transaction created it.
  */
 export function evaluate(
   base: TransactionBase,
@@ -68,7 +69,7 @@ class Draft {
   readonly #index: number;
   readonly #atMs: number;
   readonly #entries = new Map<string, Entry>();
-  /** Owners of names that this transaction touched; undefined: the name is free. */
+  /** The owner of each name that this transaction touched, or undefined if the name was released. */
   readonly #names = new Map<string, string | undefined>();
   #clusters: number;
 
@@ -110,7 +111,7 @@ class Draft {
         if (FEATURES.includes(action.value.name)) return undefined;
         throw new TypeError(`Cannot apply an entry that needs the feature ${action.value.name}`);
       case undefined:
-        // Written by a newer version: to skip it would let replicas drift apart in silence.
+        // A newer version wrote this action. Skipping it would make the replicas diverge silently.
         throw new TypeError('Cannot apply an entry with an action that this version does not know');
     }
   }
@@ -240,8 +241,8 @@ class Draft {
 }
 
 /**
- * The words Swarm's clients know. Secrets and configs have their own because `docker stack deploy`
- * and scripts look for them.
+ * Returns Swarm's error message for a name conflict. Secrets and configs use different wording, which `docker stack
+ * deploy` and scripts match on.
  */
 export function nameConflict(table: TableName, name: string): string {
   const taken = `${table} ${name} already exists`;
@@ -250,8 +251,8 @@ export function nameConflict(table: TableName, name: string): string {
 }
 
 /**
- * Keeps the fields of a decoded object that did not change from the stored one, so that a thousand
- * updates of a task do not keep a thousand copies of its spec alive, and equal often means `===`.
+ * Reuses the stored object's unchanged fields in a decoded one. Repeated updates of a task then share one spec, and
+ * equal values are usually `===`.
  */
 function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   const shared: T = { ...decoded };
@@ -262,7 +263,7 @@ function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   return shared;
 }
 
-/** The same between a new task and its service: 100 replicas hold one spec, not 100. */
+/** Reuses a service's spec and labels in its task, so that 100 replicas share one spec. */
 export function shareWithService(task: Task, service: Service | undefined): Task {
   if (service === undefined) return task;
   const candidates = [service.spec?.task, service.previousSpec?.task];

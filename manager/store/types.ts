@@ -31,8 +31,8 @@ export interface Tables {
 export type TableName = keyof Tables;
 
 /**
- * The replicated tables as they are at `index`. Objects are immutable values: a change makes a new
- * one. Reads are synchronous, so what is read between two awaits is one snapshot.
+ * A view of the replicated tables at `index`. Objects are immutable. Reads are synchronous, so all reads between two
+ * awaits see a consistent snapshot.
  */
 export interface ReadView {
   /** Raft index of the last entry applied. */
@@ -40,13 +40,13 @@ export interface ReadView {
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined;
   all<K extends TableName>(table: K): Iterable<Tables[K]>;
   count(table: TableName): number;
-  /** Services, networks, secrets, configs and users have unique names; nodes are looked up by hostname, the first wins. */
+  /** Looks up a service, network, secret, config or user by its unique name, or a node by hostname (lowest id wins). */
   byName<K extends TableName>(table: K, name: string): Tables[K] | undefined;
-  /** At most `limit` objects whose id starts with `prefix`. */
+  /** Returns at most `limit` objects whose id starts with `prefix`. */
   byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): readonly Tables[K][];
   tasksOfService(serviceId: string): Iterable<Task>;
   tasksOfNode(nodeId: string): Iterable<Task>;
-  /** The one Cluster object; undefined before bootstrap. */
+  /** Returns the single Cluster object, or undefined before bootstrap. */
   cluster(): Cluster | undefined;
 }
 
@@ -55,7 +55,7 @@ export type Change = {
     action: 'create' | 'update' | 'remove';
     table: K;
     object: Tables[K];
-    /** What it was before: of updates and removes. */
+    /** The object's previous value, for updates and removals. */
     previous: Tables[K] | undefined;
   }>;
 }[TableName];
@@ -64,26 +64,27 @@ export type Change = {
 export type ChangeBatch = Readonly<{
   index: number;
   changes: readonly Change[];
-  /** When the entry was proposed; not known of a difference that came as a snapshot. */
+  /** When the entry was proposed. It is unset for a batch that results from restoring a snapshot. */
   atMs?: number;
 }>;
 
 export interface WatchableStore extends ReadView {
-  /** Called synchronously after each applied entry, in order. Returns how to stop it. */
+  /** Calls `listener` synchronously after each applied entry, in order. Returns a function that unsubscribes. */
   onCommit(listener: (batch: ChangeBatch) => void): () => void;
   /**
-   * Batches after index `from` (default: from now), in order and without gaps. Throws ShoalError
-   * `failed-precondition` when `from` is no longer kept (list again), `resource-exhausted` when the
-   * reader is too slow: a watcher is cut, never skipped.
+   * Streams the batches after index `from` (by default, the current index), in order and without gaps. Throws
+   * ShoalError `failed-precondition` if `from` is too old, in which case the caller must list again. A watcher that
+   * falls too far behind gets `resource-exhausted` rather than missing changes.
    */
   watch(options: { from?: number; signal: AbortSignal }): AsyncIterable<ChangeBatch>;
 }
 
 /**
- * The only way to change the store; works on the leader. One call is one Raft entry, answered after
- * it is committed and applied here, with its index. Throws NotLeaderError (nothing was done),
- * ShoalError `out-of-sequence` / `already-exists` / `not-found` when a check failed (nothing was
- * done), `resource-exhausted` (too large or too much in flight), `unknown-outcome`.
+ * The only way to change the store. It works only on the leader. Each call is one Raft entry, and resolves with its
+ * index once it is committed and applied locally. It throws:
+ * - NotLeaderError, or ShoalError `out-of-sequence`, `already-exists` or `not-found`, if nothing was written.
+ * - `resource-exhausted` if the transaction is too large or too many writes are in flight.
+ * - `unknown-outcome` if the write may or may not take effect.
  */
 export interface Writer {
   write(actions: readonly StoreAction[], signal?: AbortSignal): Promise<number>;

@@ -8,14 +8,14 @@ import { encodeWith } from './encode.ts';
 import type { Outcome } from './store.ts';
 import type { Writer } from './types.ts';
 
-/** Of one transaction, encoded: Swarm's limit, well below what one Raft message may hold. */
+/** Maximum encoded size of a transaction. This is Swarm's limit and is well below the Raft message limit. */
 const MAX_TRANSACTION_BYTES = 1.5 * 1024 * 1024;
-/** Of one object: it must fit into a snapshot chunk (1 MiB) together with the chunk's own fields. */
+/** Maximum encoded size of an object. It must fit into a 1 MiB snapshot chunk along with the chunk's own fields. */
 const MAX_OBJECT_BYTES = 1024 * 1024 - 1024;
-/** Of one transaction of a batch, so that no replica is held up by applying it. */
+/** Maximum actions per transaction when splitting, so that applying one does not stall a replica. */
 const MAX_BATCH_ACTIONS = 1000;
 
-/** Where the writer learns how its transactions ended: the store that consensus applies to. */
+/** Reports transaction outcomes to the writer. The store implements it. */
 export interface OutcomeSource {
   readonly index: number;
   onOutcome(listener: (id: string, outcome: Outcome) => void): () => void;
@@ -28,15 +28,15 @@ export type StoreWriterDeps = Readonly<{
   random: Random;
 }>;
 
-/** Proposes transactions and tells each caller what became of its own. */
+/** Proposes transactions and returns each outcome to its caller. */
 export class StoreWriter implements Writer {
   readonly #consensus: Pick<Consensus, 'propose'>;
   readonly #store: OutcomeSource;
   readonly #clock: Clock;
-  /** Ids are a random prefix and a count: entries of other managers and of former runs never match. */
+  /** Random prefix for transaction ids, so that they never match those of other managers or earlier runs. */
   readonly #prefix: string;
   #count = 0;
-  /** Proposals under way; as many as consensus lets in flight. */
+  /** Outcomes of the proposals in flight, by transaction id. Consensus limits their number. */
   readonly #pending = new Map<string, Outcome | undefined>();
 
   constructor(deps: StoreWriterDeps) {
@@ -59,8 +59,7 @@ export class StoreWriter implements Writer {
       await this.#consensus.propose(data, signal);
       return this.#settle(id);
     } catch (error) {
-      // Leadership may be lost between the append and the answer; when the entry was applied here
-      // all the same, its outcome is known.
+      // Leadership can be lost after the append. If the entry was applied here anyway, its outcome is known.
       if (isShoalError(error, 'unknown-outcome') && this.#pending.get(id) !== undefined) {
         return this.#settle(id);
       }
@@ -81,8 +80,8 @@ export class StoreWriter implements Writer {
 }
 
 /**
- * Cuts actions into transactions below both limits, in order. Only for writes whose parts make
- * sense alone: each transaction is all or nothing, their sequence is not.
+ * Splits actions into transactions within both limits, preserving their order. Use it only for independent actions,
+ * because each transaction is atomic but the sequence is not.
  */
 export function splitActions(
   actions: readonly StoreAction[],
@@ -107,7 +106,7 @@ export function splitActions(
   return batches;
 }
 
-/** Writes all of them, one transaction after another; stops at the first that fails. */
+/** Writes the actions as consecutive transactions and stops at the first failure. */
 export async function writeInBatches(
   writer: Writer,
   actions: readonly StoreAction[],
@@ -117,12 +116,12 @@ export async function writeInBatches(
 }
 
 function encodeTransaction(id: string, atMs: number, actions: readonly StoreAction[]): Uint8Array {
-  // As most are: in one piece, and too small to hold anything that is too large.
+  // Fast path for the common case of a single action within the size limit.
   if (actions.length === 1) {
     const whole = encodeWhole({ id, atMs, actions: [...actions] });
     if (whole.length <= MAX_OBJECT_BYTES) return whole;
   }
-  // Messages laid end to end decode as one with all their actions: each is encoded and measured once.
+  // Concatenated protobuf messages decode as one, so each action is encoded and measured only once.
   const parts: Uint8Array[] = [encodeWhole({ id, atMs, actions: [] })];
   let size = parts[0]?.length ?? 0;
   for (const action of actions) {
@@ -145,10 +144,10 @@ function encodeTransaction(id: string, atMs: number, actions: readonly StoreActi
   return Buffer.concat(parts);
 }
 
-/** Of actions that were measured and are to be written: to encode them is most of the work, and done once. */
+/** Caches the encodings from `sizeOfAction`, so that writing an action does not encode it again. */
 const measured = new WeakMap<StoreAction, Uint8Array>();
 
-/** Bytes of the action in a transaction. It must not be changed any more. */
+/** Returns an action's encoded size. The action must not be modified afterwards. */
 export function sizeOfAction(action: StoreAction): number {
   const bytes = measured.get(action) ?? encodeAction(action);
   measured.set(action, bytes);
@@ -161,7 +160,7 @@ function encodeAction(action: StoreAction): Uint8Array {
 
 function encodeWhole(transaction: StoreTransaction): Uint8Array {
   for (const { action } of transaction.actions) {
-    // Replicas refuse to run on with an action they do not know, so none may get into the log.
+    // An unknown action stops every replica, so it must never reach the log.
     if (action === undefined) throw new ShoalError('internal', 'cannot write an empty action');
   }
   return encodeWith(StoreTransaction, transaction);
