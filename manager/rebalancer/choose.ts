@@ -9,23 +9,25 @@ import { spreadSubjects } from '../scheduler/spread.ts';
 export type Move = Readonly<{ task: Task; toNodeId: string; reason: string }>;
 
 export type MoveOptions = Readonly<{
-  /** Tasks that may move; all of the service's count. */
+  /** The tasks that can move. The balance is computed from all of the service's tasks. */
   tasks: readonly Task[];
-  /** At most so many. */
+  /** Maximum number of moves. */
   budget: number;
-  /** The next task runs before the old one stops: it needs room beside it. */
+  /** Whether a replacement starts before the old task stops, and therefore needs additional capacity. */
   startFirst: boolean;
-  /** Nodes that get none. */
+  /** Selects nodes that must not receive a task. */
   avoids?: (node: Node) => boolean;
 }>;
 
-/** Nodes that the scheduler would not choose although they seem to be free: after so many there is something else to it. */
+/** The search stops after the scheduler has declined this many moves, because some other factor is blocking them. */
 const MOST_REFUSALS = 20;
 
 /**
- * Moves that make a service more even, over the values of its placement preferences first, then over the nodes below each.
- * `group` has the next task of the service. A task moves only where the scheduler itself would put it, and only from a place
- * with at least two more tasks than that one: so each move takes away from a sum of squares, and none is ever taken back.
+ * Returns moves that balance a service, first across the values of its placement preferences and then across the nodes
+ * within each. `group` must contain the service's next task.
+ *
+ * A task moves only to where the scheduler would place it, and only from a place with at least two more tasks. Each
+ * move therefore lowers the sum of the squared task counts, so moves never oscillate.
  */
 export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOptions): Move[] {
   const { tasks, budget, startFirst, avoids = () => false } = options;
@@ -48,7 +50,7 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
     const target = places.find(({ node }) => node.id === to);
     const gap = target && !avoids(target.node) ? gapBetween(crowded, target, places) : undefined;
     if (target === undefined || gap === undefined) {
-      // It stays, and so do the others of its node.
+      // Keep this task and all others on its node in place.
       if (!startFirst) overlay.add(task.nodeId, task);
       movable.delete(task.nodeId);
       refusals += 1;
@@ -63,9 +65,9 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
 
 type Place = Readonly<{
   node: Node;
-  /** Values of the preferences, and the node itself: the way down the tree. */
+  /** The node's path in the spread tree, which is its value for each preference followed by its id. */
   path: readonly string[];
-  /** Tasks of the service. */
+  /** Number of the service's tasks on the node. */
   count: number;
   isMovable: boolean;
   isOpen: boolean;
@@ -113,7 +115,7 @@ function branchesOf(places: readonly Place[], depth: number): Branch[] {
 
 const sum = (places: readonly Place[]) => places.reduce((total, { count }) => total + count, 0);
 
-/** The node that a task shall leave: of the branches that differ by two tasks or more, highest in the tree. */
+/** Returns the node to move a task from, at the highest tree level where branches differ by two or more tasks. */
 function findCrowded(places: readonly Place[], depth: number): Place | undefined {
   const [first] = places;
   if (first === undefined || depth >= first.path.length) return undefined;
@@ -130,7 +132,7 @@ function findCrowded(places: readonly Place[], depth: number): Place | undefined
   return undefined;
 }
 
-/** Down the branches with most tasks, to a node with one that may leave. */
+/** Follows the branches with the most tasks down to a node that has a movable task. */
 function fullest(places: readonly Place[], depth: number): Place | undefined {
   const movable = places.filter(({ isMovable }) => isMovable);
   const [first] = movable;
@@ -144,8 +146,8 @@ function fullest(places: readonly Place[], depth: number): Place | undefined {
 type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
 
 /**
- * The highest level that a move from `a` to `b` makes more even; undefined: there is none, or a higher one gets less even.
- * Branches that differ by one task only swap their counts: then the level below decides.
+ * Returns the highest tree level that a move from `a` to `b` improves, or undefined if there is none or a higher level
+ * would get worse. Branches that differ by one task merely swap counts, so the next level decides.
  */
 function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
   const parting = a.path.findIndex((value, i) => value !== b.path[i]);
@@ -176,7 +178,7 @@ function reasonOf(
   return `rebalanced${of}: ${nameOf(from)} had ${from.count} tasks of ${serviceName}, ${nameOf(to)} had ${to.count}`;
 }
 
-/** Descriptors that spread over nothing are not counted. */
+/** Returns the spread descriptor for a tree level. Descriptors without a subject have no level. */
 function descriptorAt(descriptors: readonly string[], depth: number): string {
   return descriptors.filter((one) => spreadSubjects([one]).length > 0)[depth] ?? '';
 }

@@ -12,9 +12,9 @@ import type { Mirror } from '../scheduler/mirror.ts';
 import type { ReadView } from '../store/types.ts';
 import { chooseMoves, type Move } from './choose.ts';
 
-/** Budgets are for this long. */
+/** The period that a rebalancing budget applies to. */
 const HOUR_MS = 3_600_000;
-/** Looks at a node, in one go: what is left moves the next time. */
+/** Maximum node evaluations (moves × nodes) per round. Remaining tasks move in a later round. */
 const MOST_LOOKS = 200_000;
 
 export type RebalanceView = Readonly<{
@@ -26,10 +26,10 @@ export type RebalanceView = Readonly<{
 
 export type Verdict =
   | Readonly<{ kind: 'held'; reason: string; untilMs?: number }>
-  /** None: it is as even as the room on the nodes allows. */
+  /** An empty list means that the service is as balanced as node capacity allows. */
   | Readonly<{ kind: 'moves'; moves: readonly Move[] }>;
 
-/** Why tasks of the service cannot change their node, whoever asks for it; undefined: they can. */
+/** Returns why the service's tasks cannot be moved even on request, or undefined if they can. */
 export function fixedBecause({ spec }: Service): string | undefined {
   if (spec?.mode?.$case !== 'replicated')
     return 'it is not replicated: where its tasks run is fixed';
@@ -46,7 +46,7 @@ export function fixedBecause({ spec }: Service): string | undefined {
   return undefined;
 }
 
-/** Tasks of a service that its nodes would be more even without, by the rules of its placement and updates. */
+/** Returns the moves that would balance a service, given its placement rules and update order. */
 export function movesFor(
   view: RebalanceView,
   service: Service,
@@ -54,7 +54,7 @@ export function movesFor(
   avoided: ReadonlySet<string> = failingNodes(view, service),
 ): Move[] {
   const { store, cluster, nowMs, newId } = view;
-  // A paused node is left alone, and a drain has its own pace.
+  // Skip paused nodes, which are left alone, and drained nodes, which the orchestrator empties.
   const tasks = runningTasks(store, service).filter(({ nodeId }) => {
     const node = cluster.node(nodeId);
     return node !== undefined && takesNewTasks(node);
@@ -67,7 +67,7 @@ export function movesFor(
   });
 }
 
-/** What the service's tasks would do by themselves now, were all quiet for long enough. */
+/** Decides what automatic rebalancing would do now, assuming that the quiet period has passed. */
 export function judge(view: RebalanceView, service: Service, policy: RebalancePolicy): Verdict {
   const { store, nowMs, cluster } = view;
   const fixed = fixedBecause(service);
@@ -101,7 +101,7 @@ export function judge(view: RebalanceView, service: Service, policy: RebalancePo
   return { kind: 'held', reason: `its tasks failed on ${name} within the last hour` };
 }
 
-/** The service with these moves asked for, and counted. */
+/** Returns the service with the moves requested and charged to its budget. */
 export function withMoves(
   service: Service,
   moves: readonly Move[],
@@ -119,7 +119,7 @@ export function withMoves(
   };
 }
 
-/** Drops moves dated far ahead, too: a wrong clock would use up the budget until then. */
+/** Returns the moves of the last hour. Moves dated far ahead are dropped, so a wrong clock cannot use up the budget. */
 function recent({ rebalanced }: Service, nowMs: number): Service['rebalanced'] {
   return rebalanced.filter(({ atMs }) => Math.abs(nowMs - atMs) < HOUR_MS);
 }
@@ -128,7 +128,7 @@ function movedTasks(service: Service, nowMs: number): number {
   return recent(service, nowMs).reduce((total, { tasks }) => total + tasks, 0);
 }
 
-/** Without those on a node that is down, which `shoal.partition` keeps wanted. */
+/** Returns the running tasks, excluding those that `shoal.partition` keeps assigned to a down node. */
 function runningTasks(store: ReadView, { id }: Service): Task[] {
   return [...store.tasksOfService(id)].filter(({ status, desiredState, nodeId }) => {
     const node = store.get('node', nodeId);
@@ -138,8 +138,8 @@ function runningTasks(store: ReadView, { id }: Service): Task[] {
 }
 
 /**
- * Nodes where a slot failed twice within an hour with the present version. Once is no reason: a host that lost its power
- * leaves one failed task of each slot that it had.
+ * Returns the nodes on which the same slot failed twice in the last hour with the current spec. One failure is not
+ * enough, because a power loss leaves one failed task in each slot of a node.
  */
 function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Service): Set<string> {
   const failed = new Set<string>();

@@ -14,18 +14,18 @@ import { updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import { judge, withMoves } from './judge.ts';
 
-/** Tasks that found no place elsewhere by then stay where they are. */
+/** Tasks that cannot be placed elsewhere within this time stay on their node. */
 export const MOVE_WITHIN_MS = 600_000;
-/** Others may have left room on a node meanwhile. */
+/** Interval for re-evaluating a service, because other services may have freed capacity. */
 const LOOK_AGAIN_MS = 60_000;
-/** A service whose moves take longer holds up the others no more. */
+/** Maximum time for which one service's moves block other services. */
 const TURN_MS = 60_000;
-/** For the scheduler to place the last successor. */
+/** Time for the scheduler to place the last replacement. */
 const PLACED_WITHIN_MS = 1_000;
-/** Timers count in 32 bits of milliseconds. */
+/** Timer delays are limited to 32 bits of milliseconds. */
 const LONGEST_SLEEP_MS = 86_400_000;
 
-/** The leader's rebalancing of services that ask for it; resolves when `signal` aborts. */
+/** Runs the leader loop that rebalances services that opt in. Resolves when `signal` aborts. */
 export function runRebalancer(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Rebalancer(deps), signal);
 }
@@ -33,28 +33,30 @@ export function runRebalancer(deps: LeaderDeps, signal: AbortSignal): Promise<vo
 type Followed = {
   policy: RebalancePolicy;
   quietSinceMs: number;
-  /** When it was looked at, and when it is again if nothing changes. */
+  /** When the service was last evaluated, and when to evaluate it again if nothing changes. */
   judgedAtMs: number;
   againAtMs: number;
 };
 
-/** Knows which services are quiet for long enough; which tasks move is `judge`'s. All times are monotonic. */
+/** Tracks which services have been quiet for long enough. `judge` selects the moves. All times are monotonic. */
 class Rebalancer implements LoopBody {
   readonly name = 'rebalancer';
   readonly #deps: LeaderDeps;
   readonly #services = new Map<string, Followed>();
-  /** Follows each commit, as the scheduler's does: both must remember the same failures, or moved tasks come back. */
+  /**
+   * Follows every commit like the scheduler's mirror. Both must record the same failures, or moved tasks would return.
+   */
   readonly #cluster = new Mirror();
   #forgotAtMs = 0;
   #nodesQuietSinceMs = 0;
-  /** One service moves at a time: two would count on the same free room. */
+  /** Only one service moves at a time, because two could plan on the same free capacity. */
   #turn: { readonly serviceId: string; untilMs: number } | undefined;
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
   }
 
-  /** What was before is not known to a new leader: all have to be quiet anew. */
+  /** A new leader has no record of earlier activity, so every quiet period starts over. */
   start(): void {
     this.#cluster.load(this.#deps.store, this.#deps.clock.now());
     this.#nodesQuietSinceMs = this.#deps.clock.monotonicMs();
@@ -115,7 +117,7 @@ class Rebalancer implements LoopBody {
     return [[updateAction('service', withMoves(service, moves, nowMs, nowMs + MOVE_WITHIN_MS))]];
   }
 
-  /** Ends the turn soon after the last task was stopped. Returns whether it did. */
+  /** Ends a service's turn shortly after its moves finish. Returns true if this change finished them. */
   #endTurn({ object, previous, action }: Extract<Change, { table: 'service' }>): boolean {
     if (object.id !== this.#turn?.serviceId || previous?.moves === undefined) return false;
     if (action !== 'remove' && object.moves !== undefined) return false;
@@ -141,7 +143,7 @@ class Rebalancer implements LoopBody {
     return Math.max(ownMs, this.#turn?.untilMs ?? ownMs);
   }
 
-  /** Returns whether the service asks for it. */
+  /** Starts or resets tracking of a service. Returns false if the service has no rebalancing policy. */
   #follow({ id, spec }: Service): boolean {
     const policy = rebalancePolicyOf(spec?.labels ?? {});
     if (policy === undefined) {
@@ -155,7 +157,7 @@ class Rebalancer implements LoopBody {
   }
 }
 
-/** Heartbeats and reports of what a node has are none. */
+/** Reports whether a node change restarts the quiet period. Heartbeats and resource reports do not. */
 function isNodeChange({ action, object, previous }: Extract<Change, { table: 'node' }>): boolean {
   return (
     action === 'remove' ||
@@ -165,7 +167,9 @@ function isNodeChange({ action, object, previous }: Extract<Change, { table: 'no
   );
 }
 
-/** An end of moves is no reason to wait: what their tasks did is. */
+/**
+ * Reports whether a service update is only bookkeeping, such as clearing moves, and does not restart the quiet period.
+ */
 function isOwn({ object, previous }: Extract<Change, { table: 'service' }>): boolean {
   return previous?.spec === object.spec && previous?.updateStatus === object.updateStatus;
 }
