@@ -38,7 +38,7 @@ void fail(int code, const char *format, ...) {
 }
 
 void fail_at(const char *path) {
-  fail(errno == ENOENT || errno == ELOOP ? NOT_FOUND : errno == ENOTDIR ? REFUSED : FAILED, "%s: %s", path, strerror(errno));
+  fail(errno == ENOENT || errno == ELOOP ? NOT_FOUND : errno == ENOTDIR || errno == ENAMETOOLONG ? REFUSED : FAILED, "%s: %s", path, strerror(errno));
 }
 
 void flush(void) {

@@ -14,7 +14,7 @@
 
 /* System calls newer than Linux 5.0. Tests also compile the tool as it fares without them. */
 #ifdef FOR_OLD_KERNELS
-#define new_call(...) (errno = ENOSYS, -1)
+#define new_call(...) ((void)sizeof syscall(__VA_ARGS__), errno = ENOSYS, -1)
 #else
 #define new_call(...) ((int)syscall(__VA_ARGS__))
 #endif

@@ -5,6 +5,8 @@
 #include <sys/xattr.h>
 
 enum { MOST_EXTRA = 1 << 20, MOST_PARTS = 1 << 16 };
+/* Maximum size and offset. The sum of two such values cannot overflow. */
+static const long long MAX_SIZE = 1LL << 61;
 
 /* One entry, as its headers describe it. */
 struct entry {
@@ -33,6 +35,19 @@ static gid_t owner_gid;
 struct dated { char *name; struct timespec mtime; };
 static struct dated *folders;
 static size_t folder_count, folder_room;
+
+/* Returns the exit code for the current errno: REFUSED if the archive caused the error, FAILED if the host did. */
+static int entry_error(void) {
+  static const int caused_by_archive[] = {E2BIG, EBUSY, EEXIST, EFBIG, EINVAL, EISDIR, ELOOP, EMLINK,
+                                          ENAMETOOLONG, ENOENT, ENOTDIR, EOVERFLOW, EPERM, ERANGE, EXDEV};
+  for (size_t i = 0; i < sizeof caused_by_archive / sizeof *caused_by_archive; i++)
+    if (errno == caused_by_archive[i]) return REFUSED;
+  return FAILED;
+}
+
+static _Noreturn void fail_entry(const char *name) {
+  fail(entry_error(), "%.1000s: %s", name, strerror(errno));
+}
 
 static void *more(void *list, size_t bytes) {
   list = realloc(list, bytes);
@@ -135,8 +150,9 @@ static void each_record(char *text, size_t bytes, struct entry *e, void (*use)(s
   for (size_t at = 0; at < bytes;) {
     char *key;
     unsigned long length = strtoul(text + at, &key, 10);
+    if (length < 5 || length > bytes - at) fail(REFUSED, "archive/tar: invalid tar header");
     char *end = text + at + length;
-    if (length < 5 || length > bytes - at || key >= end || *key != ' ' || end[-1] != '\n') fail(REFUSED, "archive/tar: invalid tar header");
+    if (key >= end || *key != ' ' || end[-1] != '\n') fail(REFUSED, "archive/tar: invalid tar header");
     char *value = memchr(key, '=', (size_t)(end - key));
     if (value == NULL) fail(REFUSED, "archive/tar: invalid tar header");
     *value++ = 0;
@@ -149,7 +165,8 @@ static void each_record(char *text, size_t bytes, struct entry *e, void (*use)(s
 }
 
 static void add_part(struct entry *e, long long at, long long bytes) {
-  if (at < 0 || bytes < 0 || e->part_count == MOST_PARTS) fail(REFUSED, "archive/tar: invalid sparse file");
+  if (at < 0 || bytes < 0 || at > MAX_SIZE || bytes > MAX_SIZE || e->part_count == MOST_PARTS)
+    fail(REFUSED, "archive/tar: invalid sparse file");
   if ((e->part_count & (e->part_count + 1)) == 0 || e->parts == NULL)
     e->parts = more(e->parts, (e->part_count * 2 + 2) * sizeof *e->parts);
   e->parts[e->part_count++] = (struct part){at, bytes};
@@ -261,12 +278,13 @@ static bool next_entry(struct entry *e) {
   /* Before there were folders' own headers a slash at the end marked them. */
   size_t length = strlen(e->name);
   if (e->type == '0' && length > 0 && e->name[length - 1] == '/') e->type = '5';
-  if (e->size < 0) fail(REFUSED, "archive/tar: invalid tar header");
+  if (e->size < 0 || e->size > MAX_SIZE) fail(REFUSED, "archive/tar: invalid tar header");
   return true;
 }
 
 /* A name without dots and double slashes, relative to the target. */
 static char *clean(const char *name) {
+  if (strlen(name) >= PATH_LIMIT) fail(REFUSED, "%.100s...: file name too long", name);
   char *made = copy(name, PATH_LIMIT), *to = made;
   for (const char *at = made; *at != 0;) {
     size_t length = strcspn(at, "/");
@@ -308,7 +326,7 @@ static const char *enter_parent(char *name) {
   char *parent = slash == NULL ? nothing : name;
   if (!is_inside || strcmp(parent, entered) != 0) {
     int folder = open_made(parent);
-    if (folder < 0 || fchdir(folder) != 0) fail(errno == ENOTDIR ? REFUSED : FAILED, "%s: %s", parent, strerror(errno));
+    if (folder < 0 || fchdir(folder) != 0) fail_entry(parent);
     close(folder);
     snprintf(entered, sizeof entered, "%s", parent);
     is_inside = true;
@@ -320,15 +338,15 @@ static const char *enter_parent(char *name) {
 
 static void remove_tree(int parent, const char *name) {
   if (unlinkat(parent, name, 0) == 0 || errno == ENOENT) return;
-  if (errno != EISDIR && errno != EPERM) fail_at(name);
+  if (errno != EISDIR && errno != EPERM) fail_entry(name);
   struct dirent **names;
   int folder = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (folder < 0) fail_at(name);
+  if (folder < 0) fail_entry(name);
   int count = list_folder(folder, &names);
   for (int i = 0; i < count; i++) remove_tree(folder, names[i]->d_name);
   free_list(names, count);
   close(folder);
-  if (unlinkat(parent, name, AT_REMOVEDIR) != 0 && errno != ENOENT) fail_at(name);
+  if (unlinkat(parent, name, AT_REMOVEDIR) != 0 && errno != ENOENT) fail_entry(name);
 }
 
 /* Whole blocks of zeros become holes. */
@@ -346,7 +364,7 @@ static void write_at(int file, const char *data, size_t bytes, long long at, con
     for (size_t done = is_hole ? part : 0; done < part;) {
       ssize_t n = pwrite(file, data + done, part - done, at + (long long)done);
       if (n < 0 && errno == EINTR) continue;
-      if (n <= 0) fail(FAILED, "write %s: %s", name, strerror(errno));
+      if (n <= 0) fail(n < 0 ? entry_error() : FAILED, "write %s: %s", name, strerror(errno));
       done += (size_t)n;
     }
     data += part;
@@ -377,7 +395,7 @@ static void write_file(struct entry *e, const char *name, int file) {
     skip(left);
   } else write_part(file, 0, left, name);
   skip_padding(e->size);
-  if (ftruncate(file, e->is_sparse && e->real_size >= 0 ? e->real_size : e->size) != 0) fail_at(name);
+  if (ftruncate(file, e->is_sparse && e->real_size >= 0 ? e->real_size : e->size) != 0) fail_entry(name);
 }
 
 static const char *present;
@@ -387,7 +405,7 @@ static void set_attribute(struct entry *e, const char *key, char *value, size_t 
   (void)e;
   if (strncmp(key, "SCHILY.xattr.", 13) != 0) return;
   int result = opened >= 0 ? fsetxattr(opened, key + 13, value, bytes, 0) : lsetxattr(present, key + 13, value, bytes, 0);
-  if (result != 0 && errno != ENOTSUP && errno != EPERM) fail_at(present);
+  if (result != 0 && errno != ENOTSUP && errno != EPERM) fail_entry(present);
 }
 
 /* Makes what the entry is. Returns it opened when it is a file or a folder, else -1. */
@@ -396,23 +414,23 @@ static int make(struct entry *e, const char *name, bool is_there) {
   switch (e->type) {
     case '0':
       file = open(name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-      if (file < 0) fail_at(e->name);
+      if (file < 0) fail_entry(e->name);
       write_file(e, e->name, file);
       return file;
     case '2':
-      if (symlink(e->link, name) != 0) fail_at(e->name);
+      if (symlink(e->link, name) != 0) fail_entry(e->name);
       return -1;
     case '3':
     case '4':
     case '6': {
       mode_t kind = e->type == '3' ? S_IFCHR : e->type == '4' ? S_IFBLK : S_IFIFO;
-      if (mknod(name, kind | e->mode, e->device) != 0) fail_at(e->name);
+      if (mknod(name, kind | e->mode, e->device) != 0) fail_entry(e->name);
       return -1;
     }
     case '5':
-      if (!is_there && mkdir(name, 0700) != 0) fail_at(e->name);
+      if (!is_there && mkdir(name, 0700) != 0) fail_entry(e->name);
       file = open(name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-      if (file < 0) fail_at(e->name);
+      if (file < 0) fail_entry(e->name);
       return file;
     default: fail(REFUSED, "%s: unhandled tar header type %d", e->name, e->type);
   }
@@ -423,13 +441,13 @@ static void describe(struct entry *e, const char *name, int file) {
   uid_t uid = owner_given ? owner_uid : e->uid;
   gid_t gid = owner_given ? owner_gid : e->gid;
   struct timespec times[2] = {e->mtime, e->mtime};
-  if ((file >= 0 ? fchown(file, uid, gid) : lchown(name, uid, gid)) != 0) fail_at(e->name);
+  if ((file >= 0 ? fchown(file, uid, gid) : lchown(name, uid, gid)) != 0) fail_entry(e->name);
   present = name;
   opened = file;
   if (e->extra != NULL) each_record(e->extra, e->extra_bytes, e, set_attribute);
   /* After the owner, whose change takes set-user-id away. */
-  if (file >= 0 && fchmod(file, e->mode) != 0) fail_at(e->name);
-  if ((file >= 0 ? futimens(file, times) : utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW)) != 0) fail_at(e->name);
+  if (file >= 0 && fchmod(file, e->mode) != 0) fail_entry(e->name);
+  if ((file >= 0 ? futimens(file, times) : utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW)) != 0) fail_entry(e->name);
   if (file >= 0) close(file);
 }
 
@@ -440,7 +458,7 @@ static void make_link(struct entry *e, const char *name) {
   if (slash != NULL) *slash = 0;
   int folder = slash == NULL ? dup(target) : open_below(target, other, O_PATH | O_DIRECTORY);
   if (folder < 0 || linkat(folder, slash == NULL ? other : slash + 1, AT_FDCWD, name, 0) != 0)
-    fail(errno == ENOENT ? REFUSED : FAILED, "link %s %s: %s", e->link, e->name, strerror(errno));
+    fail(entry_error(), "link %.1000s %.1000s: %s", e->link, e->name, strerror(errno));
   close(folder);
   free(other);
 }
@@ -506,7 +524,7 @@ void unpack(const char *path, bool keep_kinds, const char *owner) {
     struct timespec times[2] = {folders[i].mtime, folders[i].mtime};
     const char *name = enter_parent(folders[i].name);
     /* The container may have taken it away by now. */
-    if (utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) fail_at(folders[i].name);
+    if (utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) fail_entry(folders[i].name);
   }
   /* Whoever sends it is not left with a broken pipe for the blocks after its end. */
   while (read(0, block, sizeof block) > 0) continue;
