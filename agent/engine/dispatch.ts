@@ -125,6 +125,8 @@ function parseJson(text: string): unknown {
   try {
     return parseExactJson(text);
   } catch (cause) {
+    if (cause instanceof RangeError)
+      throw new HttpError(400, 'invalid JSON: exceeded max depth', { cause });
     const reason = cause instanceof Error ? cause.message : String(cause);
     if (/after JSON/.test(reason)) {
       throw new HttpError(400, 'unexpected content after JSON', { cause });

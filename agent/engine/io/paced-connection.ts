@@ -7,7 +7,7 @@ const HEAD_END = Buffer.from('\r\n\r\n');
 /** What a client says first that speaks HTTP/2 without asking. */
 const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\n');
 
-type Request = Pick<IncomingMessage, 'complete'>;
+type Request = Pick<IncomingMessage, 'complete' | 'once'>;
 type Response = Pick<ServerResponse, 'once'>;
 type Callback = (error?: Error | null) => void;
 
@@ -95,6 +95,12 @@ export class PacedConnection extends Duplex {
 
   /** Ends once all was written, also when the client does not end its half. */
   destroySoon(): void {
+    if (this.#request?.complete === false) {
+      // Closing now would fail the client's next write before it reads the response. The server limits this wait.
+      this.#request.once('end', () => this.destroySoon());
+      this.end();
+      return;
+    }
     if (this.writableFinished) this.destroy();
     else this.once('finish', () => this.destroy()).end();
   }

@@ -39,7 +39,9 @@ export function processTable(): ProcessTable {
           const [complaint] = (error.stderr ?? '').trim().split('\n');
           const reason =
             error.code === 'ENOENT' ? 'not found on this host: install procps' : complaint;
-          throw new ShoalError('internal', `ps: ${reason || messageOf(error)}`, { cause: error });
+          // ps exits with 1 for options that it does not accept.
+          const code = error.code === 1 ? 'invalid-argument' : 'internal';
+          throw new ShoalError(code, `ps: ${reason || messageOf(error)}`, { cause: error });
         });
       return stdout;
     },

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../shared/errors.ts';
+import { watchedFor } from '../../../shared/watched-source.ts';
 
 /** The tool's exit codes, as `../tool.h` has them. */
 const CODES: Readonly<Record<number, ErrorCode>> = {
@@ -73,24 +74,6 @@ export class FileTool {
       child.stdin.destroy();
     }
     await feeding;
-  }
-}
-
-/** Tells errors of the source alone: not those that come back from whoever reads it. */
-async function* watchedFor(
-  source: AsyncIterable<Uint8Array>,
-  onBroken: (error: unknown) => void,
-): AsyncGenerator<Uint8Array, void, void> {
-  const iterator = source[Symbol.asyncIterator]();
-  const next = () =>
-    iterator.next().catch((error: unknown) => {
-      onBroken(error);
-      throw error;
-    });
-  try {
-    for (let each = await next(); !each.done; each = await next()) yield each.value;
-  } finally {
-    await iterator.return?.();
   }
 }
 

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { watchedFor } from '../../../shared/watched-source.ts';
 
 export type Compression = 'none' | 'gzip' | 'zstd' | 'xz' | 'bzip2';
 
@@ -32,14 +33,9 @@ export async function* decompressed(
   }
   let broken: unknown;
   // Told apart from what the decompression says: a client that goes away is not a broken archive.
-  const watched = (async function* () {
-    try {
-      yield* rest;
-    } catch (error) {
-      broken = error;
-      throw error;
-    }
-  })();
+  const watched = watchedFor(rest, (error) => {
+    broken = error;
+  });
   try {
     if (kind === 'xz' || kind === 'bzip2') yield* byTool(kind, watched);
     else yield* byNode(kind === 'gzip' ? createGunzip() : createZstdDecompress(), watched);

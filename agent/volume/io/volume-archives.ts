@@ -1,4 +1,4 @@
-import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
@@ -94,7 +94,7 @@ export class VolumeArchives {
       await mkdir(folder, { recursive: true, mode: 0o700 });
       await tool.feed(['unpack', folder, '/', '-', '-'], wholeArchive(tar), signal);
       const [top, ...others] = await readdir(folder);
-      if (top !== TOP || others.length > 0 || !(await stat(join(folder, TOP))).isDirectory()) {
+      if (top !== TOP || others.length > 0 || !(await lstat(join(folder, TOP))).isDirectory()) {
         throw new ShoalError(
           'invalid-argument',
           `this is not a volume's archive: all of its files must be below "${TOP}/"`,

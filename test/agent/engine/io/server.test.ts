@@ -234,3 +234,12 @@ test('a client that never finishes such a body is disconnected', async (t) => {
   await closed;
   t.is((await get(socketPath, '/other')).status, 200);
 });
+
+test('a client with "Connection: close" can also finish sending before it reads the response', async (t) => {
+  const { socketPath } = await serve(t, stopEarly);
+  const socket = await connected(socketPath);
+  const body = Buffer.alloc(8 << 20);
+  socket.write(head('POST', '/load', `Connection: close\r\nContent-Length: ${body.length}\r\n`));
+  t.falsy(await new Promise((resolve) => socket.write(body, resolve)));
+  t.deepEqual(await answers(socket, 1), ['refused']);
+});

@@ -1,0 +1,17 @@
+/** Passes `source` through and reports its own errors. Errors that a consumer throws into the generator are not reported. */
+export async function* watchedFor(
+  source: AsyncIterable<Uint8Array>,
+  onBroken: (error: unknown) => void,
+): AsyncGenerator<Uint8Array, void, void> {
+  const iterator = source[Symbol.asyncIterator]();
+  const next = () =>
+    iterator.next().catch((error: unknown) => {
+      onBroken(error);
+      throw error;
+    });
+  try {
+    for (let each = await next(); !each.done; each = await next()) yield each.value;
+  } finally {
+    await iterator.return?.();
+  }
+}
