@@ -1,5 +1,10 @@
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
-import { parseSpreadSubject, type Subject, subjectValue } from '../../shared/model/constraint.ts';
+import {
+  MAX_SPREAD_LEVELS,
+  parseSpreadSubject,
+  type Subject,
+  subjectValue,
+} from '../../shared/model/constraint.ts';
 import type { PlacementRules } from '../../shared/model/placement-labels.ts';
 import { Heap } from './heap.ts';
 
@@ -89,9 +94,11 @@ export interface Branch {
   drop(): void;
 }
 
-/** Descriptors that spread over something; others are ignored, as Swarm does. */
+/** Descriptors that spread over something; others are ignored, as Swarm does. Earlier versions stored specs without a limit on their number. */
 export function spreadSubjects(descriptors: readonly string[]): Subject[] {
-  return descriptors.flatMap((descriptor) => parseSpreadSubject(descriptor) ?? []);
+  return descriptors
+    .flatMap((descriptor) => parseSpreadSubject(descriptor) ?? [])
+    .slice(0, MAX_SPREAD_LEVELS);
 }
 
 /**

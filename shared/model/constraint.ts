@@ -130,3 +130,6 @@ function own(labels: Readonly<Record<string, string>> | undefined, key: string):
 function invalid(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }
+
+/** Maximum number of placement preferences of a service. The scheduler recurses once for each. */
+export const MAX_SPREAD_LEVELS = 100;

@@ -6,7 +6,7 @@ import {
   type TaskSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { checkAllowFrom } from '../../../shared/model/allow-from.ts';
-import { parseConstraints } from '../../../shared/model/constraint.ts';
+import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/constraint.ts';
 import { parseCronLabels } from '../../../shared/model/cron-labels.ts';
 import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/drain-delay.ts';
 import {
@@ -181,6 +181,11 @@ function checkNetworkOptions(networks: TaskSpec['networks']): void {
 
 function checkPlacement(placement: Placement): void {
   parseConstraints(placement.constraints);
+  if (placement.spreadOver.length > MAX_SPREAD_LEVELS) {
+    throw invalid(
+      `TaskSpec: a service can have at most ${MAX_SPREAD_LEVELS} placement preferences`,
+    );
+  }
   if (placement.maxReplicasPerNode < 0) {
     throw invalid('TaskSpec: replicas-max-per-node cannot be negative');
   }

@@ -484,3 +484,11 @@ test("a service stored with a JavaScript log pattern can be updated, but new pat
   await update({}, true);
   t.is((await service(id)).spec?.task?.logDriver?.options['env-regex'], '^(?!A)');
 });
+
+test('a service with thousands of placement preferences is rejected', async (t) => {
+  const { createService } = await controlFixture();
+  const placement = { spreadOver: Array<string>(30_000).fill('node.labels.zone') };
+  await t.throwsAsync(createService({ name: 'web', task: { ...image('web:1').task, placement } }), {
+    message: /at most 100 placement preferences/,
+  });
+});
