@@ -50,6 +50,8 @@ const MAX_PREFIX = 3;
 const HOST_FAULT =
   /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /;
 const LOST_DIRECTORY = /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/;
+/** The kernel reports a hard link to a directory as a lack of permission. */
+const LINK_TO_DIRECTORY = /: link .{0,9000}: operation not permitted/;
 const LONG_DEADLINE_MS = 600_000;
 
 /** Names, contents and unpacked layers of images in containerd. */
@@ -310,7 +312,10 @@ export class ImageStore {
       if (isShoalError(error, 'already-exists')) return;
       if (!isShoalError(error, 'internal')) throw error;
       const message = `cannot unpack layer ${digestOf(layer)}: ${withoutMount(error.message)}`;
-      const code = HOST_FAULT.test(error.message) ? 'internal' : 'invalid-argument';
+      const code =
+        HOST_FAULT.test(error.message) && !LINK_TO_DIRECTORY.test(error.message)
+          ? 'internal'
+          : 'invalid-argument';
       throw new ShoalError(code, message, { cause: error });
     }
   }
