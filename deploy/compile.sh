@@ -5,6 +5,7 @@
 # fails, the script prints the compiler's output and CONSEQUENCE (what does not work without TARGET), and exits with 0.
 #   SHOAL_C_BUILD=strict     Warnings are errors, and a failure exits with 1. `npm test` uses this.
 #   SHOAL_C_BUILD=sanitized  Same as strict, with AddressSanitizer and UBSan. Only for tests, in a checkout.
+#   SHOAL_CFLAGS             Additional compiler flags.
 set -eu
 target=$1 consequence=$2
 shift 2
@@ -27,7 +28,7 @@ new=$target.$$
 trap 'rm -f "$new"' EXIT
 if ! command -v cc >/dev/null; then
   problem='there is no C compiler (install gcc and libc6-dev)'
-elif cc -Wall -Wextra -o "$new" "$@" >&2; then
+elif cc -Wall -Wextra ${SHOAL_CFLAGS:-} -o "$new" "$@" >&2; then
   mv -f "$new" "$target"
   exit 0
 else

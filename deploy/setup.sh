@@ -98,7 +98,7 @@ elif ! find_node; then
 fi
 find_lib
 if is_checkout; then
-  sh deploy/native.sh "$lib"
+  if [ "${1:-}" = --test ]; then SHOAL_C_BUILD=strict sh deploy/native.sh "$lib"; else sh deploy/native.sh "$lib"; fi
 elif [ -n "$needs_cc" ]; then
   # Each time: files of a package are all of the same age, so an update would not show.
   rm -rf "$lib/new"

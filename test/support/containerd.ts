@@ -1,11 +1,11 @@
 // A private containerd in a temporary folder, for tests on the real thing. Needs root.
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+
+import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { pack } from 'tar-stream';
 import { ContainerdClient } from '../../agent/containerd/io/containerd.ts';
 import { ContainerdImages } from '../../agent/image/images.ts';
@@ -14,6 +14,7 @@ import { containerdCommand, waitReady } from '../../agent/runtime/io/containerd-
 import { ContainerdRuntime, type RuntimeOptions } from '../../agent/runtime/runtime.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
+import { sanitized } from './c-programs.ts';
 
 /** Where `containerd-versions.sh` has put a containerd: `1.7` or `2`. */
 export function containerdFolder(version: string): string {
@@ -28,20 +29,10 @@ export function containerdPath(version: string, path = process.env.PATH ?? ''): 
   return version === '' ? path : `${containerdFolder(version)}:${path}`;
 }
 
-const PROGRAMS = 'node_modules/.cache/shoal';
-let programs: Promise<unknown> | undefined;
-
-/** Compiled once and copied: a compiler that holds this process up would let others' deadlines pass. */
 async function copyPrograms(folder: string): Promise<void> {
-  programs ??= Promise.all(
-    ['agent/runtime/logger/build.sh', 'agent/file-tool/build.sh'].map((script) =>
-      promisify(execFile)('sh', [script]),
-    ),
-  );
-  await programs;
   await mkdir(folder, { recursive: true });
-  for (const name of ['shoal-logger', 'shoal-files']) {
-    await copyFile(join(PROGRAMS, name), join(folder, name));
+  for (const name of ['shoal-logger', 'shoal-files'] as const) {
+    await copyFile(await sanitized(name), join(folder, name));
   }
 }
 

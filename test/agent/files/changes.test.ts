@@ -1,11 +1,12 @@
 import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import test from 'ava';
 import { FileTool } from '../../../agent/file-tool/io/file-tool.ts';
 import { parseChanges } from '../../../agent/files/changes.ts';
+import { sanitized } from '../../support/c-programs.ts';
 
-const tool = new FileTool(resolve('node_modules/.cache/shoal/shoal-files'));
+const tool = new FileTool(await sanitized('shoal-files'));
 
 test("a file of the same size, rewritten in the second of the image's time, is changed", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-changes-'));

@@ -1,19 +1,17 @@
 // The file tool leaves out what .dockerignore says, as the rest of the builder understands it.
-import { execFileSync } from 'node:child_process';
+
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import test from 'ava';
 import { IgnoreRules } from '../../../agent/build/language/ignore.ts';
 import { FileTool } from '../../../agent/file-tool/io/file-tool.ts';
+import { sanitized } from '../../support/c-programs.ts';
 import { soon } from '../../support/container-host.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-const tool = new FileTool(resolve('node_modules/.cache/shoal/shoal-files'));
+const tool = new FileTool(await sanitized('shoal-files'));
 const folder = mkdtempSync(join(tmpdir(), 'shoal-patterns-'));
-test.before(() => {
-  execFileSync('sh', ['agent/file-tool/build.sh']);
-});
 test.after.always(() => rmSync(folder, { recursive: true }));
 
 /** Copies files of these names and answers those that came. */

@@ -15,7 +15,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import test, { type ExecutionContext } from 'ava';
@@ -25,6 +25,7 @@ import { LocalVolumes } from '../../../agent/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../../agent/volume/io/mounter.ts';
 import { VolumeArchives } from '../../../agent/volume/io/volume-archives.ts';
 import { systemClock } from '../../../shared/io/system.ts';
+import { sanitized } from '../../support/c-programs.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const never = new AbortController().signal;
@@ -36,7 +37,7 @@ async function volumesIn(t: ExecutionContext) {
   const mounter = kernelMounter(join(directory, 'mounts'));
   const random = new SeededRandom(1);
   const volumes = new LocalVolumes(directory, { mounter, clock: systemClock, random });
-  const tool = new FileTool(resolve('node_modules/.cache/shoal/shoal-files'));
+  const tool = new FileTool(await sanitized('shoal-files'));
   const archives = new VolumeArchives({ directory, volumes, tool });
   return { directory, volumes, archives };
 }

@@ -1,8 +1,7 @@
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { LIB_FOLDER } from '../../../shared/io/lib-folder.ts';
+import { sanitized, sanitizedAddonEnv } from '../../support/c-programs.ts';
 
 /** Prints how much of the heap is in memory before and after, and how often it was collected. */
 const SCRIPT = `
@@ -22,8 +21,9 @@ setTimeout(() => console.log(before, after, collections), 50);
 `;
 
 test('the addon collects the garbage of a thread at one go, and gives its memory back', async (t) => {
-  const addon = join(LIB_FOLDER, 'malloc-trim.node');
-  const { stdout } = await promisify(execFile)(process.execPath, ['-e', SCRIPT, addon]);
+  const addon = await sanitized('malloc-trim.node');
+  const env = await sanitizedAddonEnv('malloc-trim.node');
+  const { stdout } = await promisify(execFile)(process.execPath, ['-e', SCRIPT, addon], { env });
   const [before = 0, after = 0, collections] = stdout.trim().split(' ').map(Number);
   t.true(after < before / 2, `${before} -> ${after} bytes`);
   t.is(collections, 1);

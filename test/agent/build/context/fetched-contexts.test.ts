@@ -12,7 +12,7 @@ import {
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { zstdCompressSync } from 'node:zlib';
 import anyTest, { type TestFn } from 'ava';
 import { FetchedContexts } from '../../../../agent/build/context/io/fetched-contexts.ts';
@@ -22,6 +22,7 @@ import { FileTool } from '../../../../agent/file-tool/io/file-tool.ts';
 import { NO_PROXIES } from '../../../../agent/image/proxy.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 
 const test = anyTest as TestFn;
 const root = mkdtempSync(join(tmpdir(), 'shoal-context-'));
@@ -32,7 +33,7 @@ const kept = join(root, 'kept');
 const web = new Map<string, Uint8Array>();
 const contexts = new FetchedContexts({
   folder: kept,
-  tool: new FileTool(resolve('node_modules/.cache/shoal/shoal-files')),
+  tool: new FileTool(await sanitized('shoal-files')),
   download: async function* (url) {
     const found = web.get(url);
     if (found === undefined) throw new ShoalError('unavailable', `Get "${url}": HTTP status 404`);

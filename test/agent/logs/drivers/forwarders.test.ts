@@ -1,6 +1,6 @@
 // Logs sent to receivers of this test, on addresses of its own.
 
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import {
   appendFileSync,
@@ -27,6 +27,7 @@ import { LineJoiner } from '../../../../agent/logs/drivers/line-joiner.ts';
 import type { ContainerConfig } from '../../../../agent/runtime/types.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 
 /** A container's folder, and a log that grows as the log helper writes it. */
@@ -237,7 +238,6 @@ test('packets go by UDP, and datagrams to sockets of the host', async (t) => {
   t.is(packets, 3);
   await all.close();
 
-  execFileSync('sh', ['agent/logs/drivers/datagram/build.sh', log.folder]);
   const path = join(log.folder, 'journal');
   // Node has no such sockets: Perl is on every Debian.
   const script = `socket(S, AF_UNIX, SOCK_DGRAM, 0); bind(S, sockaddr_un($ARGV[0])) or die;
@@ -248,7 +248,7 @@ test('packets go by UDP, and datagrams to sockets of the host', async (t) => {
     entries += data;
   });
   await until(() => entries.includes('ready'));
-  const transport = datagramTransport(join(log.folder, 'shoal-datagram'), path);
+  const transport = datagramTransport(await sanitized('shoal-datagram'), path);
   await transport.send([Buffer.from('MESSAGE=one\n'), Buffer.from('MESSAGE=two\n')]);
   await until(() => entries.includes('two'));
   t.is(entries, 'ready\nMESSAGE=one\nMESSAGE=two\n');

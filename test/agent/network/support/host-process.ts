@@ -1,7 +1,7 @@
 // One host of a test: its data plane and its own networks in one process, inside the host's network and mount namespaces.
 //   host-process.ts NODE_ID ADDRESS [DNS_FORWARDER:PORT]
 // Reads {id, method, args} lines, writes {id, result} or {id, error} lines.
-import { join } from 'node:path';
+
 import { createInterface } from 'node:readline';
 import { LinuxBridgeKernel } from '../../../../agent/network/bridge/io/linux-bridge-kernel.ts';
 import { LinuxHostNetworks } from '../../../../agent/network/bridge/io/linux-host-networks.ts';
@@ -17,8 +17,8 @@ import { RuleWatch } from '../../../../agent/network/io/rule-watch.ts';
 import type { LocalTask } from '../../../../agent/network/types.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { consoleLog } from '../../../../shared/io/console-log.ts';
-import { LIB_FOLDER } from '../../../../shared/io/lib-folder.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 import { decodeView, type PlainView } from './views.ts';
 
 const [nodeId = '', hostAddress = '', forwarder] = process.argv.slice(2);
@@ -32,7 +32,7 @@ const common = {
   forwarding: new HostForwarding({ enable: true, noDrop: false }, '/run'),
   ports: new SocketPortHolder(),
   rules: new RuleWatch({
-    program: join(LIB_FOLDER, 'shoal-rule-watch'),
+    program: await sanitized('shoal-rule-watch'),
     clock: systemClock,
     log: consoleLog('warn', { host: nodeId }),
   }),

@@ -1,4 +1,5 @@
 // Mounts of resting containers, on files of the test's own. Needs root.
+
 import { execFileSync, spawn } from 'node:child_process';
 import {
   mkdirSync,
@@ -14,6 +15,7 @@ import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { FileTool } from '../../../../agent/file-tool/io/file-tool.ts';
 import { RestingRoots } from '../../../../agent/runtime/io/container-root.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 
 const test = anyTest as TestFn;
 const folder = mkdtempSync(join(tmpdir(), 'shoal-root-'));
@@ -22,13 +24,12 @@ const ROUNDS = 60;
 const OPTIONS = { id: 'c', readOnly: false };
 
 /** The tool, and the same as it works on kernels that lack the newer system calls. */
-const TOOLS = { today: '-O2', 'an old kernel': '-DFOR_OLD_KERNELS' };
+const TOOLS = { today: '', 'an old kernel': 'FOR_OLD_KERNELS' };
 
-test.before(() => {
+test.before(async () => {
   execFileSync('cc', ['-O2', 'test/agent/runtime/io/swap.c', '-o', here('swap')]);
-  for (const [name, flag] of Object.entries(TOOLS)) {
-    const build = 'exec cc -O2 -static "$1" -o "$2" agent/file-tool/*.c';
-    execFileSync('sh', ['-c', build, 'sh', flag, here(name)]);
+  for (const [name, define] of Object.entries(TOOLS)) {
+    symlinkSync(await sanitized('shoal-files', define), here(name));
   }
 });
 test.after.always(() => rmSync(folder, { recursive: true }));

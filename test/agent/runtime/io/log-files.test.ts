@@ -1,4 +1,5 @@
 // The log helper and the reader of its files, with pipes in place of a container.
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,11 +7,10 @@ import { join, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { readLogFiles } from '../../../../agent/runtime/io/log-files.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 
 const ALL = { stdout: true, stderr: true, follow: false, tail: -1, sinceMs: 0, untilMs: 0 };
-const HELPERS = mkdtempSync(join(tmpdir(), 'shoal-helper-'));
-execFileSync('sh', ['agent/runtime/logger/build.sh', HELPERS]);
-test.after.always(() => rmSync(HELPERS, { recursive: true }));
+const LOGGER = await sanitized('shoal-logger');
 
 type Logger = {
   folder: string;
@@ -25,7 +25,7 @@ async function logger(
   t: ExecutionContext,
   maxBytes: number,
   maxFiles: number,
-  { command = join(HELPERS, 'shoal-logger'), compress = 0, buffer = 0 } = {},
+  { command = LOGGER, compress = 0, buffer = 0 } = {},
 ): Promise<Logger> {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
   const more = compress + buffer > 0 ? `${compress},${buffer},` : '';
@@ -252,7 +252,7 @@ test('a full disk loses lines, never the container and never half a line', async
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const script = `trap '' XFSZ; ulimit -f 2; exec 5>/dev/null; (i=0; while [ $i -lt 300 ]; do echo "line $i"; i=$((i+1)); done) |
-    ${join(HELPERS, 'shoal-logger')} to 0,1,${folder} 3<&0 4</dev/null`;
+    ${LOGGER} to 0,1,${folder} 3<&0 4</dev/null`;
   execFileSync('bash', ['-c', script]);
   const text = readFileSync(join(folder, 'log'), 'utf8');
   t.true(text.length <= 2048 && text.length > 0, `${text.length} bytes`);

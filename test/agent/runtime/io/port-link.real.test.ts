@@ -1,17 +1,15 @@
 // Connections into a network namespace: here that of this process, by the real program (root).
-import { execFile } from 'node:child_process';
+
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { linkToPort } from '../../../../agent/runtime/io/port-link.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { sanitized } from '../../../support/c-programs.ts';
 
-const PROGRAM = resolve('node_modules/.cache/shoal/shoal-port-link');
-test.before(() => promisify(execFile)('sh', ['agent/runtime/port-link/build.sh']));
+const PROGRAM = await sanitized('shoal-port-link');
 
 async function listen(t: ExecutionContext, host: string, serve: (socket: Socket) => void) {
   const server = createServer({ allowHalfOpen: true }, serve).listen(0, host);
