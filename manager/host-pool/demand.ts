@@ -11,7 +11,7 @@ import { POOL_HOST_LABEL } from '../../shared/model/host-pool.ts';
 import { type ClusterView, type Group, groupKey, plan } from '../scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../scheduler/usage.ts';
 
-/** Tasks that no node has room for, by service and version. */
+/** Tasks of one service version that no node has capacity for. */
 export type WaitingTasks = Readonly<{
   serviceName: string;
   tasks: readonly Task[];
@@ -20,24 +20,24 @@ export type WaitingTasks = Readonly<{
 
 export type DemandView = Readonly<{
   waiting: readonly WaitingTasks[];
-  /** What a host of the pool is like; undefined: none has joined yet. */
+  /** Description of a typical pool host, or undefined if none has joined yet. */
   sample: NodeDescription | undefined;
-  /** Any node of the cluster, for what is not known of the pool. */
+  /** Description of any other node, used as a template until a pool host has joined. */
   other: NodeDescription | undefined;
-  /** Services that run on each node: they take room of a new one, too. */
+  /** Global services, which also use capacity on a new host. */
   everywhere: readonly Service[];
-  /** Hosts that are being made. */
+  /** Number of hosts that are being provisioned. */
   adding: number;
-  /** Hosts that may be asked for beside them. */
+  /** Maximum number of additional hosts to request. */
   most: number;
 }>;
 
 export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
 
 /**
- * How many hosts it takes to run the tasks that wait, beside those that are being made. The scheduler's own rules place
- * them on empty hosts like the last one that joined, one host after the other. Of a pool that never had a host the size is
- * not known: then one is made, and the next ones when it has shown what fits.
+ * Returns how many hosts the pending tasks need in addition to those being provisioned. It simulates the scheduler on
+ * one empty host after another, each modelled on the last host that joined. If no host has ever joined, the size is
+ * unknown, so only one is requested at first.
  */
 export function demandOf(view: DemandView): Demand {
   const { sample, other, adding, most } = view;
@@ -93,7 +93,7 @@ function listed(names: readonly string[]): string {
 
 const TEMPLATE_ID = 'a host of the pool';
 
-/** A cluster of one ready node on which nothing runs but what runs on each node. */
+/** Returns a simulated cluster of one ready node that runs only global services. */
 function emptyHost(
   description: NodeDescription | undefined,
   everywhere: readonly Service[],
@@ -101,7 +101,7 @@ function emptyHost(
   const node = Node.fromPartial({
     id: TEMPLATE_ID,
     spec: { labels: { [POOL_HOST_LABEL]: TEMPLATE_ID }, availability: NodeAvailability.ACTIVE },
-    // A task that is bound to a host by its name finds no other one.
+    // Clear the hostname, because a new host cannot satisfy a constraint on an existing host's name.
     description: { ...description, hostname: '', diskPressure: undefined },
     status: { state: NodeState.READY },
   });

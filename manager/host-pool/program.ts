@@ -4,11 +4,11 @@ import { factsOf } from '../model/facts.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ProgramAction } from './step.ts';
 
-/** The operator's program that makes hosts and takes them back. */
+/** The operator's program that provisions and removes hosts. */
 export interface HostProgram {
   /**
-   * Undefined: it did what it was asked for; else why not. `secret` is in the input, and is to be in no log. Ends the
-   * program when the signal aborts.
+   * Runs the program and resolves with an error message, or undefined on success. `secret` occurs in the input and must
+   * be redacted from logs. The program is killed if the signal aborts.
    */
   call(
     action: ProgramAction,
@@ -17,7 +17,7 @@ export interface HostProgram {
   ): Promise<string | undefined>;
 }
 
-/** What the program reads on its standard input. */
+/** Builds the JSON document for the program's standard input. */
 export function programInput(
   view: ReadView,
   host: PoolHost,

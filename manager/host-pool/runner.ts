@@ -30,11 +30,11 @@ import { type HostProgram, programInput } from './program.ts';
 import { spareNodes } from './spare.ts';
 import { dueCalls, type PoolEffect, type PoolNode, type ProgramAnswer, stepPool } from './step.ts';
 
-/** Tasks come and go by the thousand; hosts do not. */
+/** Minimum interval between decisions, because tasks change far more often than hosts need to. */
 const PERIOD_MS = 1_000;
-/** Timers do not see that the clock was set. */
+/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
 const LONGEST_SLEEP_MS = 3600_000;
-/** Tasks that move have so long to be ready elsewhere. */
+/** Time for the tasks of a drained host to become ready elsewhere. */
 const DRAIN_WITHIN_MS = 600_000;
 const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
 const NO_PROGRAM =
@@ -42,32 +42,32 @@ const NO_PROGRAM =
 
 export type HostPoolDeps = LeaderDeps &
   Readonly<{
-    /** Undefined: this manager was not told of one. */
+    /** Undefined if this manager has no host program configured. */
     program: HostProgram | undefined;
     rootDigest: (certificatePem: string) => string;
   }>;
 
-/** The leader's hosts on demand; resolves when `signal` aborts and no call of the program is left. */
+/** Runs the leader loop for node autoscaling. Resolves after `signal` aborts and all program calls have finished. */
 export async function runHostPool(deps: HostPoolDeps, signal: AbortSignal): Promise<void> {
   const loop = new PoolLoop(deps, signal);
   await runLeaderLoop(deps, loop, signal);
   await loop.ended();
 }
 
-/** Gathers what `stepPool` decides by, has it written, then calls the program. */
+/** Collects the input for `stepPool`, stores its result and then calls the program. */
 class PoolLoop implements LoopBody {
   readonly name = 'host-pool';
   readonly #deps: HostPoolDeps;
   readonly #signal: AbortSignal;
   #ring: () => void = () => undefined;
-  /** Tasks that wait for a node. */
+  /** Tasks that are waiting for a node. */
   readonly #waiting = new Map<string, Task>();
-  /** By node id of a host of the pool; undefined: it has something to do. */
+  /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
   readonly #idleSinceMs = new Map<string, number | undefined>();
-  /** By host. */
+  /** Program calls in progress, by host name. */
   readonly #calls = new Map<string, Promise<void>>();
   #answers: ProgramAnswer[] = [];
-  /** Of the answers, how many the round took. */
+  /** Number of `#answers` that the current round has processed. */
   #heard = 0;
   #reports: PoolEffect[] = [];
   #decidedAtMs = Number.NEGATIVE_INFINITY;
@@ -146,7 +146,7 @@ class PoolLoop implements LoopBody {
     }
     this.#reports = [];
     this.#call();
-    return false; // answers of the program ring by themselves
+    return false; // program results trigger their own round
   }
 
   failed(): void {
@@ -155,7 +155,7 @@ class PoolLoop implements LoopBody {
     this.#decidedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Only what is stored is carried out: another leader would else not know of it. */
+  /** Starts the calls that are due. It acts only on committed state, so that the next leader can continue them. */
   #call(): void {
     const { store, clock, program, rootDigest } = this.#deps;
     const pool = store.cluster()?.hostPool;
@@ -186,12 +186,12 @@ class PoolLoop implements LoopBody {
   }
 
   #follow(task: Task): void {
-    // Tasks of global services wait for a node that is there already.
+    // Skip pending tasks that already have a node, such as those of global services.
     if (isPending(task) && task.nodeId === '') this.#waiting.set(task.id, task);
     else this.#waiting.delete(task.id);
   }
 
-  /** What the tasks need that waited for long enough; `atMs`: when the next one has. */
+  /** Returns the demand of the tasks that have been pending long enough. `atMs` is when the next task qualifies. */
   #demand(pool: HostPool, nowMs: number): { demand: Demand; atMs: number | undefined } {
     const { store } = this.#deps;
     const { maxAdding = 0, pendingNs = 0, max = 0 } = store.cluster()?.spec?.hostPool ?? {};
@@ -199,7 +199,7 @@ class PoolLoop implements LoopBody {
     let next: number | undefined;
     for (const task of this.#waiting.values()) {
       const dueMs = (task.meta?.createdAtMs ?? nowMs) + nsToMs(pendingNs);
-      // Without a reason the scheduler has not looked at it yet.
+      // Skip tasks without an error, because the scheduler has not evaluated them yet.
       if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
       if (dueMs > nowMs || task.status?.err === '') continue;
       const key = groupKey(task);
@@ -232,7 +232,7 @@ class PoolLoop implements LoopBody {
       if (node === undefined) continue;
       const isDown = node.status?.state === NodeState.DOWN;
       const tasks = [...store.tasksOfNode(nodeId)].filter(
-        // Of a host that is down nothing is heard: what shall not run there is gone.
+        // A down node cannot report exits, so treat its tasks that should stop as stopped.
         ({ status, desiredState }) =>
           !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
       );
@@ -241,13 +241,13 @@ class PoolLoop implements LoopBody {
       const idleSinceMs = isBusy ? undefined : (this.#idleSinceMs.get(nodeId) ?? nowMs);
       nodes.set(nodeId, { node, isReady: isReady(node), isDown, idleSinceMs, tasks: tasks.length });
     }
-    // Known again at the next leader from its beginning on: a host then stays a little longer.
+    // Idle times are kept only in memory. A new leader restarts them, so a host may stay a little longer.
     this.#idleSinceMs.clear();
     for (const [id, { idleSinceMs }] of nodes) this.#idleSinceMs.set(id, idleSinceMs);
     return nodes;
   }
 
-  /** Nodes whose tasks have room elsewhere. */
+  /** Returns the pool nodes whose tasks would fit on other nodes. */
   #spare(pool: HostPool): Set<string> {
     const { store } = this.#deps;
     const joined = pool.hosts.filter(({ state }) => state === 'joined');
@@ -285,7 +285,7 @@ class PoolLoop implements LoopBody {
   }
 }
 
-/** Nothing is decided, but said once. */
+/** Returns a round that only updates the pool's note, if it has changed. */
 function withNote(cluster: Cluster, note: string): Round {
   const pool = cluster.hostPool ?? HostPool.fromPartial({});
   if (pool.note === note) return { units: [] };
@@ -297,8 +297,8 @@ function isReady(node: Node): boolean {
 }
 
 /**
- * With the hosts that only their nodes' labels tell of: the cluster was restored from a backup, or a manager of a version
- * without pools wrote the object.
+ * Adds the hosts that have a pool label on their node but are missing from the pool. This happens after a restore from
+ * backup, or after a manager without pool support wrote the cluster object.
  */
 function adopted(pool: HostPool, nodes: Iterable<Node>, nowMs: number): HostPool {
   const known = new Set(pool.hosts.map(({ name }) => name));

@@ -6,16 +6,16 @@ import { claimOf, isOnNode, MutableUsage } from '../scheduler/usage.ts';
 export type SpareView = Readonly<{
   nodes: readonly Node[];
   tasksOfNode: (nodeId: string) => Iterable<Task>;
-  /** Nodes of the pool that may go. */
+  /** Ids of the pool nodes that are candidates for removal. */
   pool: readonly string[];
-  /** Whether a service has a task on each node: those move nowhere. */
+  /** Reports whether a service is global. Its tasks do not need to move. */
   isEverywhere: (serviceId: string) => boolean;
   pluginsOf: (task: Task) => readonly string[];
 }>;
 
 /**
- * Nodes of the pool whose tasks the others have room for, by the scheduler's own rules, all of them together. Those with
- * fewest tasks go first. A node stays when a task keeps data there.
+ * Returns pool nodes that can be removed together because the scheduler could place their tasks on the remaining nodes.
+ * Nodes with the fewest tasks are tried first. A node is kept if one of its tasks stores data there.
  */
 export function spareNodes(view: SpareView): Set<string> {
   const usage = new Map<string, MutableUsage>();
@@ -52,7 +52,7 @@ export function spareNodes(view: SpareView): Set<string> {
   return spare;
 }
 
-/** In a volume or a folder of the host, which does not move with it. */
+/** Reports whether the task has a volume or bind mount, whose data would not move with it. */
 function keepsData({ spec }: Task): boolean {
   return spec?.container?.mounts.some(({ type }) => type !== 'tmpfs') ?? false;
 }
@@ -61,7 +61,7 @@ function groupsOf(tasks: readonly Task[], { pluginsOf }: SpareView): Group[] {
   const groups = new Map<string, Task[]>();
   for (const task of tasks) {
     const key = groupKey(task);
-    // Without a node, as its replacement will be.
+    // Clear the assignment to model the replacement task.
     groups.set(key, [...(groups.get(key) ?? []), { ...task, nodeId: '', assignedResources: [] }]);
   }
   return [...groups].flatMap(([key, members]) => {

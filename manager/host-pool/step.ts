@@ -2,29 +2,32 @@ import type { HostPool, HostPoolSpec, Node, PoolHost } from '../../shared/gen/sh
 import type { PoolHostState } from '../../shared/model/host-pool.ts';
 import { nsToMs } from '../../shared/model/units.ts';
 
-/** The node of a host of the pool. */
+/** The cluster node of a pool host. */
 export type PoolNode = Readonly<{
   node: Node;
   isReady: boolean;
   isDown: boolean;
-  /** Since when no task needs it, those that run on each node aside; undefined: some do. */
+  /** When the node became idle, ignoring global services, or undefined if it is busy. */
   idleSinceMs: number | undefined;
-  /** Tasks that have not ended, of whichever service. */
+  /** Number of tasks that have not terminated, including those of global services. */
   tasks: number;
 }>;
 
 export type ProgramAction = 'add' | 'remove';
-/** How a call of the operator's program ended; without an error it did what it was asked for. */
+/** The result of calling the operator's program. `error` is unset on success. */
 export type ProgramAnswer = Readonly<{ name: string; action: ProgramAction; error?: string }>;
 
 export type PoolView = Readonly<{
   nowMs: number;
   spec: HostPoolSpec;
-  /** By node id. */
+  /** The pool's nodes, by node id. */
   nodes: ReadonlyMap<string, PoolNode>;
-  /** Since the last step. */
+  /** Program results since the last step. */
   answers: readonly ProgramAnswer[];
-  /** Hosts that waiting tasks need beside those that are being added; why, and why others are no help. */
+  /**
+   * Additional hosts that pending tasks need. `reason` explains the need, and `note` lists tasks that a host would not
+   * help.
+   */
   demand: Readonly<{ hosts: number; reason: string; note: string }>;
   newName: () => string;
   newSecret: () => string;
@@ -34,23 +37,22 @@ export type PoolEffect =
   | Readonly<{ kind: 'drain' | 'activate' | 'forget'; nodeId: string }>
   | Readonly<{ kind: 'report'; level: 'info' | 'warn'; host: string; message: string }>;
 
-/** `atMs`: when to look again though nothing changes; undefined: never. */
+/** The result of a step. `atMs` is when to run again even if nothing changes, or undefined if there is no need. */
 export type PoolStep = Readonly<{
   pool: HostPool;
   effects: readonly PoolEffect[];
   atMs: number | undefined;
 }>;
 
-/** Tasks that do not end hold up the return of their host for so long; an hour of grace periods is the most there is. */
+/** Maximum wait for the tasks of a drained host to stop. Grace periods are at most an hour. */
 const DRAIN_WITHIN_MS = 3_600_000;
-/** Between two calls for the same host, after the first failure and at most. */
+/** Initial and maximum backoff between failed calls for one host. */
 const RETRY_FIRST_MS = 5_000;
 const RETRY_MOST_MS = 300_000;
 
 /**
- * What becomes of the pool's hosts. Each goes one way: adding, joined, draining, removing, gone; only one that is being
- * drained may be taken back into use. Whom the program is called for follows from the state (`dueCalls`), so that another
- * leader goes on with the same names.
+ * Advances each host through the states adding, joined, draining and removing. A host can return only from draining to
+ * joined. Program calls are derived from the state (`dueCalls`), so a new leader continues with the same host names.
  */
 export function stepPool(before: HostPool, view: PoolView): PoolStep {
   const step = new Step(before, view);
@@ -61,7 +63,7 @@ export function stepPool(before: HostPool, view: PoolView): PoolStep {
   return step.result();
 }
 
-/** Calls of the program that are to be made now; `atMs` is when the next one is. */
+/** Returns the program calls that are due now. `atMs` is when the next one is due. */
 export function dueCalls(
   pool: HostPool,
   nowMs: number,
@@ -92,7 +94,7 @@ class Step {
   readonly #hosts: Map<string, PoolHost>;
   readonly #effects: PoolEffect[] = [];
   #pool: HostPool;
-  /** Hosts that this step takes into use again in place of new ones. */
+  /** Number of draining hosts that this step reactivates instead of adding new ones. */
   #kept = 0;
   #atMs: number | undefined;
 
@@ -108,7 +110,7 @@ class Step {
 
   hear({ name, action, error }: ProgramAnswer): void {
     const host = this.#hosts.get(name);
-    // The host went on meanwhile: it joined, or was given up.
+    // Ignore the result if the host has joined or been abandoned since the call.
     if (host === undefined || actionFor(host) !== action) return;
     if (error !== undefined) {
       const failures = host.failures + 1;
@@ -137,7 +139,7 @@ class Step {
     } else if (host.state === 'joined') {
       if (seen === undefined) this.#move(host, 'removing', 'its node was removed from the cluster');
       else if (seen.isDown && seen.idleSinceMs !== undefined) {
-        // Its tasks run elsewhere: nothing is left to be drained.
+        // The node's tasks were already rescheduled, so there is nothing to drain.
         if (this.#isOver(seen.idleSinceMs + nsToMs(spec.idleNs))) {
           this.#move(host, 'removing', 'its node is down');
         }
@@ -155,7 +157,7 @@ class Step {
     }
   }
 
-  /** Begins to take back hosts that have nothing to do, those first that had nothing for the longest time. */
+  /** Starts draining idle hosts, longest idle first. */
   takeBack(): void {
     const { nowMs, spec, nodes, demand } = this.#view;
     const joined = this.hosts().filter(({ state }) => state === 'joined');
@@ -182,7 +184,7 @@ class Step {
     const adding = hosts.filter(({ state }) => state === 'adding').length;
     const used = hosts.filter(({ state }) => state === 'adding' || state === 'joined').length;
     const wanted = Math.max(demand.hosts - this.#kept, spec.min - used);
-    // Hosts that are on their way out still exist.
+    // Hosts that are draining or being removed still count towards the maximum.
     const count = Math.min(wanted, spec.max - hosts.length, spec.maxAdding - adding);
     const waits = this.#pool.lastGivenUpAtMs + nsToMs(spec.coolDownNs);
     const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#isOver(waits);
@@ -226,7 +228,7 @@ class Step {
     if (note !== this.#pool.note) this.#pool = { ...this.#pool, note };
   }
 
-  /** It may exist all the same: the program is asked to take it back, and its token is worth nothing any more. */
+  /** Abandons a host that did not join. Its token is revoked, and the program removes it in case it was created. */
   #giveUp(host: PoolHost): void {
     const { nowMs, spec } = this.#view;
     const why = host.error === '' ? '' : `: ${host.error}`;
@@ -243,7 +245,7 @@ class Step {
     this.#hosts.set(host.name, { ...host, ...fresh, state, sinceMs, reason });
   }
 
-  /** Whether the time has come; else it is when to look again. */
+  /** Reports whether `atMs` has passed. If not, it schedules another step for that time. */
   #isOver(atMs: number): boolean {
     if (atMs <= this.#view.nowMs) return true;
     this.#atMs = Math.min(this.#atMs ?? atMs, atMs);

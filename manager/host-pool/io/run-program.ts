@@ -4,19 +4,22 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { HostProgram } from '../program.ts';
 
-/** Making a machine takes minutes; a program may also return at once and let it join later. */
+/**
+ * Timeout for the program, because provisioning takes minutes. A program can also return early and let the host join
+ * later.
+ */
 const WITHIN_MS = 600_000;
 const MOST_OUTPUT_BYTES = 16 * 1024;
 const OUTPUT_WITHIN_MS = 1_000;
 const MOST_LINES = 50;
 const MOST_LINE = 300;
 
-/** Runs the program at `path` with the action as its only argument, no shell, and the input on its standard input. */
+/** Runs the executable at `path` without a shell, with the action as its only argument and the input on stdin. */
 export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostProgram {
   return {
     async call(action, { text, secret }, signal) {
       if (signal.aborted) return 'the manager leads no more';
-      // A group of its own: its children end with it.
+      // Use a separate process group, so that killing the program also kills its children.
       const child = spawn(path, [action], { detached: true, stdio: ['pipe', 'pipe', 'pipe'] });
       const output = { bytes: 0, stdout: '', stderr: '' };
       for (const name of ['stdout', 'stderr'] as const) {
@@ -29,7 +32,7 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       let killedBy = '';
       const kill = (why: string) => {
         killedBy ||= why;
-        // Without a pid it never started.
+        // There is no pid if the process failed to start.
         if (child.pid !== undefined) killGroup(child.pid);
       };
       const timer = setTimeout(() => kill(`it took longer than ${withinMs / 1000} s`), withinMs);
@@ -42,7 +45,7 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
           resolve(code === 0 ? '' : by === null ? `exit code ${code}` : `ended by ${by}`);
         });
       });
-      // One that does not read its input ends all the same, and its exit code counts.
+      // The program does not have to read its input. Only its exit code counts.
       child.stdin.on('error', (error) =>
         log.debug('its input was not read', { error: messageOf(error) }),
       );
@@ -50,12 +53,12 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       const why = await ended;
       clearTimeout(timer);
       signal.removeEventListener('abort', onAbort);
-      // What it left running may keep its output open, a virtual machine for example.
+      // Limit the wait, because a background child such as a virtual machine can keep the pipes open.
       if (child.pid !== undefined) await Promise.race([closed, sleep(OUTPUT_WITHIN_MS)]);
       child.stdout.destroy();
       child.stderr.destroy();
       const clean = (words: string) => {
-        // A line that was cut off may end in the middle of the secret.
+        // Drop a truncated last line, which could end in a partial secret that would not be redacted.
         const whole =
           output.bytes > MOST_OUTPUT_BYTES ? words.slice(0, words.lastIndexOf('\n') + 1) : words;
         return secret === '' ? whole : whole.replaceAll(secret, '***');
