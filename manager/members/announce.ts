@@ -10,34 +10,34 @@ const RETRY_MS = 1_000;
 export type AnnounceDeps = Readonly<{
   consensus: Pick<Consensus, 'status'>;
   nodeId: string;
-  /** host:port, as they are now. */
+  /** This manager's current addresses, as host:port. */
   address: string;
   raftAddress: string;
-  /** Managers that were known when this one started, as host:port. */
+  /** The host:port addresses of the managers that were known at startup. */
   remotes: readonly string[];
-  /** Where this manager leads. */
+  /** Handles the request locally. Used when this manager is the leader. */
   joinHere(request: JoinRaftRequest, signal: AbortSignal): Promise<unknown>;
-  /** At another manager, which sends it on to the leader. */
+  /** Sends the request to another manager, which forwards it to the leader. */
   joinAt(target: string, request: JoinRaftRequest, signal: AbortSignal): Promise<unknown>;
   clock: Clock;
   log: Log;
 }>;
 
-/** What is to be told of this member; undefined when the table of members has it right. */
+/** Returns the request that updates this member's addresses, or undefined if the Raft membership is up to date. */
 export function newsOf(
   status: ConsensusStatus,
   { nodeId, address, raftAddress }: Pick<AnnounceDeps, 'nodeId' | 'address' | 'raftAddress'>,
 ): JoinRaftRequest | undefined {
   const own = status.members.find(({ member }) => member.raftId === status.raftId)?.member;
-  // A learner of which nothing has arrived yet is no member in its own eyes.
+  // A learner that has not received any log yet is not in its own membership.
   if (own === undefined) return undefined;
   if (own.address === address && own.raftAddress === raftAddress) return undefined;
   return { nodeId, address, raftAddress, raftId: status.raftId, features: [...FEATURES] };
 }
 
 /**
- * After a start under other addresses than the table of members has: the others cannot reach this
- * member, but it reaches them. Returns once the table is right, or the signal aborts.
+ * Announces this manager's addresses if they differ from the Raft membership. The other managers cannot reach it in
+ * that case, but it can reach them. Returns when the membership is correct or the signal aborts.
  */
 export async function announceAddresses(deps: AnnounceDeps, signal: AbortSignal): Promise<void> {
   const { consensus, remotes, joinHere, joinAt, clock, log } = deps;

@@ -3,10 +3,10 @@ import { Bell } from '../model/bell.ts';
 import type { WatchableStore } from '../store/types.ts';
 import type { Members } from './members.ts';
 
-/** As Swarm's role manager: what could not be done is tried again after this. */
+/** Retry interval, the same as in Swarm's role manager. */
 const RETRY_MS = 5_000;
 
-/** A leader loop: keeps the members of consensus in line with the roles of the nodes. */
+/** Runs the leader loop that reconciles Raft membership with the nodes' roles. */
 export async function runMembers(
   deps: Readonly<{ members: Members; store: WatchableStore; clock: Clock }>,
   signal: AbortSignal,

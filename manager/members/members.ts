@@ -28,16 +28,15 @@ export type MembersDeps = Readonly<{
   log: Log;
 }>;
 
-/** Several writers touch node objects; a conflict with one of them is not the caller's to know. */
+/** Node objects have several writers, so version conflicts are retried instead of returned to the caller. */
 const WRITE_TRIES = 5;
 
 /**
- * Which managers take part in consensus, and what the store says of it. Works on the leader; throws
- * NotLeaderError elsewhere.
+ * Manages Raft membership and its record in the store. It works only on the leader and throws NotLeaderError elsewhere.
  */
 export class Members {
   readonly #deps: MembersDeps;
-  /** When each member was heard of last, as this leader saw it; monotonic. */
+  /** The monotonic time at which this leader last saw each member active. */
   #heardMs = new Map<string, number>();
 
   constructor(deps: MembersDeps) {
@@ -45,9 +44,9 @@ export class Members {
   }
 
   /**
-   * Adds the node as a learner under a fresh identity; it is promoted once it has caught up. A node that
-   * asks again (its first answer was lost, or its log) gets a new identity and loses the old one. With a
-   * `raftId` it is a member that goes on, elsewhere.
+   * Adds the node as a learner with a new Raft id. It is promoted once it has caught up. A node that joins again,
+   * because it lost the response or its log, gets a new id and its old one is removed. A request with a `raftId`
+   * updates the addresses of an existing member instead.
    */
   async join(request: JoinRaftRequest, signal?: AbortSignal): Promise<JoinRaftResponse> {
     const { store, consensus, random, log } = this.#deps;
@@ -58,7 +57,7 @@ export class Members {
       const why = `node ${nodeId} is not a manager: promote it first`;
       throw new ShoalError('failed-precondition', why);
     }
-    // Its replica would lose them, and a later leader judge nobody.
+    // An older manager would drop data that it does not support, and as leader it would not enforce it.
     const unknown = unknownFeature(store, request.features);
     if (unknown !== undefined) {
       const why = `manager ${nodeId} has an earlier version of Shoal, which knows no ${unknown}: update it`;
@@ -82,7 +81,7 @@ export class Members {
     return { raftId, members: [...others, member] };
   }
 
-  /** Takes the node out of consensus; no error when it is not in it. The leader hands over first. */
+  /** Removes the node from Raft, if it is a member. If the node is the leader, it transfers leadership first. */
   async leave(nodeId: string, signal?: AbortSignal): Promise<void> {
     const { consensus, store, log } = this.#deps;
     const status = this.#requireLeader();
@@ -90,7 +89,7 @@ export class Members {
     if (isLeader && status.members.some(({ member }) => member.nodeId !== nodeId)) {
       log.info('handing over leadership: this manager leaves', { nodeId });
       await consensus.transferLeadership(undefined, signal);
-      throw new NotLeaderError(undefined); // the next leader takes it out
+      throw new NotLeaderError(undefined); // the next leader removes this node
     }
     await this.#removeMembersOf(nodeId, signal);
     if (store.get('node', nodeId)?.managerStatus !== undefined) {
@@ -98,7 +97,7 @@ export class Members {
     }
   }
 
-  /** Brings members, roles and statuses in line (see reconcile.ts). One failure does not keep the others. */
+  /** Reconciles members, roles and statuses (see reconcile.ts). A failed step does not block the others. */
   async sweep(signal: AbortSignal): Promise<void> {
     const { store, log } = this.#deps;
     for (const step of memberSteps(store.all('node'), this.#views())) {
@@ -114,7 +113,7 @@ export class Members {
           });
         }
       } catch (error) {
-        if (signal.aborted || isShoalError(error, 'unavailable')) return; // the next leader's work
+        if (signal.aborted || isShoalError(error, 'unavailable')) return; // left to the next leader
         log.warn('cannot bring a manager in line', {
           nodeId,
           step: step.kind,
@@ -124,7 +123,7 @@ export class Members {
     }
   }
 
-  /** For a new term: what was heard before it says nothing. */
+  /** Clears the activity times at the start of a term, because earlier ones are outdated. */
   forget(): void {
     this.#heardMs.clear();
   }

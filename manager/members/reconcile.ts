@@ -1,27 +1,23 @@
 import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import type { RaftMember } from '../../shared/gen/shoal/v1/peer.ts';
 
-/**
- * A learner that was not heard of for so long is taken out. It does no harm to one that lives: told
- * that it was removed, it joins anew.
- */
+/** A learner that has been silent for this long is removed. If it is still alive, it is notified and joins again. */
 export const ORPHAN_AFTER_MS = 30_000;
 
-/** A member of consensus, and how long the leader has not heard it. */
+/** A Raft member and the time since the leader last heard from it. */
 export type MemberView = Readonly<{ member: RaftMember; learner: boolean; silentMs: number }>;
 
 export type MemberStep =
-  /** The node is to be no manager: demoted, or removed. */
+  /** Removes a node from Raft because it was demoted or removed. */
   | Readonly<{ kind: 'leave'; nodeId: string }>
-  /** One identity of a manager that will not be used any more. */
+  /** Removes an obsolete Raft id of a manager. */
   | Readonly<{ kind: 'remove'; raftId: string; nodeId: string; why: string }>
-  /** What the store says of the node's membership is not what is so. */
+  /** Corrects the node's manager status in the store. */
   | Readonly<{ kind: 'status'; nodeId: string; member: RaftMember | undefined }>;
 
 /**
- * What is to be done so that the members of consensus, the roles of nodes and what nodes say of their
- * membership agree. An orphan is what a crash between two of a join's steps leaves: a learner that
- * nobody will ever be, or a status of a member that is none.
+ * Returns the steps that reconcile Raft membership, node roles and manager statuses. This includes cleaning up after a
+ * crash during a join, which can leave an orphaned learner or a status without a member.
  */
 export function memberSteps(nodes: Iterable<Node>, members: readonly MemberView[]): MemberStep[] {
   const byNode = new Map<string, MemberView[]>();
