@@ -21,13 +21,13 @@ import { resolveSelector, tasksByNode } from './select.ts';
 import { LocalSubscription, NODE_PATIENCE_MS, type PublicationEnd } from './subscription.ts';
 import { toBatch } from './wire.ts';
 
-/** The agents that this manager can speak to: its dispatcher. */
+/** Access to the agents connected to this manager. The dispatcher implements it. */
 interface LogSessions {
   sendLogs(nodeId: string, change: LogSubscriptionChange): boolean;
   onSession(listener: (nodeId: string, isOpen: boolean) => void): () => void;
 }
 
-/** The way to another manager, by its address: its `local`. */
+/** Calls `LogBroker.local` on the manager at `address`. */
 export interface PeerLogs {
   logs(
     address: string,
@@ -37,7 +37,7 @@ export interface PeerLogs {
 }
 
 export type LogBrokerDeps = Readonly<{
-  /** This manager's node. */
+  /** This manager's node id. */
   nodeId: string;
   store: WatchableStore;
   sessions: LogSessions;
@@ -48,26 +48,26 @@ export type LogBrokerDeps = Readonly<{
 }>;
 
 type Round = Readonly<{
-  /** Nodes that have sent all they have. */
+  /** Nodes that have sent all their logs. */
   ends: readonly LogNodeEnd[];
-  /** A manager took part that does not tell them: what is missing cannot be known. */
+  /** True if an older manager did not report which nodes finished, so missing logs cannot be detected. */
   isWithoutEnds: boolean;
   hasRead: boolean;
 }>;
 
 const NO_SELECTOR = { serviceIds: [], taskIds: [] };
-/** Subscriptions served at a time; each holds some batches of 64 KiB at most. */
+/** Maximum concurrent subscriptions. Each buffers at most a few batches of 64 KiB. */
 const SUBSCRIPTIONS_MAX = 256;
 const MERGE_CAPACITY = 4;
 const PATIENCE_CHECK_MS = 1_000;
 const PEER_RETRY_MS = 1_000;
-/** Between a stream that broke off and the next try. */
+/** Delay before resubscribing after a stream breaks. */
 const ROUND_PAUSE_MS = 250;
 
 /**
- * Logs of tasks on any host. The manager that was asked spreads a subscription to all managers; each
- * asks the agents whose sessions it has, and these publish to it. A slow reader slows the agents down;
- * a host that does not answer is not waited for, and the reader is told.
+ * Streams task logs from any node. The manager that receives a request forwards the subscription to all managers. Each
+ * requests the logs from its connected agents, which publish them back. A slow reader applies backpressure to the
+ * agents. An unresponsive node times out and is reported to the reader.
  */
 export class LogBroker {
   readonly #deps: LogBrokerDeps;
@@ -91,9 +91,9 @@ export class LogBroker {
   }
 
   /**
-   * For a client: messages from the whole cluster, each task's in order. Without `follow` it ends when all nodes have
-   * sent what they have, and throws, in SwarmKit's words, when some cannot. Throws ShoalError `not-found`,
-   * `resource-exhausted`.
+   * Streams logs from the whole cluster to a client, in order within each task. Without `follow`, the stream ends when
+   * all nodes have finished, or fails with SwarmKit's error message if some could not. Also throws ShoalError
+   * `not-found` or `resource-exhausted`.
    */
   async *subscribe(request: LogSubscription, signal: AbortSignal): AsyncGenerator<LogBatch> {
     const selector = resolveSelector(this.#deps.store, request.selector);
@@ -102,7 +102,7 @@ export class LogBroker {
     else yield* this.#readAll(first, signal);
   }
 
-  /** Round after round: each goes on behind what the one before it has read, until a stream breaks off. */
+  /** Follows logs in rounds. A round lasts until a stream breaks, and the next resumes from the last positions read. */
   async *#follow(first: LogSubscription, signal: AbortSignal): AsyncGenerator<LogBatch> {
     const positions = new Positions();
     let subscription = first;
@@ -142,7 +142,7 @@ export class LogBroker {
     if (reasons.length > 0) throw incomplete(reasons);
   }
 
-  /** All managers are asked once. While following it ends with the first part that does. */
+  /** Subscribes once on every manager. When following, the round ends as soon as any manager's stream ends. */
   async *#round(
     request: LogSubscription,
     positions: Positions,
@@ -170,7 +170,7 @@ export class LogBroker {
           if (isOld) round.isWithoutEnds = true;
         }),
     ]);
-    // A failure of this manager's own part is the client's to know; it comes out below.
+    // A failure of the local stream is rethrown to the client by `await all` below.
     all.then(
       () => merged.close(),
       () => merged.close(),
@@ -191,7 +191,7 @@ export class LogBroker {
     return round;
   }
 
-  /** This manager's part of a subscription: from the agents whose sessions it has. */
+  /** Serves this manager's part of a subscription, from the agents connected to it. */
   async *local(request: LogSubscription, signal: AbortSignal): AsyncGenerator<LogBatch> {
     const { store, sessions, log } = this.#deps;
     const clock = ownTime(this.#deps.clock);
@@ -219,7 +219,7 @@ export class LogBroker {
       if (signal.aborted) return;
       subscription.start();
       check();
-      yield { messages: [], ends: [] }; // by which another manager sees that ends will be told
+      yield { messages: [], ends: [] }; // signals that this manager reports `ends`
       yield* subscription.batches;
       yield { messages: [], ends: subscription.ends };
     } finally {
@@ -230,7 +230,7 @@ export class LogBroker {
     }
   }
 
-  /** One agent's stream for one subscription; returns when the agent should stop, or has ended it. */
+  /** Receives an agent's stream for one subscription. Returns when the agent has finished or should stop. */
   async publish(nodeId: string, publications: AsyncIterable<LogPublication>): Promise<void> {
     let subscription: LocalSubscription | undefined;
     let end: PublicationEnd = { kind: 'broken' };
@@ -239,7 +239,7 @@ export class LogBroker {
         if (subscription === undefined) {
           subscription = this.#open.get(publication.subscriptionId);
           if (subscription?.publishStarts(nodeId) !== true) {
-            subscription = undefined; // nobody reads, or this node was not asked: it may stop
+            subscription = undefined; // no reader, or this node was not requested
             return;
           }
         }
@@ -255,8 +255,8 @@ export class LogBroker {
   }
 
   /**
-   * Another manager's part; one that cannot be reached has no sessions either, and a follower tries it again. True: it
-   * is of before ends were told.
+   * Streams another manager's part. An unreachable manager has no agent sessions, so it is skipped, or retried when
+   * following. Returns true if it is an older version that does not report which nodes finished.
    */
   async #peerPart(
     address: string,
@@ -296,7 +296,9 @@ async function* nothing(): AsyncGenerator<LogBatch> {
   yield* [];
 }
 
-/** The same behind what was read. Managers and agents that do not know `resume` send only what is new. */
+/**
+ * Returns the subscription resumed from `positions`. Older managers and agents ignore `resume` and send only new lines.
+ */
 function resumed(first: LogSubscription, positions: Positions): LogSubscription {
   const { options } = first;
   if (options === undefined) return first;
@@ -304,7 +306,7 @@ function resumed(first: LogSubscription, positions: Positions): LogSubscription 
   return { ...first, options: { ...options, tail: 0 }, resume };
 }
 
-/** Clients know these words of SwarmKit, and its code for them. */
+/** Returns SwarmKit's error message and code, which clients match on. */
 function incomplete(reasons: readonly string[]): ShoalError {
   const why = `some logs could not be retrieved for the following reasons: ${reasons.join(', ')}`;
   return new ShoalError('unknown-outcome', `warning: incomplete log stream. ${why}`);

@@ -1,6 +1,8 @@
 import type { LogMessage, LogPosition } from '../../shared/gen/shoal/v1/logs.ts';
 
-/** How far each task's log was read. A time alone does not say it: all lines of one write have the same. */
+/**
+ * Tracks how far each task's log was read, as a timestamp and a count, because lines of one write share a timestamp.
+ */
 export class Positions {
   readonly #byTask = new Map<string, LogPosition>();
 

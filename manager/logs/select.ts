@@ -3,7 +3,7 @@ import type { LogSelector } from '../../shared/gen/shoal/v1/logs.ts';
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** The selector with full ids only. Throws ShoalError `not-found`, `invalid-argument` when it is empty. */
+/** Resolves service names to ids. Throws ShoalError `not-found`, or `invalid-argument` for an empty selector. */
 export function resolveSelector(view: ReadView, selector: LogSelector | undefined): LogSelector {
   const serviceIds = (selector?.serviceIds ?? []).map((reference) => {
     const service = view.get('service', reference) ?? view.byName('service', reference);
@@ -22,13 +22,15 @@ export function resolveSelector(view: ReadView, selector: LogSelector | undefine
   return { serviceIds, taskIds };
 }
 
-/** Ended tasks too, as long as the store remembers them: their logs are often what is wanted. */
+/**
+ * Reports whether an assigned task matches. Terminated tasks match too, because their logs are often the ones needed.
+ */
 export function matches(selector: LogSelector, task: Task): boolean {
   if (task.nodeId === '') return false;
   return selector.serviceIds.includes(task.serviceId) || selector.taskIds.includes(task.id);
 }
 
-/** Ids of the matching tasks that are wanted, by node. */
+/** Returns the ids of the matching tasks that pass `isWanted`, by node. */
 export function tasksByNode(
   view: ReadView,
   selector: LogSelector,

@@ -13,19 +13,19 @@ import type { Log } from '../../shared/log.ts';
 import type { ReadView } from '../store/types.ts';
 import { matches, tasksByNode } from './select.ts';
 
-/** Batches that wait for a slow reader; behind them the agents' streams are held up. */
+/** Number of batches buffered for a slow reader before the agents' streams are blocked. */
 const CAPACITY = 8;
-/** An agent that says nothing for so long, though it could, is not waited for. */
+/** Timeout for an agent that sends nothing although the reader is keeping up. */
 export const NODE_PATIENCE_MS = 10_000;
 
 type Asked = {
   readonly taskIds: Set<string>;
   progressMs: number;
-  /** Streams of this node that are under way. */
+  /** Number of open streams from this node. */
   publishing: number;
 };
 
-/** How a node's stream ended. `broken`: more may be there. */
+/** How a node's stream ended. `broken` means that it was interrupted and more logs may exist. */
 export type PublicationEnd = Readonly<
   { kind: 'done'; error: string; isResumed: boolean } | { kind: 'broken' }
 >;
@@ -34,18 +34,18 @@ export type SubscriptionDeps = Readonly<{
   view: ReadView;
   clock: Clock;
   log: Log;
-  /** False: the node has no session here. */
+  /** Sends a subscription change to a node. Returns false if the node has no session on this manager. */
   send: (nodeId: string, change: LogSubscriptionChange) => boolean;
 }>;
 
 /**
- * A subscription as one manager serves it: the nodes it has asked, and what they sent. A node whose stream breaks off
- * has no end: the reader's manager sees that, and subscribes again behind what it has. When following, the break ends
- * the whole subscription for the same purpose.
+ * One manager's part of a subscription. It tracks the nodes that it requested logs from and buffers their output. A
+ * node whose stream breaks is missing from `ends`, so the reader's manager resubscribes from its last position. When
+ * following, a broken stream closes the whole subscription to trigger that.
  */
 export class LocalSubscription {
   readonly batches = new Channel<LogBatch>(CAPACITY);
-  /** Nodes that are through. Complete when the batches have ended. */
+  /** Nodes that have finished. The list is complete once `batches` is closed. */
   readonly ends: LogNodeEnd[] = [];
   readonly #deps: SubscriptionDeps;
   readonly #subscription: LogSubscription;
@@ -62,13 +62,13 @@ export class LocalSubscription {
     return this.#subscription.options?.follow === true;
   }
 
-  /** Asks every node that has matching tasks and a session here. */
+  /** Requests logs from every node that has matching tasks and a session on this manager. */
   start(): void {
     for (const [nodeId, taskIds] of this.#tasks()) this.#ask(nodeId, taskIds);
     this.#endWhenDone();
   }
 
-  /** While following: a task that has a container by now is asked for when it was not before. */
+  /** When following, requests the logs of a matching task that has just started. */
   taskChanged(task: Task): void {
     if (!this.isFollowing || !matches(this.#selector, task) || !hasStarted(task)) return;
     const present = this.#asked.get(task.nodeId)?.taskIds;
@@ -77,8 +77,8 @@ export class LocalSubscription {
   }
 
   /**
-   * While following, a node with matching tasks has come from elsewhere. What was read of it only the reader's manager
-   * knows, so this ends, and it subscribes again.
+   * When following, closes the subscription if a node with matching tasks connects to this manager. Only the reader's
+   * manager has that node's read positions, so it must resubscribe.
    */
   sessionOpened(nodeId: string): void {
     if (!this.isFollowing || (this.#asked.get(nodeId)?.publishing ?? 0) > 0) return;
@@ -91,7 +91,7 @@ export class LocalSubscription {
     this.#giveUp(nodeId, 'its session ended');
   }
 
-  /** False: this node was not asked, or nobody reads any more. */
+  /** Registers a node's stream. Returns false if its logs were not requested or the subscription is closed. */
   publishStarts(nodeId: string): boolean {
     const asked = this.#asked.get(nodeId);
     if (asked === undefined) return false;
@@ -100,7 +100,10 @@ export class LocalSubscription {
     return true;
   }
 
-  /** Resolves when there was room; false: nobody reads any more. A node speaks for its own tasks only. */
+  /**
+   * Buffers messages, waiting if the buffer is full, and returns false if the reader is gone. Messages for tasks that
+   * were not requested from this node are dropped.
+   */
   async publish(nodeId: string, messages: readonly LogMessage[]): Promise<boolean> {
     const asked = this.#asked.get(nodeId);
     if (asked === undefined) return false;
@@ -110,7 +113,7 @@ export class LocalSubscription {
       return { ...message, nodeId, serviceId };
     });
     const isRead = named.length === 0 || (await this.batches.push({ messages: named, ends: [] }));
-    // Also when nothing came: an agent that has much to read and little to show says so.
+    // An empty publication also counts as progress. Agents send one while scanning logs that produce little output.
     asked.progressMs = this.#deps.clock.monotonicMs();
     return isRead;
   }
@@ -124,13 +127,13 @@ export class LocalSubscription {
       if (this.isFollowing) this.batches.close();
     } else if (this.#subscription.resume === undefined || end.isResumed) {
       this.ends.push({ nodeId, error: end.error });
-    } // else an agent of before resumption, which sent nothing
+    } // otherwise an older agent ignored `resume` and sent nothing
     if (this.isFollowing || asked.publishing > 0) return;
     this.#asked.delete(nodeId);
     this.#endWhenDone();
   }
 
-  /** To be called now and then. While the reader is what holds things up, the nodes have time. */
+  /** Times out silent nodes. Call it periodically. Nodes do not time out while a slow reader is blocking them. */
   checkPatience(): void {
     if (this.isFollowing) return;
     const nowMs = this.#deps.clock.monotonicMs();
@@ -142,7 +145,7 @@ export class LocalSubscription {
     }
   }
 
-  /** Tells the nodes to stop, and the reader that no more comes. */
+  /** Cancels the subscription on the nodes and ends the reader's stream. */
   close(): void {
     this.batches.close();
     for (const nodeId of this.#asked.keys()) {
@@ -151,7 +154,7 @@ export class LocalSubscription {
     this.#asked.clear();
   }
 
-  /** Whose logs can be had now; who follows is told of the others when they have begun. */
+  /** Returns the tasks to request now, by node. When following, `taskChanged` adds the others once they start. */
   #tasks(): Map<string, Set<string>> {
     const isWanted = this.isFollowing ? hasStarted : () => true;
     return tasksByNode(this.#deps.view, this.#selector, isWanted);
@@ -159,7 +162,7 @@ export class LocalSubscription {
 
   #ask(nodeId: string, taskIds: Set<string>): void {
     const change = { subscription: this.#subscription, close: false, taskIds: [...taskIds] };
-    if (!this.#deps.send(nodeId, change)) return; // another manager has it, or none
+    if (!this.#deps.send(nodeId, change)) return; // the node has no session on this manager
     const progressMs = this.#deps.clock.monotonicMs();
     const publishing = this.#asked.get(nodeId)?.publishing ?? 0;
     this.#asked.set(nodeId, { taskIds, progressMs, publishing });
@@ -181,7 +184,7 @@ export class LocalSubscription {
   }
 }
 
-/** A node that reports RUNNING, or an end, has a container whose log it can read. */
+/** Reports whether the task is running or has terminated, so that its node has a log to read. */
 function hasStarted(task: Task): boolean {
   return (task.status?.state ?? TaskState.NEW) >= TaskState.RUNNING;
 }

@@ -2,7 +2,7 @@ import { LogBatch, LogMessage } from '../../shared/gen/shoal/v1/logs.ts';
 
 const NOTHING = LogMessage.fromPartial({});
 
-/** For a reader: one message a batch, or one a line where it does not know batches (managers of before them). */
+/** Converts batches to messages: one per batch, or one per line for an older manager that does not support batches. */
 export async function* toMessages(
   batches: AsyncIterable<LogBatch>,
   isBatched: boolean,
