@@ -29,19 +29,19 @@ import {
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import type { ReadView, Writer } from '../store/types.ts';
 
-/** What makes signatures. Throws ShoalError `invalid-argument` when the request is not a proper one. */
+/** Signs and inspects certificates. Throws ShoalError `invalid-argument` for an invalid request. */
 export interface CertificateSigner {
   sign(request: Required<SignRequest>): string;
   signServer(request: ServerSignRequest): string;
-  /** Digest of the key of the first certificate. */
+  /** Returns the digest of the first certificate's public key. */
   keyDigest(certificatePem: string): string;
-  /** Throws ShoalError `invalid-argument` for what is no certificate. */
+  /** Returns the node that a certificate identifies. Throws ShoalError `invalid-argument` if it is malformed. */
   holderOf(certificatePem: string): CertificateHolder | undefined;
   isIssuedByAny(certificatePem: string, rootsPem: string): boolean;
   isRecoverySigned(csrPem: string, certificatePem: string, signature: Uint8Array): boolean;
-  /** The part of a join token that names the root certificate. */
+  /** Returns the digest that identifies the root certificate in a join token. */
   rootDigest(certificatePem: string): string;
-  /** Undefined unless the token was made with the secrets of this root. */
+  /** Returns the labels that a token grants, or undefined if it was not created with this root's secrets. */
   grantedLabels(token: JoinToken, root: RootCa): Readonly<Record<string, string>> | undefined;
 }
 
@@ -55,16 +55,16 @@ export type CertificateAuthorityDeps = Readonly<{
 }> &
   ExternalDeps;
 
-/** Browsers refuse those that live for years. A new one is made whenever a server starts. */
+/** Browsers reject certificates that are valid for years. A server gets a new certificate whenever it starts. */
 const SERVER_VALIDITY_MS = 90 * 24 * 3_600_000;
 
-/** A node's object changes now and then under a renewal: its status, its description. */
+/** Status and description updates can conflict with a renewal's write to the node object. */
 const WRITE_TRIES = 5;
 
 /**
- * The cluster's certificate authority. Lets nodes in by their join token and gives them certificates;
- * the role in a certificate is always the one that the store holds. `issue`, `renew` and `recover`
- * write, so they work on the leader.
+ * The cluster's certificate authority. It admits nodes by their join token and issues their certificates. The role in a
+ * certificate always comes from the store. `issue`, `renew` and `recover` write to the store, so they work only on the
+ * leader.
  */
 export class CertificateAuthority {
   readonly #deps: CertificateAuthorityDeps;
@@ -73,14 +73,14 @@ export class CertificateAuthority {
     this.#deps = deps;
   }
 
-  /** No secret: who asks compares it with the digest in its token. */
+  /** Returns the public root certificate. The caller verifies it against the digest in its join token. */
   getRootCertificate(): RootCertificate {
     return { certificatePem: this.#root().root.certificatePem, atMs: this.#deps.clock.now() };
   }
 
   /**
-   * Makes a node of whoever holds a join token. Throws ShoalError `invalid-argument` (malformed token or
-   * request) and `permission-denied` (a token of another cluster, or one that is no longer valid).
+   * Creates a node and its certificate for the holder of a join token. Throws ShoalError `invalid-argument` for a
+   * malformed token or request, and `permission-denied` for a token that is revoked or belongs to another cluster.
    */
   async issue(
     request: Readonly<{ token: string; csrPem: string; availability: NodeAvailability }>,
@@ -90,7 +90,7 @@ export class CertificateAuthority {
       try {
         return await this.#issueOnce(request, signal);
       } catch (error) {
-        // Another host of the pool joined just now, or the cluster's settings were changed.
+        // Retry if another pool host joined or the cluster's settings changed concurrently.
         if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_TRIES) throw error;
       }
     }
@@ -103,7 +103,7 @@ export class CertificateAuthority {
     const { cluster, root } = this.#root();
     const { role, host, labels = {} } = this.#entryByToken(request.token, cluster, root);
     const nodeId = newId(this.#deps.random);
-    // Signed before the node is written: a request that is not a proper one leaves no node behind.
+    // Sign before writing, so that an invalid request does not leave a node object behind.
     const certificatePem = await this.#sign(request.csrPem, nodeId, role, cluster, root);
     const node = Node.fromPartial({
       id: nodeId,
@@ -129,7 +129,10 @@ export class CertificateAuthority {
     return this.#answer(nodeId, role, certificatePem, cluster, root);
   }
 
-  /** For a server that people use, which no node takes for one of the cluster; `names` are host names and IP addresses. */
+  /**
+   * Issues a certificate for a user-facing server. It is not valid as a node identity. `names` are host names and IP
+   * addresses.
+   */
   async issueServer(
     request: Readonly<{ csrPem: string; names: readonly string[] }>,
   ): Promise<string> {
@@ -154,8 +157,7 @@ export class CertificateAuthority {
   }
 
   /**
-   * The next certificate of a node, of the role it has now. Throws ShoalError `permission-denied` when
-   * the node is no longer there.
+   * Renews a node's certificate with its current role. Throws ShoalError `permission-denied` if the node was removed.
    */
   async renew(nodeId: string, csrPem: string, signal?: AbortSignal): Promise<NodeCertificate> {
     for (let tries = 1; ; tries++) {
@@ -176,10 +178,11 @@ export class CertificateAuthority {
   }
 
   /**
-   * The next certificate of a node that was off while its own expired or its root was dropped. It proves itself by
-   * the key of that certificate, and only the key that the cluster knows the node by counts: who has a former
-   * root's signing key can make certificates, but none of that key. Throws ShoalError `unauthenticated` for all
-   * that proves nothing, NodeRemovedError for a node that proved itself and is no longer there.
+   * Renews the certificate of a node that was offline while its certificate expired or its root was dropped. The node
+   * authenticates by signing the request with that certificate's key, which must match the key recorded in the store.
+   * An attacker with an old root key can forge certificates but does not have that key.
+   *
+   * Throws ShoalError `unauthenticated` if the proof fails, and NodeRemovedError if the node was removed.
    */
   async recover(
     request: Readonly<{ csrPem: string; certificatePem: string; signature: Uint8Array }>,
@@ -203,8 +206,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * Whether `recover` has something to say to whoever shows this certificate, which TLS takes no more: a node by its
-   * last one, or one that was removed. All others need not be let in.
+   * Reports whether to admit a client to `recover` although TLS no longer accepts its certificate. This is true for a
+   * node's latest certificate, and for a removed node so that it can be notified.
    */
   mayRecover(certificatePem: string): boolean {
     const { store } = this.#deps;
@@ -215,7 +218,7 @@ export class CertificateAuthority {
     return node === undefined || this.#isLastOf(node, certificatePem);
   }
 
-  /** Undefined: no root that this cluster has or had has signed it. */
+  /** Returns the certificate's holder, or undefined if no current or former root of this cluster signed it. */
   #formerHolder(certificatePem: string) {
     const { signer, clock } = this.#deps;
     const { cluster, root } = this.#root();
@@ -226,7 +229,10 @@ export class CertificateAuthority {
     return isOurs ? holder : undefined;
   }
 
-  /** The one issued last, or the one it last said it uses: an answer may have been lost. */
+  /**
+   * Reports whether the certificate has the node's last issued key or last reported key. They differ if a response was
+   * lost.
+   */
   #isLastOf(node: Node, certificatePem: string): boolean {
     const digest = this.#deps.signer.keyDigest(certificatePem);
     return digest === node.certificateKeyDigest || digest === node.description?.tls?.keyDigest;
@@ -258,7 +264,7 @@ export class CertificateAuthority {
       if (labels === undefined) throw staleToken('shoal swarm join-token worker --label');
       return { role: NodeRole.WORKER, labels };
     }
-    // An empty stored secret must never match, so that a half-written cluster lets nobody in.
+    // An empty stored secret must never match, so that a partially initialized cluster admits no node.
     const matches = (stored: string) => stored !== '' && sameSecret(secret, stored);
     if (matches(root.managerSecret)) return { role: NodeRole.MANAGER };
     if (matches(root.workerSecret)) return { role: NodeRole.WORKER };
@@ -328,7 +334,10 @@ function unproven(why: string): ShoalError {
   );
 }
 
-/** A member of consensus stays a manager until it is out: others count on its answers, on links of managers. */
+/**
+ * Returns the role for a new certificate. A demoted manager keeps its role until it has left Raft, because Raft
+ * connections require a manager certificate.
+ */
 function roleNow({ spec, managerStatus }: Node): NodeRole {
   const isManager = spec?.role === NodeRole.MANAGER || managerStatus !== undefined;
   return isManager ? NodeRole.MANAGER : NodeRole.WORKER;

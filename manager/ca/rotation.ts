@@ -5,14 +5,14 @@ import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 
 /**
- * From the last node's report to the end: a manager's process takes up its agent's certificate within a second,
- * and must not be left with the old one when nobody trusts that any more.
+ * Delay between the last node's report and dropping the old root. A manager process takes up to a second to load its
+ * agent's new certificate, and must do so while the old one is still trusted.
  */
 const SETTLE_MS = 3_000;
 
 /**
- * Nodes that a rotation waits for: those that are up and have not reported a certificate of the next root, or do not
- * trust it. Nodes that are down hold up nothing: they come back by their former certificate.
+ * Returns the ready nodes that do not yet both trust the new root and use a certificate from it. Down nodes do not
+ * block a rotation, because they can recover with their old certificate.
  */
 export function waitingFor(nodes: Iterable<Node>, nextDigest: string): string[] {
   const waiting: string[] = [];
@@ -25,7 +25,7 @@ export function waitingFor(nodes: Iterable<Node>, nextDigest: string): string[] 
   return waiting;
 }
 
-/** A leader loop: ends a rotation of the root when all nodes that are up have followed it. */
+/** Runs the leader loop that completes a root rotation once all ready nodes have switched. */
 export async function runRootRotation(
   deps: LeaderDeps,
   rootDigest: (certificatePem: string) => string,
@@ -38,7 +38,7 @@ class RotationBody implements LoopBody {
   readonly name = 'root-rotation';
   readonly #deps: LeaderDeps;
   readonly #rootDigest: (certificatePem: string) => string;
-  /** Monotonic time since which no node was waited for; of the next root named. */
+  /** The new root, and the monotonic time since which all ready nodes have been using it. */
   #settled: { nextPem: string; sinceMs: number } | undefined;
 
   constructor(deps: LeaderDeps, rootDigest: (certificatePem: string) => string) {

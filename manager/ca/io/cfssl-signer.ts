@@ -25,26 +25,26 @@ import type { SigningRoot } from '../../model/trust.ts';
 
 type Order = Readonly<{
   csrPem: string;
-  /** The request's other fields. */
+  /** Additional fields of the signing request. */
   fields: object;
-  /** Describes what is wrong with the certificate for this purpose. */
+  /** Returns why the signed certificate is unsuitable, or undefined if it is acceptable. */
   fault: (certificate: X509Certificate) => string | undefined;
 }>;
 type Subject = Readonly<{ CN: string; O: string; OU?: string }>;
 
-/** Swarm's: a node that joins has time for the next server. */
+/** Timeout per server, as in Swarm. It leaves a joining node enough time to try the next server. */
 const ANSWER_MS = 5_000;
 const ANSWER_MAX_CHARS = 1 << 20;
-/** The dashboard renews its certificate once a day. */
+/** Minimum remaining validity. The dashboard renews its certificate only once a day. */
 const LEAST_LIFE_MS = 47 * 3_600_000;
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
-/** The `sign` call of CFSSL's API, with the manager's certificate as the client's. Every answer is checked before it is used. */
+/** Signs through CFSSL's `sign` API, authenticating with the manager's certificate. Every response is validated. */
 export class CfsslSigner implements ExternalSigner {
   readonly #identity: IdentitySource;
   readonly #clock: Clock;
-  /** Asked first: a dead server must not use up the deadline of each renewal. */
+  /** The server to try first, so that a dead server does not use up the deadline of every renewal. */
   #lastGoodUrl = '';
   #tls: Readonly<{ cert: string; rootPem: string; agent: Agent }> | undefined;
 
@@ -147,7 +147,7 @@ export class CfsslSigner implements ExternalSigner {
       : undefined;
   }
 
-  /** Kept: parsing the host's roots for each request would block the manager while all nodes renew. */
+  /** Returns a cached agent. Parsing the system's roots per request would block the manager while all nodes renew. */
   #agentFor(rootPem: string): Agent {
     const { certificatePem: cert, keyPem: key } = this.#identity.current();
     if (this.#tls?.cert !== cert || this.#tls.rootPem !== rootPem) {
@@ -171,7 +171,7 @@ export class CfsslSigner implements ExternalSigner {
       headers: { 'content-type': 'application/json' },
     });
     const timer = this.#clock.after(ANSWER_MS, () => late.abort());
-    sent.on('error', () => undefined); // the waits below fail with it
+    sent.on('error', () => undefined); // the awaits below report the error
     try {
       const [answer] = await once(sent.end(JSON.stringify(body)), 'response');
       return await certificateIn(answer);
@@ -196,7 +196,10 @@ async function certificateIn(answer: IncomingMessage): Promise<X509Certificate> 
   return new X509Certificate(pem);
 }
 
-/** Nodes write their own requests, and a server may copy from them: no further name or right may be in the answer. */
+/**
+ * Builds an order for a leaf certificate. Nodes write their own CSRs and a server may copy fields from them, so the
+ * result must not contain additional names or privileges.
+ */
 function leaf(
   csrPem: string,
   subject: Subject,

@@ -9,7 +9,7 @@ import {
 } from '../../../shared/pki/io/x509.ts';
 import type { CertificateSigner } from '../authority.ts';
 
-/** Signs in this process with the cluster's key, as the store holds it. */
+/** Signs in this process with the cluster's CA key from the store. */
 export const localSigner: CertificateSigner = {
   grantedLabels,
   sign: signCsr,
