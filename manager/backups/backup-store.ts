@@ -1,16 +1,16 @@
 import type { BackupTarget } from '../model/backup-target.ts';
 
-/** Where backup files lie. */
+/** A storage location for backup files. */
 export interface BackupStore {
-  /** Replaces a file of the same name, once all of it is there. Resolves with its length. */
+  /** Writes a file, atomically replacing any file with the same name. Resolves with its size. */
   put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
-  /** Names that begin with `start`. */
+  /** Returns the file names that have the prefix `start`. */
   list(start: string, signal: AbortSignal): Promise<string[]>;
-  /** Resolves with `locked` if a retention lock of the store still protects the file. */
+  /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
   remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
 }
 
-/** Names of the cluster's secrets, which are looked up at each use. */
+/** Names of cluster secrets, which are looked up on each use. */
 export type StoreSecrets = Readonly<{
   credentialsSecret: string;
   credentialsProfile?: string;

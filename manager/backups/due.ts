@@ -1,17 +1,19 @@
 import type { BackupSchedule, BackupStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { lastTime, nextTime, parseCron } from '../../shared/model/cron.ts';
 
-/** `forMs`: the time of the schedule, or of the request. Once it is made, the status has both values. */
+/** A due backup. `forMs` is its scheduled or requested time. Both values are stored in the status after it succeeds. */
 export type Due = Readonly<{ forMs: number; requests: number }>;
 export type NextBackup =
   | Readonly<{ kind: 'now'; due: Due }>
-  /** Undefined: nothing will be due until something is changed. */
+  /** `untilMs` is undefined if no backup will be due until the settings change. */
   | Readonly<{ kind: 'wait'; untilMs: number | undefined }>;
 
-/** Between two tries of a backup that failed. */
+/** Delay before retrying a failed backup. */
 export const RETRY_MS = 10 * 60_000;
 
-/** Of several times that were missed, while there was no leader, the last one counts. */
+/**
+ * Returns when the next backup is due. If several scheduled times were missed without a leader, only the last counts.
+ */
 export function nextBackup(
   schedule: BackupSchedule | undefined,
   status: BackupStatus | undefined,
@@ -26,7 +28,7 @@ export function nextBackup(
   const forMs = lastTime(zoned, status?.doneUntilMs ?? nowMs, nowMs);
   if (forMs === undefined) return { kind: 'wait', untilMs: nextTime(zoned, nowMs) };
   const againAtMs = status?.error ? status.failedAtMs + RETRY_MS : 0;
-  // A clock that was set back must not hold it up.
+  // Ignore a retry time too far in the future, which means that the clock was set back.
   const isWaiting = againAtMs > nowMs && againAtMs <= nowMs + RETRY_MS;
   return isWaiting
     ? { kind: 'wait', untilMs: againAtMs }

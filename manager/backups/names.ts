@@ -1,6 +1,6 @@
 const ENDING = '.backup';
 
-/** Of the backup for a time, to the second: one that is made again replaces the first. */
+/** Returns the backup name for a time, to the second. A retry gets the same name and replaces the earlier file. */
 export function backupName(clusterId: string, forMs: number): string {
   const time = new Date(forMs)
     .toISOString()
@@ -9,12 +9,12 @@ export function backupName(clusterId: string, forMs: number): string {
   return `${backupsOf(clusterId)}${time}${ENDING}`;
 }
 
-/** What the names of all backups of a cluster begin with. */
+/** Returns the name prefix of a cluster's backups. */
 export function backupsOf(clusterId: string): string {
   return `shoal-${clusterId}-`;
 }
 
-/** Undefined: it is no scheduled backup of this cluster. */
+/** Returns the time in a backup's name, or undefined if it is not a scheduled backup of this cluster. */
 function timeOf(name: string, clusterId: string): number | undefined {
   const start = backupsOf(clusterId);
   if (!name.startsWith(start) || !name.endsWith(ENDING)) return undefined;

@@ -21,20 +21,20 @@ export type BackupsDeps = LeaderDeps &
   BackupDeps &
   Readonly<{
     openStore: OpenBackupStore;
-    /** Makes a backup's file (`shared/io/sealed-backup.ts`). */
+    /** Encrypts the messages into a backup file (see `shared/io/sealed-backup.ts`). */
     seal(
       passphrase: string,
       messages: AsyncIterable<Uint8Array>,
     ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
   }>;
 
-/** Timers do not see that the clock was set: so long after that, the schedule goes by the new time at the latest. */
+/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
 const LONGEST_SLEEP_MS = 3600_000;
 const WRITES_MOST = 10;
 const WRITE_AGAIN_MS = 100;
 const MAX_ERROR = 500;
 
-/** Makes the cluster's scheduled backups; the leader's. Each is noted in the store, so the next leader goes on from there. */
+/** Runs the leader loop for scheduled backups. Each result is stored, so the next leader continues from there. */
 export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = deps;
   const bell = new Bell();
@@ -57,7 +57,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
         clock,
         Math.min(LONGEST_SLEEP_MS, untilMs === undefined ? LONGEST_SLEEP_MS : untilMs - nowMs),
         AbortSignal.any([signal, rung.signal]),
-      ).catch(() => undefined); // ended by one of the two: the loop looks again
+      ).catch(() => undefined); // aborted by either signal, so check again
       await Promise.race([timer, bell.heard(AbortSignal.any([signal, rung.signal]))]);
       rung.abort();
     }
@@ -66,7 +66,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
   }
 }
 
-/** What is to be noted: that it was made, or why not. */
+/** Updates the backup status with a success or failure. */
 type Outcome = (before: BackupStatus) => BackupStatus;
 
 async function make(
@@ -100,7 +100,7 @@ async function make(
     return () => ({ ...made, failedAtMs: 0, error: '' });
   } catch (error) {
     const facts = failed(error);
-    // A request is answered by its failure; a time of the schedule is tried again.
+    // A manual request counts as handled even if it fails. A scheduled backup is retried.
     return (before) => ({ ...before, requests, ...facts });
   }
 }
@@ -123,7 +123,7 @@ function passphraseOf({ store }: BackupsDeps, name: string): string {
   return backupPassphrase(data);
 }
 
-/** Others change the cluster, too: then once more, from what it is now. */
+/** Stores the outcome, and retries if the cluster object is updated concurrently. */
 async function note(
   { store, writer, clock }: BackupsDeps,
   outcome: Outcome,

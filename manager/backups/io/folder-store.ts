@@ -6,8 +6,8 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { BackupStore } from '../backup-store.ts';
 
 /**
- * A folder of the leader's host. It is never made here: one that is missing is a file system that is not mounted, and
- * backups would fill the host's own.
+ * Stores backups in a directory on the leader's host. The directory is never created, because a missing one suggests an
+ * unmounted file system and the backups would fill the host's own disk.
  */
 export class FolderStore implements BackupStore {
   readonly #path: string;
@@ -19,7 +19,7 @@ export class FolderStore implements BackupStore {
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
     return await this.#told(async () => {
       if (!(await stat(this.#path)).isDirectory()) throw new Error('it is not a folder');
-      // An earlier attempt at this backup may have crashed.
+      // Remove temporary files left by an earlier attempt that crashed.
       for (const left of await this.list(`${name}.`)) await this.remove(left);
       let length = 0;
       await replaceFile(join(this.#path, name), async (file) => {

@@ -5,7 +5,7 @@ import type { OpenBackupStore } from '../backup-store.ts';
 import { FolderStore } from './folder-store.ts';
 import { S3Store } from './s3-store.ts';
 
-/** Stores are reached, and their secrets taken, as those of the autoscaler's metrics are. */
+/** Returns a factory for backup stores. Addresses and secrets are resolved as for the autoscaler's external metrics. */
 export function backupStoreOpener(
   store: Pick<ReadView, 'get' | 'all' | 'byName'>,
   clock: Clock,

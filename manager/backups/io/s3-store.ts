@@ -18,10 +18,10 @@ import { errorText, isLocked, listKeys, type S3Query, type S3Response } from '..
 
 export type S3Deps = Readonly<{
   access: Access;
-  /** Of a secret of the cluster; undefined: there is none of the name. */
+  /** Returns the content of a cluster secret, or undefined if it does not exist. */
   secret(name: string): Uint8Array | undefined;
   clock: Clock;
-  /** Each backup is written here first: a store wants its length and its checksum before it. */
+  /** Path of the temporary file for a backup. S3 requires the length and checksum before the upload. */
   partial: string;
 }>;
 
@@ -36,7 +36,7 @@ type S3Request = Readonly<{
   tolerates?(response: S3Response): boolean;
 }>;
 
-/** A store that takes and gives nothing for so long is not going to. */
+/** Idle timeout of a request. */
 const SILENT_MOST_MS = 60_000;
 const MAX_ANSWER_BYTES = 4 << 20;
 
@@ -113,7 +113,7 @@ export class S3Store implements BackupStore {
     try {
       const { caSecret, credentialsSecret, credentialsProfile } = this.#secrets;
       const keys = s3Keys(this.#secret(credentialsSecret), credentialsProfile);
-      // The key is hidden in what is told of an error, should a server repeat it.
+      // Register the key and token for redaction, in case the server echoes them in an error.
       known = {
         ...access.credentials(SourceAuth.fromPartial({ caSecret })),
         password: keys.secret,
@@ -175,7 +175,7 @@ async function send(
     textOf(answer).then((text) => resolve({ status: answer.statusCode ?? 0, text }), reject);
   });
   if (body === undefined) sent.end();
-  // A store that refuses may answer and hang up before it has read all: its answer tells more.
+  // The server can reject the upload and close the connection early. Prefer its response to the broken pipe error.
   else pipeline(createReadStream(body.path), sent).catch((error) => setImmediate(reject, error));
   return await promise;
 }
