@@ -18,10 +18,12 @@ export type AlertKind =
   | 'disk-pressure'
   | 'quorum-at-risk';
 
-/** What is wrong now, in a sentence; `againAtMs`: when that may change though nothing else does. */
+/**
+ * The result of a rule. `message` is set if the alert is active. `againAtMs` is when time alone can change the result.
+ */
 export type Finding = Readonly<{ message?: string; againAtMs?: number }>;
 
-/** So many tasks of one slot that fail within the time are a crash loop. */
+/** A crash loop is this many failures in one slot within CRASHES_WITHIN_MS. */
 const CRASHES = 3;
 const CRASHES_WITHIN_MS = 5 * 60_000;
 const MAX_MESSAGE = 500;
@@ -45,7 +47,7 @@ export function alertOf(
   };
 }
 
-/** One alert for all tasks of a service: it says why the oldest of them waits. */
+/** Detects long-pending tasks. A service gets one alert, with the reason of its oldest pending task. */
 export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: number): Finding {
   const waiting = tasks
     .filter(({ desiredState, status }) => {
@@ -62,7 +64,7 @@ export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: n
   return { message: `${count} pending for more than ${pendingMs / 1000} s: ${why}` };
 }
 
-/** Counts tasks of the present version only: an update that cures the service ends the alert at once. */
+/** Detects a crash loop. Only the current spec version counts, so an update immediately clears the alert. */
 export function crashLoop(service: Service, tasks: readonly Task[], nowMs: number): Finding {
   const slots = new Map<string, Task[]>();
   for (const task of tasks) {
@@ -90,7 +92,7 @@ export function crashLoop(service: Service, tasks: readonly Task[], nowMs: numbe
   return { message, againAtMs: untilMs };
 }
 
-/** As the last decision of the autoscaler saw it. */
+/** Detects a metric error in the autoscaler's last recorded decision. */
 export function unreadableMetric(scaling: Autoscaling | undefined): Finding {
   const failed = scaling?.records.at(-1)?.metrics.find(({ error }) => error !== '');
   return failed === undefined ? {} : { message: `${failed.name}: ${failed.error}` };
@@ -101,14 +103,14 @@ export function nodeDown({ status }: Node): Finding {
   return { message: status.message || 'the node does not answer' };
 }
 
-/** The last report of a node that is down is outdated, and that node has an alert of its own. */
+/** Detects disk pressure. A down node is skipped, because its report is outdated and it has its own alert. */
 export function diskPressure({ status, description }: Node): Finding {
   const reason = description?.diskPressure;
   if (!reason || status?.state === NodeState.DOWN) return {};
   return { message: `${reason}: the node receives no new tasks` };
 }
 
-/** A single manager has no spare one by choice. */
+/** Detects that losing one more manager would lose the quorum. A single-manager cluster is exempt. */
 export function quorumAtRisk(members: readonly MemberStatus[]): Finding {
   const voters = members.filter(({ learner }) => !learner);
   const alive = voters.filter(({ active }) => active).length;

@@ -19,14 +19,17 @@ import { isSink, pendingSecondsOf } from './settings.ts';
 
 export type AlertDeps = LeaderDeps & Readonly<{ consensus: Pick<Consensus, 'onStatus'> }>;
 
-/** Changes are looked at together: a rollout changes the tasks of one service many times a second. */
+/** Changes are batched for this long, because a rollout changes a service's tasks many times per second. */
 const ROUND_EACH_MS = 1_000;
-/** A new leader has not heard from the other managers yet, and one that restarts is back sooner. */
+/**
+ * Delay before a quorum alert. It covers a manager restart, and a new leader that has not heard from the others yet.
+ */
 const AT_RISK_FOR_MS = 10_000;
 
 /**
- * Stores an alert when something begins to be wrong and removes it when it ends: both are changes of the store, so sinks
- * get them once each, also after a change of the leader. Without sinks there are none.
+ * Runs the leader loop that stores an alert when a problem starts and removes it when the problem ends. Both are store
+ * changes, so each produces exactly one event, even across leader changes. Alerts exist only while a sink is
+ * configured.
  */
 export async function runAlerts(deps: AlertDeps, signal: AbortSignal): Promise<void> {
   const alerts = new Alerts(deps);
@@ -41,12 +44,12 @@ export async function runAlerts(deps: AlertDeps, signal: AbortSignal): Promise<v
 class Alerts implements LoopBody {
   readonly name = 'alerts';
   readonly #deps: AlertDeps;
-  /** Undefined: there is no sink. */
+  /** The threshold for pending tasks, or undefined if there is no sink. */
   #pendingMs: number | undefined;
-  /** Ids of what changed since the last round. */
+  /** Ids of the services and nodes that changed since the last round. */
   readonly #services = new Set<string>();
   readonly #nodes = new Set<string>();
-  /** By service. */
+  /** When to check each service again, by service id. */
   readonly #againAtMs = new Map<string, number>();
   #members: readonly MemberStatus[] = [];
   #isAtRisk = false;
@@ -176,7 +179,7 @@ class Alerts implements LoopBody {
     const { store } = this.#deps;
     for (const { id } of store.all('service')) this.#services.add(id);
     for (const { id } of store.all('node')) this.#nodes.add(id);
-    // Of subjects that are gone: no id of a node is one of a service.
+    // Also check existing alerts, whose subject may have been removed. Node and service ids never collide.
     for (const { subjectId } of store.all('alert')) {
       this.#services.add(subjectId);
       this.#nodes.add(subjectId);

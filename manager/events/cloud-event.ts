@@ -3,10 +3,10 @@ import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 
-/** CloudEvents 1.0 in its JSON form; `data` is the line that `docker events` prints. */
+/** A CloudEvents 1.0 event in JSON format. `data` is the event as `docker events` prints it. */
 export type CloudEvent = Readonly<{
   specversion: '1.0';
-  /** The same on each manager and at each delivery: consumers drop duplicates by it. */
+  /** The same on every manager and for every delivery, so consumers can use it to deduplicate. */
   id: string;
   source: string;
   type: string;
@@ -22,7 +22,9 @@ export type CloudEvent = Readonly<{
   }>;
 }>;
 
-/** The events of one entry of the log. `source` names the cluster; `types` are those wanted, empty for all. */
+/**
+ * Returns the events of one Raft entry. `source` identifies the cluster. `types` filters the events unless it is empty.
+ */
 export function eventsOf(
   { index, changes, atMs }: ChangeBatch,
   source: string,
@@ -39,7 +41,7 @@ export function eventsOf(
   });
 }
 
-/** Stands for the events after index `after` up to `through`: they are no longer kept, so they cannot be sent. */
+/** Returns an event that reports the loss of the events after index `after`, up to and including `through`. */
 export function gapEvent(
   source: string,
   { after, through, atMs }: Readonly<{ after: number; through: number; atMs: number }>,
@@ -51,7 +53,7 @@ export function gapEvent(
 
 function changeEvents(change: Change): readonly SwarmEvent[] {
   const { action, table, object, previous } = change;
-  if (table === 'task') return []; // most changes are of tasks: no objects are made for them
+  if (table === 'task') return []; // most changes are task changes, so avoid allocating for them
   if (table === 'autoscaling' && action !== 'remove' && !hasNewRecord(object, previous)) return [];
   return swarmEvents({
     action,

@@ -11,14 +11,14 @@ import type { OpenSink, Sink } from './sink.ts';
 
 export type DeliveryDeps = LeaderDeps & Readonly<{ openSink: OpenSink }>;
 
-/** Of one request. */
+/** Maximum number of events per request. */
 const MAX_EVENTS = 100;
 const ANSWER_WITHIN_MS = 15_000;
 const RETRY = { firstMs: 1_000, lastMs: 60_000 };
 
 /**
- * Sends the cluster's events to one sink, in order, until the signal aborts. What the sink has not acknowledged stays in
- * the store's history and is read from there again: nothing is queued here.
+ * Sends the cluster's events to one sink, in order, until the signal aborts. There is no separate queue. Unacknowledged
+ * events are read from the store's history.
  */
 export async function deliver(
   deps: DeliveryDeps,
@@ -28,7 +28,7 @@ export async function deliver(
   const { store, clock } = deps;
   const settings = parseSink(config.spec?.data ?? new Uint8Array());
   const source = `/shoal/clusters/${store.cluster()?.id ?? ''}`;
-  // Events begin with the declaration, whenever a leader first sees it.
+  // A new sink starts at its config's version, regardless of when a leader first sees it.
   const position = new Position(deps, config.id, config.meta?.version ?? store.index);
   const sink = deps.openSink(settings);
   const ending = new AbortController();
@@ -68,12 +68,12 @@ export async function deliver(
   }
 }
 
-/** The two ways in which a watch of the store says so: at its start, and to a slow reader. */
+/** Reports whether a watch failed because its history was evicted, either at the start or while reading. */
 function isNoLongerKept(error: unknown): boolean {
   return isShoalError(error, 'failed-precondition') || isShoalError(error, 'resource-exhausted');
 }
 
-/** Returns when the sink has acknowledged the events; rejects only when the signal aborts. */
+/** Retries until the sink acknowledges the events. Rejects only if the signal aborts. */
 async function sendUntilDone(
   { clock, random, log }: DeliveryDeps,
   sink: Sink,

@@ -2,20 +2,21 @@ import { type Clock, sleep } from '../../shared/clock.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import type { CloudEvent } from './cloud-event.ts';
 
-/** What comes within this time is sent together. */
+/** Events within this period are sent as one batch. */
 const GATHER_MS = 50;
 
 export type Gathered = Readonly<{
   events: readonly CloudEvent[];
-  /** Of the last entry in it. */
+  /** Index of the last entry in the batch. */
   index: number;
-  /** Whether anything but positions of sinks changed. */
+  /** Whether anything other than sink positions changed. */
   hasChanges: boolean;
 }>;
 
 /**
- * Joins the events of entries that follow each other closely. Reads one entry ahead at most, so a slow reader holds no
- * more than that; `maxEvents` is passed by one entry at most. An error of `batches` comes after the events before it.
+ * Combines the events of consecutive entries into batches. It reads at most one entry ahead, which bounds memory for a
+ * slow consumer. A batch can exceed `maxEvents` by the events of one entry. An error from `batches` is thrown after the
+ * preceding events have been yielded.
  */
 export async function* gather(
   batches: AsyncIterable<ChangeBatch>,
@@ -26,7 +27,7 @@ export async function* gather(
   const reader = batches[Symbol.asyncIterator]();
   const read = () => {
     const next = reader.next();
-    next.catch(() => undefined); // it is awaited below, maybe much later
+    next.catch(() => undefined); // avoid an unhandled rejection until it is awaited below
     return next;
   };
   let next = read();

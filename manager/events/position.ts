@@ -4,17 +4,20 @@ import { Bell } from '../model/bell.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { createAction, updateAction } from '../store/tables.ts';
 
-/** A crash repeats the events of so long at most; each write is an entry of the log. */
+/**
+ * Minimum interval between position writes, each of which is a Raft entry. A crash repeats at most this period's
+ * events.
+ */
 const STORE_EACH_MS = 2_000;
 
-/** Up to where a sink has acknowledged, in the cluster's state, so that the next leader goes on from there. */
+/** The index up to which a sink has acknowledged events. It is stored so that the next leader can resume from it. */
 export class Position {
   readonly #deps: LeaderDeps;
   readonly #id: string;
   readonly #bell = new Bell();
   #index: number;
 
-  /** `firstIndex`: where a sink begins that has no position yet. */
+  /** `firstIndex` is the starting position if none is stored. */
   constructor(deps: LeaderDeps, id: string, firstIndex: number) {
     this.#deps = deps;
     this.#id = id;
@@ -27,13 +30,16 @@ export class Position {
     return this.#index;
   }
 
-  /** `isWorthStoring`: false for entries that only store positions, or each write would cause the next one. */
+  /**
+   * Advances the position. `isWorthStoring` must be false for entries that only store positions, or each write would
+   * trigger another.
+   */
   move(index: number, isWorthStoring: boolean): void {
     this.#index = index;
     if (isWorthStoring) this.#bell.ring();
   }
 
-  /** Stores it after it has moved, until the signal aborts. Never rejects. */
+  /** Stores the position whenever it has advanced, until the signal aborts. Never rejects. */
   async keep(signal: AbortSignal): Promise<void> {
     const { store, writer, clock, log } = this.#deps;
     while (!signal.aborted) {

@@ -10,7 +10,10 @@ const RESTART_AFTER_MS = 10_000;
 
 type Delivery = Readonly<{ stop: AbortController; ended: Promise<void> }>;
 
-/** Keeps one delivery for each sink that is declared; the leader's. Without sinks it only looks at changes of configs. */
+/**
+ * Runs the leader loop that maintains one delivery per declared sink. Without sinks, it only watches for config
+ * changes.
+ */
 export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const deliveries = new Map<string, Delivery>();
@@ -28,7 +31,7 @@ export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promis
       for (const [id, { stop, ended }] of deliveries) {
         if (ids.has(id)) continue;
         stop.abort(new Error('the sink is no longer declared'));
-        await ended; // or it could store its position once more
+        await ended; // wait, or the delivery could store its position again
         deliveries.delete(id);
       }
       await forget(deps, ids, signal);
@@ -52,7 +55,7 @@ function start(deps: DeliveryDeps, config: Config, signal: AbortSignal): Deliver
   };
 }
 
-/** A sink that breaks must not end the others. */
+/** Restarts a delivery after a failure, so that a broken sink does not affect the others. */
 async function keepDelivering(
   deps: DeliveryDeps,
   config: Config,
@@ -63,12 +66,12 @@ async function keepDelivering(
       await deliver(deps, config, signal);
     } catch (error) {
       deps.log.error('the event sink cannot be served', { error: messageOf(error) });
-      await sleep(deps.clock, RESTART_AFTER_MS, signal).catch(() => undefined); // the loop's condition sees it
+      await sleep(deps.clock, RESTART_AFTER_MS, signal).catch(() => undefined); // the loop condition handles the abort
     }
   }
 }
 
-/** Positions of sinks that are gone. Those that cannot be removed now are at the next change, or by the next leader. */
+/** Deletes the positions of removed sinks. A failure is retried on the next sink change or by the next leader. */
 async function forget(
   { store, writer, log }: DeliveryDeps,
   ids: ReadonlySet<string>,

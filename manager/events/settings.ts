@@ -4,7 +4,7 @@ import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../model/address.ts';
 
-/** A config of the cluster with this label declares a sink. */
+/** A config with this label declares an event sink. */
 export const SINK_LABEL = 'shoal.event-sink';
 
 export type SinkTarget =
@@ -14,11 +14,11 @@ export type SinkTarget =
 
 export type SinkSettings = Readonly<{
   target: SinkTarget;
-  /** Names of the cluster's secrets. */
+  /** Credentials, given as names of cluster secrets. */
   auth: SourceAuth;
-  /** Types of events that are sent; empty: all. */
+  /** The event types to send. An empty list selects all types. */
   events: readonly string[];
-  /** How long a task may pend before there is an alert. */
+  /** How long a task can be pending before it raises an alert. */
   pendingSeconds: number;
 }>;
 
@@ -37,7 +37,7 @@ export function isSink(config: Config | undefined): boolean {
   return config?.spec?.labels[SINK_LABEL] !== undefined;
 }
 
-/** What a config declares. Throws ShoalError `invalid-argument` that names the key. */
+/** Parses a sink config. Throws ShoalError `invalid-argument` with the name of the invalid key. */
 export function parseSink(data: Uint8Array): SinkSettings {
   const values = parseObject(data);
   const kind = values.type;
@@ -78,7 +78,10 @@ export function parseSink(data: Uint8Array): SinkSettings {
   };
 }
 
-/** Of a config that was labelled before it was judged, the default: this is asked within a commit and must not throw. */
+/**
+ * Returns a sink's pending threshold, or the default for an invalid config that was labelled before validation existed.
+ * This runs in a commit listener and must not throw.
+ */
 export function pendingSecondsOf({ spec }: Config): number {
   try {
     return parseSink(spec?.data ?? new Uint8Array()).pendingSeconds;
@@ -102,7 +105,7 @@ function targetOf(
     case 'nats': {
       parseNatsUrls(url);
       const subject = text('subject', 'shoal.events');
-      // Wildcards and spaces are the protocol's own.
+      // Wildcards and whitespace have special meanings in the NATS protocol.
       if (!/^[^\s.*>]+(\.[^\s.*>]+)*$/.test(subject)) {
         throw wrong('subject', 'use words with dots between them, for example shoal.events');
       }

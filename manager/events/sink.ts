@@ -1,12 +1,12 @@
 import type { CloudEvent } from './cloud-event.ts';
 import type { SinkSettings } from './settings.ts';
 
-/** Where events go. One batch is under way at a time. */
+/** A destination for events. Only one batch is in flight at a time. */
 export interface Sink {
-  /** Resolves once all of them are acknowledged; after an error or an abort all of them are sent again. */
+  /** Resolves once all events are acknowledged. After an error or abort, the caller resends the whole batch. */
   send(events: readonly CloudEvent[], signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
-/** Connects at the first batch, and anew after each error. */
+/** Creates a sink. It connects on the first batch and reconnects after each error. */
 export type OpenSink = (settings: SinkSettings) => Sink;

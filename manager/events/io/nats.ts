@@ -4,7 +4,7 @@ import type { OpenPublisher } from './server-sink.ts';
 const CONNECT_WITHIN_MS = 5_000;
 const ACKNOWLEDGE_WITHIN_MS = 5_000;
 
-/** Publishes to a stream of JetStream that the operator has made; the stream drops duplicates by the event's id. */
+/** Publishes to an existing JetStream stream, which deduplicates by event id. */
 export function natsPublisher(subject: string): OpenPublisher {
   return async (server, dial, credentials) => {
     const client = await connectNats(server, dial, credentials, CONNECT_WITHIN_MS);
@@ -15,14 +15,14 @@ export function natsPublisher(subject: string): OpenPublisher {
         return client.isClosed();
       },
       async publish(events, signal) {
-        // One after the other: a batch that fails in the middle would else be stored in another order.
+        // Publish sequentially, so that a failure partway through a batch cannot reorder the events.
         for (const event of events) {
           signal.throwIfAborted();
           await stream.publish(subject, JSON.stringify(event), { msgID: event.id });
         }
       },
       close() {
-        client.close().catch(() => undefined); // it is closed then, or lost anyway
+        client.close().catch(() => undefined); // a failure means that the connection is already lost
       },
     };
   };

@@ -2,7 +2,7 @@ import { openRedis } from '../../autoscaler/sources/io/redis.ts';
 import type { SinkTarget } from '../settings.ts';
 import type { OpenPublisher } from './server-sink.ts';
 
-/** Adds one entry for each event, with its id, its type and the whole of it as JSON. */
+/** Appends one stream entry per event, with its id, its type and the whole event as JSON. */
 export function redisPublisher({
   stream,
   maxLength,

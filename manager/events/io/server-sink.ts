@@ -8,7 +8,7 @@ import type { Sink } from '../sink.ts';
 /** An open connection to one server. */
 export interface Publisher {
   readonly closed: boolean;
-  /** Stores the events in their order; resolves once the server has acknowledged all of them. */
+  /** Publishes the events in order and resolves once the server has acknowledged all of them. */
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void>;
   close(): void;
 }
@@ -43,7 +43,7 @@ export class ServerSink implements Sink {
     const server = this.#servers[this.#attempt % this.#servers.length];
     if (server === undefined) throw new TypeError('a sink has one server at least');
     let credentials: Credentials | undefined;
-    const onAbort = () => this.close(); // or a call without an answer would last for ever
+    const onAbort = () => this.close(); // otherwise an unanswered call would hang forever
     signal.addEventListener('abort', onAbort, { once: true });
     try {
       credentials = this.#access.credentials(this.#auth);

@@ -8,7 +8,7 @@ import { redisPublisher } from './redis.ts';
 import { ServerSink } from './server-sink.ts';
 import { WebhookSink } from './webhook.ts';
 
-/** Sinks reach their servers, and take their secrets, as metrics of the autoscaler do. */
+/** Returns a factory for sinks. Addresses and secrets are resolved as for the autoscaler's external metrics. */
 export function sinkOpener(
   store: Pick<ReadView, 'get' | 'all' | 'byName'>,
   clock: Clock,

@@ -11,7 +11,7 @@ import type { CloudEvent } from '../cloud-event.ts';
 import type { SinkTarget } from '../settings.ts';
 import type { Sink } from '../sink.ts';
 
-/** One POST for each batch, in the batch form of CloudEvents. Any status of 2xx acknowledges it; no redirect is followed. */
+/** Posts each batch in the CloudEvents batch format. Any 2xx status acknowledges it. Redirects are not followed. */
 export class WebhookSink implements Sink {
   readonly #target: Extract<SinkTarget, { kind: 'webhook' }>;
   readonly #auth: SourceAuth;
@@ -30,7 +30,7 @@ export class WebhookSink implements Sink {
     try {
       const known = this.#access.credentials(this.#auth);
       credentials = known;
-      // Read as a password is: the line break at the end of a file is not part of it.
+      // Read the signing key like a password, so that a trailing newline is stripped.
       const { password: key } = this.#access.credentials({
         ...this.#auth,
         passwordSecret: this.#target.signatureSecret,
@@ -46,7 +46,7 @@ export class WebhookSink implements Sink {
           path: `${url.pathname}${url.search}`,
           method: 'POST',
           signal,
-          agent: false, // batches are rare: a socket that is kept would be closed by the server in between
+          agent: false, // batches are too rare for a keep-alive socket to stay open
           headers: {
             host: url.host,
             'content-type': 'application/cloudevents-batch+json; charset=utf-8',
@@ -68,7 +68,7 @@ export class WebhookSink implements Sink {
   }
 
   close(): void {
-    // Nothing is kept between two batches.
+    // No connection is kept between batches.
   }
 }
 
@@ -83,7 +83,7 @@ async function post(isTls: boolean, options: RequestOptions, body: Buffer): Prom
   sent.once('error', reject);
   sent.once('response', (answer) => {
     resolve(answer.statusCode ?? 0);
-    answer.destroy(); // only the status counts, however long the answer is
+    answer.destroy(); // only the status matters, so skip the body
   });
   sent.end(body);
   return await promise;
