@@ -1,7 +1,7 @@
-/** A mistake on the command line: exit code 2. */
+/** Invalid command-line usage. The CLI exits with code 2. */
 export class UsageError extends Error {}
 
-/** An unknown flag: its one line already says what to type. */
+/** An unknown flag. The message already suggests a fix, so the CLI does not add a pointer to `--help`. */
 export class UnknownFlagError extends UsageError {}
 
 export function one(rest: readonly string[], what: string): string {
@@ -16,7 +16,7 @@ export function some(rest: readonly string[], what: string): readonly string[] {
   return rest;
 }
 
-/** Reads the value of a flag; 0 for one that is not given. */
+/** Parses the value of a flag as a positive integer. Returns 0 if the flag is absent. */
 export function wholeNumber(flag: string, text: string | undefined): number {
   if (text === undefined) return 0;
   if (!/^[1-9]\d{0,4}$/.test(text))

@@ -23,7 +23,9 @@ export const SETTING_FLAGS = {
   'cooldown-to-zero': 'cooldown-to-zero',
 } as const;
 
-/** Sources outside the cluster: several settings each, as `address=redis:6379,key=jobs,per-replica=5`. */
+/**
+ * Flags for external metric sources. Each takes several settings, such as `address=redis:6379,key=jobs,per-replica=5`.
+ */
 export const SOURCE_FLAGS = ['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'] as const;
 
 export type AutoscaleFlags = Readonly<
@@ -42,7 +44,10 @@ export type SettingsChange = Readonly<{
   Unset: readonly string[];
 }>;
 
-/** Returns the change that the flags ask for, or undefined. Throws an Error that names the flag. Managers check the values. */
+/**
+ * Converts the flags to a settings change, or returns undefined if they change nothing. Throws an Error that names a
+ * malformed flag. The managers validate the values.
+ */
 export function settingsChange(flags: AutoscaleFlags): SettingsChange | undefined {
   const changed: Record<string, string> = {};
   for (const [flag, key] of Object.entries(SETTING_FLAGS)) {

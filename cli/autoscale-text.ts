@@ -2,10 +2,12 @@ import { byteText } from '../shared/model/byte-text.ts';
 import { table } from './table.ts';
 import type { AutoscalingJson, ReadingJson, RecordJson } from './types.ts';
 
-/** Returns the spec in force, for units: a target in percent has values in percent. */
+/**
+ * The autoscaling settings in effect. They determine display units: if a target is a percentage, so are its readings.
+ */
 type Effective = Readonly<Record<string, string>>;
 
-/** `service autoscale NAME`: what was declared, what holds besides, and where the service stands. */
+/** Formats the output of `service autoscale NAME`: the current status, and the declared and default settings. */
 export function autoscaleText(state: AutoscalingJson): string {
   const { Settings: settings, Effective: effective } = state;
   if (settings === undefined || effective === undefined) {
@@ -20,7 +22,7 @@ export function autoscaleText(state: AutoscalingJson): string {
   return `${headline(state)}\n${nowLine(state)}\n\n${table(['SETTING', 'VALUE', ''], rows)}`;
 }
 
-/** `service explain NAME`: why the count is what it is, and how it came to be. */
+/** Formats the output of `service explain NAME`: the reason for the current replica count, and the decision history. */
 export function explainText(state: AutoscalingJson): string {
   const { Effective: effective, Last: last } = state;
   if (effective === undefined) {
@@ -41,7 +43,7 @@ export function explainText(state: AutoscalingJson): string {
   return `${parts.join('\n').trimEnd()}\n`;
 }
 
-/** `service autoscale NAME --replay`: each record beside what would be decided now. */
+/** Formats the output of `service autoscale NAME --replay`, which compares each recorded decision with its replay. */
 export function replayText({ ServiceName: name, Records: records }: AutoscalingJson): string {
   const rows = records.map((record) => [
     dayAndTimeOf(record.At),
@@ -65,7 +67,7 @@ function outcome({ Replay: replay }: RecordJson): string {
   return `differs in ${replay.Differs.join(', ')}: ${To}, ${Reason}`;
 }
 
-/** `top`: each scaled service with its load against its target. */
+/** Formats the output of `top`, which lists each autoscaled service with its load and target. */
 export function topText(states: readonly AutoscalingJson[]): string {
   if (states.length === 0) {
     return 'No service is scaled by its load.\nTo change that: labels autoscale.* of a service (deploy.labels in a compose file), or\nshoal service autoscale NAME --max 10 --cpu 70%\n';
@@ -89,7 +91,7 @@ export function topText(states: readonly AutoscalingJson[]): string {
   return table(['SERVICE', 'READY', 'RANGE', 'LOAD', 'OF TARGET', 'REASON'], rows);
 }
 
-/** Notes a decision without effect: the count was set by hand, or is a recommendation. */
+/** Returns a note if the decision was not applied, because the count was set manually or the mode is `recommend`. */
 function remark({
   SetByHand: isByHand,
   Effective: effective,
@@ -162,12 +164,12 @@ function rulesText(effective: Effective, way: 'up' | 'down'): string {
   return `at most ${policies}, stabilized over ${effective[`${way}.stabilize`] ?? '0s'}`;
 }
 
-/** The metric that asks for the most, as it decides. */
+/** Returns the reading with the highest ratio of load to target, which determines the replica count. */
 function hottest(readings: readonly ReadingJson[]): ReadingJson | undefined {
   return [...readings].sort((a, b) => (b.Ratio ?? -1) - (a.Ratio ?? -1))[0];
 }
 
-/** Number of replicas that share the value; a value that is not measured per task belongs to all of them. */
+/** Returns the number of replicas that share a reading: 1 for a per-task metric, otherwise all replicas. */
 function sharedBy({ Counted: counted }: ReadingJson, { Last: last }: AutoscalingJson): number {
   return counted > 0 ? 1 : Math.max(1, last?.From ?? 1);
 }
@@ -187,13 +189,13 @@ function loadText(reading: ReadingJson, shares: number, effective: Effective): s
 
 const BAR_CELLS = 10;
 
-/** Draws ten cells up to the target; a higher load shows in the number only. */
+/** Draws a ten-cell bar that is full at the target. Load above the target shows only in the percentage. */
 function bar(ratio: number): string {
   const full = Math.min(BAR_CELLS, Math.round(ratio * BAR_CELLS));
   return `${'#'.repeat(full)}${'.'.repeat(BAR_CELLS - full)} ${Math.round(ratio * 100)}%`;
 }
 
-/** In the unit that the metric is declared in. */
+/** Formats a metric value in the unit in which its target is declared. */
 export function quantity(value: number | undefined, name: string, effective: Effective): string {
   if (value === undefined) return '-';
   if (effective[name]?.endsWith('%')) return `${round(value * 100)}%`;
@@ -214,12 +216,12 @@ export function quantity(value: number | undefined, name: string, effective: Eff
 
 const round = (value: number) => Math.round(value * 10) / 10;
 
-/** The time of day in UTC, as messages of the managers have it. */
+/** Returns the time of day in UTC, as in the managers' messages. */
 function timeOf(at: string): string {
   return at.slice(11, 19);
 }
 
-/** Logs go back for days, and for longer where scaling was switched off. */
+/** Returns the date and time. The decision history can span days, or longer if autoscaling was turned off. */
 function dayAndTimeOf(at: string): string {
   return `${at.slice(0, 10)} ${timeOf(at)}`;
 }

@@ -6,14 +6,14 @@ import { drawLive } from './io/live.ts';
 import { yamlFile, yamlText } from './io/yaml-file.ts';
 import type { AutoscalingJson } from './types.ts';
 
-/** Output of a command: an object for programs, a text for people. */
+/** Output of a command, in both JSON and human-readable form. */
 export type Output = Readonly<{ json: unknown; text: string }>;
 
 type Options = AutoscaleFlags & Readonly<{ file?: string; replay?: boolean }>;
 
 const pathOf = (name: string) => `/services/${encodeURIComponent(name)}/autoscale`;
 
-/** `service autoscale NAME`: changes the settings by the flags, then shows those in force. */
+/** Implements `service autoscale NAME`. Applies the flags, then returns the settings in effect. */
 export async function serviceAutoscale(
   engine: Engine,
   name: string,
@@ -39,14 +39,14 @@ async function treeIn(file: string): Promise<Record<string, string>> {
   return settingsOfTree(isWrapped ? tree['x-autoscale'] : tree);
 }
 
-/** `service explain NAME`; without text for a service that never followed its load. */
+/** Implements `service explain NAME`. The text is empty for a service that has never been autoscaled. */
 export async function serviceExplain(engine: Engine, name: string) {
   const state = await engine.get<AutoscalingJson>(pathOf(name));
   const isScaled = state.Effective !== undefined || state.Records.length > 0;
   return { json: state, text: isScaled ? explainText(state) : '' };
 }
 
-/** `top`: once, or each second on a terminal. */
+/** Implements `top`. If `isLive` is set, redraws the terminal every second instead of returning the output. */
 export async function top(engine: Engine, isLive: boolean): Promise<Output | undefined> {
   const read = () => engine.get<AutoscalingJson[]>('/autoscale');
   if (!isLive) {
@@ -59,7 +59,9 @@ export async function top(engine: Engine, isLive: boolean): Promise<Output | und
   return undefined;
 }
 
-/** `compose autoscale FILE`: writes a second compose file, with labels for its x-autoscale keys. */
+/**
+ * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale keys as labels.
+ */
 export async function composeAutoscale(file: string): Promise<Output> {
   const labels = labelsOfCompose(await yamlFile(file));
   if (Object.keys(labels).length === 0) throw new Error(`${file}: no service has x-autoscale`);

@@ -1,6 +1,6 @@
 import { ageText } from './table.ts';
 
-/** Of `GET /cluster/backup-schedule`; what matters here. */
+/** The fields of the `GET /cluster/backup-schedule` response that the CLI uses. */
 export type BackupJson = Readonly<{
   Schedule: string;
   TimeZone: string;
@@ -20,7 +20,7 @@ export type BackupJson = Readonly<{
 
 const DAY_MS = 24 * 3600_000;
 
-/** For people: what is scheduled, and how it went. */
+/** Formats the backup schedule and the result of the last backup for display. */
 export function backupText(backup: BackupJson, nowMs: number): string {
   const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
   if (Target === '') return 'no backups are scheduled: see shoal backup schedule --help\n';

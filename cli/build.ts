@@ -3,7 +3,7 @@ import { contextTar, noFiles } from './io/context-tar.ts';
 import type { Engine } from './io/engine.ts';
 import { printNote } from './io/output.ts';
 
-/** Flags of all commands that build. */
+/** Flags shared by all commands that build an image. */
 export const BUILD_FLAGS = {
   file: { value: 'FILE', about: 'Dockerfile in the folder (default: Dockerfile)' },
   'build-arg': { value: 'KEY=VALUE', many: true, about: 'Set an ARG of the Dockerfile' },
@@ -13,7 +13,7 @@ export const BUILD_FLAGS = {
 } as const satisfies Flags;
 
 export type BuildOptions = Readonly<{
-  /** Or the URL of a repository, an archive or a Dockerfile. */
+  /** The build context: a directory, or the URL of a repository, an archive or a Dockerfile. */
   folder: string;
   dockerfile: string;
   tags: readonly string[];
@@ -41,7 +41,7 @@ export function buildOptions(
   };
 }
 
-/** `KEY=VALUE`, or `KEY` for the value that it has in the environment. */
+/** Parses a build argument. `KEY` without `=VALUE` takes its value from the environment. */
 function argument(text: string): [string, string | null] {
   const equals = text.indexOf('=');
   return equals < 0
@@ -51,7 +51,7 @@ function argument(text: string): [string, string | null] {
 
 type Line = Readonly<{ stream?: string; aux?: { ID?: string }; error?: string }>;
 
-/** Has the daemon build a folder. Prints how it goes, and returns the image's id. */
+/** Builds an image on the daemon, prints the build progress, and returns the image ID. */
 export async function buildImage(engine: Engine, options: BuildOptions): Promise<string> {
   const query = new URLSearchParams({
     dockerfile: options.dockerfile,
@@ -77,8 +77,8 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
 }
 
 /**
- * Builds a folder and names the image by what is in it, so that services restart only for a new one. The digest in the name lets
- * other hosts find it at this one.
+ * Builds an image and tags it with a prefix of its ID, so that services restart only if the image changed. The returned
+ * reference includes the digest, which lets other nodes pull the image from this host.
  */
 export async function buildFor(
   engine: Engine,

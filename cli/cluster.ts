@@ -4,7 +4,7 @@ import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Engine } from './io/engine.ts';
 import type { Passphrase } from './passphrase-readings.ts';
 
-/** Writes the whole cluster's state to a file that only the passphrase opens. */
+/** Writes the cluster state to a file that is encrypted with the passphrase. */
 export async function clusterBackup(
   engine: Engine,
   file: string,
@@ -17,14 +17,14 @@ export async function clusterBackup(
     const { clusterId, index, objects } = await writeBackup(file, passphrase, messages, progress);
     return `${objects} objects of cluster ${clusterId} at index ${index} are in ${file}`;
   } finally {
-    answer.destroy(); // or the daemon would wait for what is left to be read
+    answer.destroy(); // Otherwise the daemon would wait for the rest of the response to be read.
   }
 }
 
-/** `caKeyPem`: for a cluster with an external authority, whose backups have no key. */
+/** `caKeyPem` is the root key of a cluster with an external CA. Backups of such a cluster do not contain the key. */
 export type RestoreOptions = Readonly<{ advertiseAddress: string; caKeyPem?: string }>;
 
-/** Starts the cluster of the file again, with the daemon's host as its first manager. */
+/** Restores a cluster from a backup file. The daemon's host becomes the first manager. */
 export async function clusterRestore(
   engine: Engine,
   file: string,
@@ -37,7 +37,7 @@ export async function clusterRestore(
     const { clusterId, createdAt, objects } = backup.header;
     const { words, earlier } = await passphrase();
     const messages = backup.messages([words, ...earlier], progress);
-    // Read before anything is sent: the first message fails on a wrong passphrase.
+    // Read the first message before sending anything, so that a wrong passphrase fails early.
     const first = await messages.next();
     async function* body(): AsyncGenerator<Uint8Array> {
       for (let next = first; !next.done; next = await messages.next())
@@ -53,7 +53,7 @@ Others join with the tokens of "shoal swarm join-token"; nodes of before that ar
   }
 }
 
-/** Only the header gets the key: the restored state stays without it. */
+/** Adds the root key to the backup header if it has none. The key does not become part of the restored state. */
 function withRootKey(encoded: Uint8Array, keyPem: string | undefined): Uint8Array {
   const { message } = BackupMessage.decode(encoded);
   if (!keyPem || message?.$case !== 'header' || message.value.rootKeyPem !== '') return encoded;

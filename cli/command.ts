@@ -1,6 +1,9 @@
 import type { Engine } from './io/engine.ts';
 
-/** A flag of a command. `value` names its value in the help; a flag without one is a switch. `many`: may be repeated. */
+/**
+ * A command-line flag. `value` is the placeholder for its value in the help text, and a flag without `value` is
+ * boolean. A flag with `many` can be repeated.
+ */
 export type Flag = Readonly<{ short?: string; value?: string; many?: true; about: string }>;
 export type Flags = Readonly<Record<string, Flag>>;
 
@@ -11,7 +14,7 @@ type ValueOf<F extends Flag> = F extends { many: true }
     : boolean;
 export type Values<F extends Flags> = { readonly [Name in keyof F]?: ValueOf<F[Name]> };
 
-/** Flags that every command takes, before or after its words. */
+/** Flags that every command accepts, before or after the command name. */
 export const GLOBAL_FLAGS = {
   host: {
     short: 'H',
@@ -24,7 +27,7 @@ export const GLOBAL_FLAGS = {
   version: { short: 'v', about: 'Show the version' },
 } as const satisfies Flags;
 
-/** `--stale` of the lists that one manager can answer alone. */
+/** The `--stale` flag of list commands that a manager can serve without a leader. */
 export const STALE = {
   stale: { about: 'Show what this manager knows, for a cluster that has no leader' },
 } as const satisfies Flags;
@@ -32,27 +35,30 @@ export const STALE = {
 export type Call<F extends Flags> = Readonly<{
   engine: Engine;
   flags: Values<F & typeof GLOBAL_FLAGS>;
-  /** The arguments after the command's words. */
+  /** The positional arguments after the command name. */
   rest: readonly string[];
 }>;
 
 export type Command<F extends Flags = Flags> = Readonly<{
   name: string;
   about: string;
-  /** The arguments as the usage line shows them; a command without them refuses any. */
+  /** The positional arguments as shown in the usage line. If absent, the command rejects all arguments. */
   takes?: string;
   flags?: F;
-  /** So many arguments are its own. What follows them is another program's command line, with flags of that program. */
+  /**
+   * Number of arguments that the command itself takes. Everything after them, including flags, is passed through as the
+   * command line of another program.
+   */
   passesAfter?: number;
   examples: readonly string[];
 }> & { run(call: Call<F>): Promise<void> };
 
-/** Commands that share their first word, as `service ls` and `service ps`. */
+/** Commands that share their first word, such as `service ls` and `service ps`. */
 export type Group = Readonly<{ name: string; about: string; commands: readonly Command[] }>;
 
 export type Entry = Command | Group;
 
-/** Declares a command: the types of its flags' values follow from `flags`. */
+/** Declares a command and infers the types of its flag values from `flags`. */
 export function command<const F extends Flags = Record<never, never>>(spec: Command<F>): Command {
   return spec as unknown as Command;
 }

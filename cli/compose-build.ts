@@ -5,7 +5,7 @@ import { type Project, readProject } from './io/compose-files.ts';
 import type { Engine } from './io/engine.ts';
 import { yamlText } from './io/yaml-file.ts';
 
-/** Builds each service that has `build:`, one after the other, and tells their images as a compose file. */
+/** Builds each service that has `build:`, one at a time. Returns a Compose file that lists the resulting images. */
 export async function composeBuild(
   engine: Engine,
   file: string,
@@ -18,7 +18,7 @@ export async function composeBuild(
   return { json: { services }, text: await yamlText({ services }) };
 }
 
-/** The images that the services of a file are built to, by service. */
+/** Builds the services of a Compose project and returns the image references by service name. */
 export async function builtImages(
   engine: Engine,
   { tree, reading, variables }: Project,

@@ -1,14 +1,15 @@
 import { Entry, type Tree, wrong } from '../shared/compose/reader.ts';
 import type { BuildOptions } from './build.ts';
 
-/** What `build:` of a service asks for. */
+/** The `build:` section of a Compose service. */
 export type ComposeBuild = Readonly<{ service: string; repository: string; options: BuildOptions }>;
 
 const KEYS = ['context', 'dockerfile', 'args', 'target', 'no_cache', 'pull', 'labels'];
 
 /**
- * Reads the builds of a compose file without variables and relative paths. Images are named as `image:` says, else
- * PROJECT-SERVICE. Throws PlaceError, also for settings that only docker compose has.
+ * Returns the builds of a Compose file whose variables and relative paths are already resolved. An image is named after
+ * `image:`, or PROJECT-SERVICE by default. Throws PlaceError for invalid settings and for settings that only `docker
+ * compose` supports.
  */
 export function buildsOfCompose(
   file: Tree,

@@ -1,12 +1,15 @@
 import { UsageError } from './arguments.ts';
 
 export type End =
-  /** Standard input or output, as a tar. */
+  /** A tar archive on standard input or output. */
   | Readonly<{ kind: 'tar' }>
   | Readonly<{ kind: 'local'; path: string }>
   | Readonly<{ kind: 'task'; task: string; path: string }>;
 
-/** `web.1:/etc/hosts` is in a task; what begins with `/` or `.` is here, colon or not. */
+/**
+ * Parses a source or destination of `cp`. `web.1:/etc/hosts` is a path in a task. An argument that starts with `/` or
+ * `.` is a local path, even if it contains a colon.
+ */
 export function parseEnd(text: string): End {
   if (text === '-') return { kind: 'tar' };
   const [, task, path] = /^([^/.:][^/:]*):(.*)$/s.exec(text) ?? [];
@@ -15,19 +18,20 @@ export function parseEnd(text: string): End {
   return { kind: 'task', task, path: path.startsWith('/') ? path : `/${path}` };
 }
 
-/** Facts about a path in a container. */
+/** File information about a path in a container. */
 export type PathStat = Readonly<{ mode: number; linkTarget: string }>;
 
-/** Marks a folder in modes as Go writes them. */
+/** The directory bit in Go's `fs.FileMode`. */
 const FOLDER_BIT = 2 ** 31;
 export const isFolder = ({ mode }: PathStat) => Math.floor(mode / FOLDER_BIT) % 2 === 1;
 
-/** True for `folder/.`: the content of a folder, not the folder. */
+/** Reports whether a path ends in `/.`, which selects the contents of a directory instead of the directory itself. */
 export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
 
 /**
- * Finds the folder in a container, and the name there, of a file or folder that is copied. `there` is what the path is now. An empty
- * name: the folder's content. Throws an Error where docker does.
+ * Returns the destination directory in the container and the name that the copied file or directory gets in it. `there`
+ * describes the existing destination, if any. An empty name means that only the directory's contents are copied. Throws
+ * in the same cases as `docker cp`.
  */
 export function arrival(
   path: string,

@@ -5,13 +5,13 @@ import type { ServiceJson, ServiceSpecJson } from './types.ts';
 
 const LABEL = 'cron.schedule';
 
-/** Whether the service is a job that runs by the clock. */
+/** Reports whether the service is a job that runs on a schedule. */
 export function hasSchedule({ Spec }: ServiceJson): boolean {
   const isJob = (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
   return isJob && Spec.Labels?.[LABEL] !== undefined;
 }
 
-/** `service explain NAME` of such a job. */
+/** Formats the output of `service explain NAME` for a scheduled job. */
 export function cronText(service: ServiceJson, nowMs: number): string {
   const { Spec, JobStatus } = service;
   const zone = Spec.Labels?.['cron.time-zone'] ?? 'UTC';
@@ -30,7 +30,7 @@ export function cronText(service: ServiceJson, nowMs: number): string {
   ].join('\n');
 }
 
-/** The spec of a job that shall run once more, as `docker service update --force` sends it. */
+/** Returns a spec that makes a job run again, like `docker service update --force`. */
 export function forced(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
   const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);

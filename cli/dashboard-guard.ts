@@ -1,29 +1,29 @@
 import { type PageRoute, routeOf } from '../shared/dashboard/route.ts';
 
-/** A request as a browser sends it, as far as it decides who is asking. */
+/** The parts of a browser request that are needed to authenticate and route it. */
 export type BrowserRequest = Readonly<{
   method: string;
   /** Path and query. */
   url: string;
   host: string | undefined;
   origin: string | undefined;
-  /** `Sec-Fetch-Site`: from where the browser says that the request comes. */
+  /** The `Sec-Fetch-Site` header, in which the browser reports where the request originated. */
   site: string | undefined;
   cookie: string | undefined;
 }>;
 
-/** Of one run of `shoal dashboard`. The page lives below `/ROOM/`. */
+/** The port and secrets of one `shoal dashboard` process. The page is served under the random path `/<room>/`. */
 export type Door = Readonly<{ port: number; token: string; room: string }>;
 
 export type Verdict =
   | Readonly<{ kind: 'enter' }>
-  /** Who looks at the page. */
+  /** A request for the identity of the current user. */
   | Readonly<{ kind: 'session' }>
   | PageRoute;
 
 /**
- * Decides on one request. The name of the host is checked against other sites' names that resolve to this machine, the
- * origin against other pages in the same browser, the cookie against other users of this machine.
+ * Authorizes and routes a request. The Host check blocks DNS rebinding, the Origin check blocks other pages in the same
+ * browser, and the cookie check blocks other users of this machine.
  */
 export function judge(request: BrowserRequest, door: Door): Verdict {
   const { method, url, host, origin, site } = request;
@@ -46,7 +46,10 @@ export function judge(request: BrowserRequest, door: Door): Verdict {
   return name === 'session' ? { kind: 'session' } : routeOf(method, name, query);
 }
 
-/** Cookies are shared by all ports of a host: two dashboards need two names. */
+/**
+ * Returns a cookie name that includes the port. Browsers share cookies across all ports of a host, so two dashboards
+ * need different names.
+ */
 export function cookieName({ port }: Door): string {
   return `shoal-${port}`;
 }
@@ -69,7 +72,7 @@ function cookieIn(header: string, name: string): string {
   return pairs.find((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
 }
 
-/** Takes as long for a nearly right text as for a wrong one. */
+/** Compares two strings in constant time. */
 function isSame(given: string, wanted: string): boolean {
   let differs = given.length ^ wanted.length;
   for (let at = 0; at < wanted.length; at++)

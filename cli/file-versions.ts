@@ -6,7 +6,7 @@ import { type Engine, EngineError } from './io/engine.ts';
 
 export type FileKind = 'secret' | 'config';
 
-/** A secret or config as the API shows it; `Data` of configs alone. */
+/** A secret or config as returned by the API. Only configs include `Data`. */
 export type FileObject = Readonly<{
   ID: string;
   Version: Readonly<{ Index: number }>;
@@ -19,18 +19,21 @@ export type FileObject = Readonly<{
   }>;
 }>;
 
-/** Secrets and configs never change: new content is a new object, `NAME.VERSION`, with the first name in a label. */
+/**
+ * Secrets and configs are immutable, so new content is stored as a new object named `NAME.VERSION`. This label holds
+ * the version, and `FIRST_NAME_LABEL` holds the original name.
+ */
 const VERSION_LABEL = 'shoal.version';
 
 export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[FIRST_NAME_LABEL] ?? Spec.Name;
 
-/** The labels that people gave it. */
+/** Returns the user-defined labels of an object, without the versioning labels. */
 export function ownLabels({ Spec }: Pick<FileObject, 'Spec'>): Readonly<Record<string, string>> {
   const { [VERSION_LABEL]: _version, [FIRST_NAME_LABEL]: _first, ...labels } = Spec.Labels ?? {};
   return labels;
 }
 
-/** What shall be in the cluster under a name. */
+/** The desired content and settings of a secret or config. */
 export type WantedFile = Readonly<{
   kind: FileKind;
   name: string;
@@ -40,7 +43,10 @@ export type WantedFile = Readonly<{
   driver?: FileBody['Driver'];
 }>;
 
-/** `found` has the content already. `isUnknown`: only the managers can tell whether a secret has it. */
+/**
+ * The existing versions of a secret or config. The objects in `found` already have the desired content. `isUnknown` is
+ * set if a secret has no version label, in which case only the managers can compare its content.
+ */
 export type FileVersion = Readonly<{
   found: readonly FileObject[];
   others: readonly FileObject[];
@@ -49,12 +55,12 @@ export type FileVersion = Readonly<{
   version: string;
 }>;
 
-/** Compares what the cluster has under a name with what shall be there. */
+/** Compares the existing versions of a secret or config with the desired content. */
 export async function fileVersion(
   { kind, name, labels, template, data, driver }: WantedFile,
   objects: readonly FileObject[],
 ): Promise<FileVersion> {
-  // A driver finds the value by the labels.
+  // A secret driver looks up the value by the labels, so the labels count as the content.
   const content = driver
     ? Buffer.from(JSON.stringify([driver, Object.entries(labels).sort()]))
     : data;
@@ -86,7 +92,10 @@ export async function fileVersion(
   };
 }
 
-/** The object that has the content, one in use before others; undefined when it must be made. */
+/**
+ * Returns an existing object with the desired content, preferring one that is in use. Returns undefined if a new object
+ * must be created.
+ */
 export async function presentVersion(
   engine: Engine,
   kind: FileKind,
@@ -100,7 +109,10 @@ export async function presentVersion(
   return first && (await hasContent(engine, kind, first, body(name))) ? first : undefined;
 }
 
-/** All but the present one, and the one that has the first name and the same content. */
+/**
+ * Returns the obsolete versions. These are all objects except `present` and except an object that has both the original
+ * name and the desired content.
+ */
 export function earlierVersions(
   { found, others }: FileVersion,
   name: string,
@@ -111,8 +123,8 @@ export function earlierVersions(
 }
 
 /**
- * Asks the managers whether a secret that other clients made has this content: they take an update with the same data alone. It
- * gets the label that says so.
+ * Reports whether a secret that another client created has the desired content. The check is an update, which the
+ * managers accept only if the data is unchanged. On success, the update also adds the version label.
  */
 async function hasContent(
   engine: Engine,
@@ -136,7 +148,9 @@ async function hasContent(
   }
 }
 
-/** Removes those that no service uses any more; gives the names of those that are in use. */
+/**
+ * Removes the objects that no service uses. Returns the daemon's error messages for the objects that are still in use.
+ */
 export async function removeUnused(
   engine: Engine,
   kind: FileKind,
@@ -149,7 +163,7 @@ export async function removeUnused(
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
       if (error.message.includes('is in use')) used.push(error.message);
-      // Somebody else has removed it.
+      // A 404 means that another client has already removed the object.
       else if (error.status !== 404)
         throw new Error(`${kind} ${Spec.Name}: ${error.message}`, { cause: error });
     }

@@ -1,4 +1,6 @@
-/** Keys of a source. A comma ends a value only before one of them, since queries contain commas. */
+/**
+ * Keys of a metric source. Queries can contain commas, so a comma ends a value only if one of these keys follows it.
+ */
 const LEAVES = [
   'name',
   'address',
@@ -20,7 +22,7 @@ const LEAVES = [
 ];
 const BETWEEN = new RegExp(`,(?=(?:${LEAVES.join('|')})=)`);
 
-/** `address=redis:6379,key=jobs` as an object. Throws an Error that names the flag. */
+/** Parses a list such as `address=redis:6379,key=jobs`. Throws an Error that names the flag. */
 export function readFlagList(flag: string, text: string): Record<string, string> {
   const entries: Record<string, string> = {};
   for (const part of text.split(BETWEEN)) {

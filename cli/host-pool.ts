@@ -2,7 +2,7 @@ import { parseDuration } from '../shared/model/duration.ts';
 import { UsageError } from './arguments.ts';
 import { ageText, table } from './table.ts';
 
-/** As `GET /cluster/hosts` answers. */
+/** The response of `GET /cluster/hosts`. */
 export type HostPoolJson = Readonly<{
   Max: number;
   Min: number;
@@ -28,7 +28,7 @@ const TIMES = {
 } as const;
 const NS_PER_MS = 1e6;
 
-/** What the flags change, as the API takes it. */
+/** Converts the flags of `cluster hosts` to the body of the API request. */
 export function hostSettings(
   flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>>,
 ): Record<string, number | boolean> {

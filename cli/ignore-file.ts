@@ -1,15 +1,18 @@
 import { type LinearRegExp, linearRegExp, quoteRegExp } from '../shared/io/linear-regexp.ts';
 
-/** Paths of a folder that a `.dockerignore` file leaves out. */
+/** The rules of a `.dockerignore` file, which exclude paths from a build context. */
 export type IgnoreRules = Readonly<{
   ignores(path: string): boolean;
-  /** Whether something below an ignored folder may be taken back. */
+  /** Reports whether an ignored directory must still be traversed, because a `!` rule may include a path under it. */
   looksInto(folder: string): boolean;
 }>;
 
 type Rule = Readonly<{ expression: LinearRegExp; takesBack: boolean }>;
 
-/** As docker reads it: patterns are relative to the folder, and of several that match the last one counts. */
+/**
+ * Parses a `.dockerignore` file as Docker does. Patterns are relative to the context, and the last matching pattern
+ * wins.
+ */
 export function parseIgnoreFile(text: string): IgnoreRules {
   const rules = text
     .replace(/^\ufeff/, '')
@@ -34,7 +37,7 @@ export function parseIgnoreFile(text: string): IgnoreRules {
   };
 }
 
-/** Without `.`, `..` and slashes that mean nothing. */
+/** Normalizes a path by resolving `.` and `..` and removing redundant slashes. */
 function cleaned(path: string): string {
   const names: string[] = [];
   for (const name of path.split('/')) {
@@ -44,7 +47,7 @@ function cleaned(path: string): string {
   return names.join('/');
 }
 
-/** Matches the path and all below it. */
+/** Compiles a pattern to a regular expression that matches the path and everything under it. */
 function expressionOf(pattern: string): LinearRegExp {
   let source = '';
   for (let at = 0; at < pattern.length; at++) {

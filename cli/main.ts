@@ -14,12 +14,13 @@ async function run(args: readonly string[]): Promise<void> {
     return;
   }
   const { command, flags, rest } = request;
-  const { Engine } = await import('./io/engine.ts'); // `--help` needs no HTTP client
+  const { Engine } = await import('./io/engine.ts'); // Lazy, because `--help` needs no HTTP client.
   const address = flags.host ?? process.env.DOCKER_HOST ?? DEFAULT_HOST;
   await command.run({ engine: new Engine(address, flags.stale === true), flags, rest });
 }
 
-// A reader such as `head` has left. Other programs end by SIGPIPE then; Node ignores that signal, and would print a stack.
+// Exit quietly when a reader such as `head` closes the pipe. Other programs are killed by SIGPIPE in that case, but
+// Node ignores the signal and would print a stack trace.
 process.on('uncaughtExceptionMonitor', ({ code }: NodeJS.ErrnoException) => {
   if (code === 'EPIPE') process.exit(ENDED_BY_SIGPIPE);
 });

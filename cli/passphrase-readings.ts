@@ -1,16 +1,17 @@
 /**
- * A passphrase as this version reads it, and the other texts that a backup may be sealed with: earlier versions took
- * the first line of a file as if it were UTF-8 that ends with `\n`, and so kept carriage returns and byte-order marks.
+ * A passphrase as this version reads it (`words`), and the variants with which an older version may have encrypted a
+ * backup (`earlier`). Older versions decoded the file as UTF-8 and split only on `\n`, so they kept carriage
+ * returns and byte order marks.
  */
 export type Passphrase = Readonly<{ words: string; earlier: readonly string[] }>;
 
-/** From a text without an encoding: typed, or from the environment. */
+/** Returns the passphrase for a string that was typed or read from the environment. */
 export function passphraseOf(given: string): Passphrase {
   const words = firstLine(given.replace(/^\uFEFF/, ''));
   return { words, earlier: others(words, [given, ...savedForms(words).map(earlierReading)]) };
 }
 
-/** From a file: its decoded text, and its bytes as they are. */
+/** Returns the passphrase for a file, given its decoded text and its raw bytes. */
 export function passphraseOfFile(text: string, bytes: Uint8Array): Passphrase {
   const { words, earlier } = passphraseOf(firstLine(text));
   return { words, earlier: others(words, [earlierReading(bytes), ...earlier]) };
@@ -25,7 +26,10 @@ function earlierReading(bytes: Uint8Array): string {
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes).split('\n', 1)[0] ?? '';
 }
 
-/** The words as files of all usual kinds: the file that sealed a backup may be lost, and its words typed. */
+/**
+ * Encodes the passphrase with all common encodings and line endings. The file that was used to encrypt a backup may be
+ * lost, and the user may type the passphrase instead.
+ */
 function savedForms(words: string): Uint8Array[] {
   return ['\r\n', '', '\n'].flatMap((end) => {
     const line = words + end;
@@ -47,7 +51,10 @@ function utf16(text: string, isLittleEndian: boolean): Uint8Array {
   return new Uint8Array(view.buffer);
 }
 
-/** In a code page of one byte a character; which one makes no difference to a reader of UTF-8, mostly. */
+/**
+ * Encodes the text as Latin-1, if possible. Other single-byte code pages mostly give the same result when they are
+ * decoded as UTF-8.
+ */
 function singleBytes(text: string): Uint8Array[] {
   if (!/^[\0-\u00FF]*$/.test(text)) return [];
   return [Uint8Array.from(text, (character) => character.charCodeAt(0))];

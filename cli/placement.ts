@@ -2,7 +2,7 @@ import type { Output } from './autoscale.ts';
 import type { Engine } from './io/engine.ts';
 import { table } from './table.ts';
 
-/** Of `GET /services/{id}/explain`. */
+/** The response of `GET /services/{id}/explain`. */
 export type ExplanationJson = Readonly<{
   ServiceName: string;
   Nodes: readonly Readonly<{
@@ -14,17 +14,17 @@ export type ExplanationJson = Readonly<{
   }>[];
   Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
   MoreTasks: number;
-  /** Of services whose labels ask for it. */
+  /** The rebalancing status, for services whose labels enable rebalancing. */
   Rebalancing?: string;
 }>;
 
 type PlannedJson = Readonly<{ Name: string; From?: string; To?: string; Reason?: string }>;
 
-/** Of `POST /services/plan` and `POST /services/{id}/plan`. */
+/** The response of `POST /services/plan` and `POST /services/{id}/plan`. */
 export type PlanJson = Readonly<{
   ServiceName: string;
   Tasks: readonly PlannedJson[];
-  /** Of other services. */
+  /** Tasks of other services that would be preempted. */
   Displaced?: readonly PlannedJson[];
   MoreTasks: number;
   Kept: number;
@@ -35,7 +35,7 @@ export function explainPlacement(engine: Engine, name: string): Promise<Explanat
   return engine.get<ExplanationJson>(`/services/${encodeURIComponent(name)}/explain`);
 }
 
-/** Why each task is where it is, or waits, and how each node would take one more. */
+/** Formats why each task was placed on its node or is pending, and whether each node could accept another task. */
 export function placementText(explained: ExplanationJson): string {
   const { ServiceName, Nodes, Tasks, MoreTasks, Rebalancing } = explained;
   const tasks = table(

@@ -8,7 +8,10 @@ const FORMS =
   'create, update, scale or rollback, as after "docker service", or: docker stack deploy';
 const WORDS = ['create', 'update', 'scale', 'rollback'];
 
-/** The arguments of docker for a plan's words: `update --image web:2 web`, with or without `docker service`. */
+/**
+ * Converts the arguments of `service plan` to a docker command line. The `docker service` prefix is optional, as in
+ * `update --image web:2 web`.
+ */
 export function dockerArguments(words: readonly string[]): string[] {
   const given = words[0] === 'docker' ? words.slice(1) : [...words];
   if (given[0] === 'stack' && given[1] === 'deploy') return given;
@@ -16,11 +19,14 @@ export function dockerArguments(words: readonly string[]): string[] {
   if (!WORDS.includes(verb)) {
     throw new UsageError(`service plan cannot try "${words.slice(0, 3).join(' ')}": use ${FORMS}`);
   }
-  // Nothing will happen that docker could wait for.
+  // Nothing is really deployed, so docker must not wait for the service to converge.
   return ['service', verb, '--detach', ...rest];
 }
 
-/** A spec as the API takes it, or as `docker service inspect` prints it. Plans an update where the service exists. */
+/**
+ * Plans a service from a spec in API format or from `docker service inspect` output. Plans an update if the service
+ * exists.
+ */
 export async function planOfSpec(engine: Engine, file: string, tree: unknown): Promise<PlanJson> {
   const first: unknown = Array.isArray(tree) ? tree[0] : tree;
   const spec: unknown = isObject(first) && isObject(first.Spec) ? first.Spec : first;

@@ -1,11 +1,11 @@
 import { UsageError } from './arguments.ts';
 
-/** Port 0 takes a free one. */
+/** A port mapping. Local port 0 selects a free port. */
 export type Forward = Readonly<{ local: number; remote: number }>;
 
 const HIGHEST = 65_535;
 
-/** `8080:80`, `:80` for any free port, `80` for the same on both sides. */
+/** Parses a port mapping: `8080:80`, `:80` for any free local port, or `80` for the same port on both sides. */
 export function parseForward(text: string): Forward {
   const [, local, remote] = /^(?:(\d{0,5}):)?(\d{1,5})$/.exec(text) ?? [];
   const forward = { local: Number(local ?? remote), remote: Number(remote) };

@@ -2,7 +2,7 @@ import { nearest } from '../shared/nearest.ts';
 import { UnknownFlagError, UsageError } from './arguments.ts';
 import type { Entry, Flags } from './command.ts';
 
-/** A flag as typed: `rawName` with its dashes, `inlineValue` when the value came after `=`. */
+/** A flag as the user typed it. `rawName` includes the dashes, and `inlineValue` is true if the value followed `=`. */
 export type GivenFlag = Readonly<{
   name: string;
   rawName: string;
@@ -10,7 +10,10 @@ export type GivenFlag = Readonly<{
   inlineValue: boolean | undefined;
 }>;
 
-/** The error for the first flag that the command at `path` does not take so; undefined when all are right. */
+/**
+ * Returns an error for the first flag that is unknown or misused for the command at `path`, or undefined if all flags
+ * are valid.
+ */
 export function flagRefusal(
   given: readonly GivenFlag[],
   path: string,
@@ -26,7 +29,7 @@ export function flagRefusal(
     if (flag.value === undefined) {
       if (value !== undefined) return new UsageError(`--${name} takes no value`);
     } else if (value === undefined || (!inlineValue && /^-./.test(value))) {
-      // A flag that follows is more likely than a value with a dash.
+      // A following argument that starts with a dash is more likely another flag than a value.
       return new UsageError(`--${name} needs a value: --${name}=VALUE`);
     }
   }
@@ -51,7 +54,7 @@ function hintFor(
   return ` for "${path}": it is a flag of ${owners.join(' and ')}`;
 }
 
-/** The error for words that are no command. */
+/** Returns the error for an unknown command, with a suggestion if a similar command exists. */
 export function unknownCommand(
   entries: readonly Entry[],
   noun: string,

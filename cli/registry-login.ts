@@ -2,7 +2,10 @@ import { isTree } from '../shared/compose/reader.ts';
 
 const DOCKER_HUB = 'https://index.docker.io/v1/';
 
-/** The image that a call of the Engine API is about: one asked of its registry, or that of a service. */
+/**
+ * Returns the image that a registry lookup, service create or service update refers to, or undefined for other
+ * requests.
+ */
 export function imageOfCall(path: string, body: unknown): string | undefined {
   const asked = /^\/distribution\/(.+)\/json$/.exec(path)?.[1];
   if (asked !== undefined || !/^\/services\/(create$|[^/]+\/update\?)/.test(path)) return asked;
@@ -11,7 +14,7 @@ export function imageOfCall(path: string, body: unknown): string | undefined {
   return typeof image === 'string' ? image : undefined;
 }
 
-/** The name by which `docker login` keeps the registry of an image. */
+/** Returns the key under which `docker login` stores the credentials for an image's registry. */
 export function registryOf(image: string): string {
   const [first = '', ...rest] = image.split('/');
   const isHost = rest.length > 0 && /[.:]|^localhost$/.test(first);

@@ -1,6 +1,6 @@
 import type { Flags } from './command.ts';
 
-/** Limits of a user or a token. */
+/** Flags that restrict a user or token to certain objects. */
 export const SCOPE_FLAGS = {
   prefix: {
     value: 'TEXT',
@@ -23,7 +23,7 @@ export function scopeText({ Prefixes, Labels }: Scope): string {
   return parts.length === 0 ? 'all' : parts.join(', ');
 }
 
-/** `2026-12-23 04:05:06`, in UTC as in logs. */
+/** Formats a timestamp as `2026-12-23 04:05:06`, in UTC like the logs. */
 export function timeText(at: string): string {
   return at.slice(0, 19).replace('T', ' ');
 }

@@ -16,13 +16,13 @@ import { type WatchOptions, watchServices } from './io/service-watch.ts';
 
 type Service = Readonly<{ ID: string; Version: Readonly<{ Index: number }>; Spec: ServiceSpec }>;
 
-/** Names of secrets and configs end there; a version adds a dot and ten digits. */
+/** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
 const LONGEST_NAME = 64;
 
 /**
- * Gives a secret or config new content: makes a version of it, updates one service after the other to that, and removes what no
- * service uses any more. The first name then stands for the new content, too, for services to come. Finds what an earlier call
- * has done.
+ * Rotates a secret or config. Creates a new version, updates the services to it one at a time, and removes the unused
+ * versions. The original name then also refers to the new content, for future services. An interrupted rotation resumes
+ * when it is run again.
  */
 export async function rotate(
   engine: Engine,
@@ -89,7 +89,8 @@ export async function rotate(
   }
   const isIdle = !services.some(({ Spec }) => idsIn(Spec, kind).includes(id));
   if (users.length === 0 && isIdle) {
-    // The first name is enough: managers that use a config by its labels would have it twice.
+    // Keep only the object with the original name. Managers that select configs by label would otherwise load the
+    // content twice.
     const spare = left.filter(({ ID, Spec }) => ID === id && Spec.Name !== name);
     await removeUnused(engine, kind, spare);
   }
@@ -107,7 +108,9 @@ function idsIn({ TaskTemplate }: ServiceSpec, kind: FileKind): readonly string[]
   return (references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? '');
 }
 
-/** The spec with another version in the place of the replaced ones; its path in the tasks stays. */
+/**
+ * Returns a spec that refers to the new version instead of the replaced ones. The file path in the tasks is unchanged.
+ */
 function withFile(
   spec: ServiceSpec,
   kind: FileKind,

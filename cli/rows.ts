@@ -10,7 +10,7 @@ import type {
   TaskJson,
 } from './types.ts';
 
-/** A listing: headings, and a row per object. */
+/** A table with headings and one row per object. */
 export type Listing = Readonly<{
   headings: readonly string[];
   rows: readonly (readonly string[])[];
@@ -41,7 +41,7 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
 }
 
 export function serviceRows(services: readonly ServiceJson[]): Listing {
-  // Only where there is something to show: most clusters have no such job.
+  // Most clusters have no scheduled jobs, so show the NEXT RUN column only if there is one.
   const withRuns = services.some(hasSchedule);
   return {
     headings: [
@@ -62,7 +62,7 @@ export function serviceRows(services: readonly ServiceJson[]): Listing {
   };
 }
 
-/** Tasks of one service, the newest of each slot first; older ones of a slot are its history. */
+/** Lists tasks by service and slot. The newest task of a slot comes first, followed by the slot's history. */
 export function taskRows(
   tasks: readonly TaskJson[],
   nodes: readonly NodeJson[],
@@ -131,7 +131,7 @@ export function imageRows(images: readonly ImageJson[]): Listing {
   };
 }
 
-/** Without the digest that clients pin, as docker shows it. */
+/** Strips the pinned digest from an image reference, as docker does for display. */
 function imageName(image: string): string {
   return image.replace(/@sha256:[0-9a-f]+$/, '');
 }

@@ -1,4 +1,4 @@
-/** Cuts a text to the rows and columns of a terminal; the last line counts the rows left out. */
+/** Truncates text to the size of a terminal. If rows are omitted, the last line shows how many. */
 export function screenText(text: string, rows: number, columns: number): string {
   const lines = text.trimEnd().split('\n');
   const shown =

@@ -15,7 +15,7 @@ export type ServiceFlags = Readonly<{
   limitCpu: string | undefined;
 }>;
 
-/** The body of `POST /services/create`. Throws an Error that names the flag. */
+/** Builds the body of `POST /services/create`. Throws an Error that names an invalid flag. */
 export function serviceSpec(
   image: string,
   command: readonly string[],
@@ -68,7 +68,7 @@ function modeOf({ mode = 'replicated', replicas = '1', maxConcurrent }: ServiceF
   }
 }
 
-/** `8080:80`, `8080:80/udp`, `80`. */
+/** Parses a `--publish` value such as `8080:80`, `8080:80/udp` or `80`. */
 function portOf(text: string): object {
   const match = /^(?:(\d+):)?(\d+)(?:\/(tcp|udp|sctp))?$/.exec(text);
   if (match === null) throw new Error(`--publish is PUBLISHED:TARGET[/tcp|udp], not "${text}"`);
@@ -94,7 +94,7 @@ function numberOf(flag: string, text: string): number {
   return value;
 }
 
-/** The mode with another count. Throws an Error for services that have none. */
+/** Returns the service mode with a new replica count. Throws for global services and global jobs. */
 export function scaledMode(
   name: string,
   { Replicated, ReplicatedJob }: ServiceSpecJson['Mode'],
@@ -105,7 +105,7 @@ export function scaledMode(
   throw new Error(`${name} has a task on each node: only replicated services and jobs are scaled`);
 }
 
-/** `web=5` pairs of `service scale`. */
+/** Parses an argument of `service scale`, such as `web=5`. */
 export function scalePair(text: string): { service: string; replicas: number } {
   const match = /^([^=]+)=(\d+)$/.exec(text);
   if (match?.[1] === undefined)
@@ -113,7 +113,7 @@ export function scalePair(text: string): { service: string; replicas: number } {
   return { service: match[1], replicas: Number(match[2]) };
 }
 
-/** What images that are built for a service are called: as its own, without tag and digest. */
+/** Returns the repository name for images built for a service, which is its current image without tag and digest. */
 export function imageRepository({ TaskTemplate }: ServiceSpecJson): string {
   const name = TaskTemplate.ContainerSpec.Image.replace(/@.*$/, '');
   return name.replace(/:[^/:]*$/, '');

@@ -2,17 +2,17 @@ import type { Wait } from '../shared/compose/stack.ts';
 import { completions } from './job-progress.ts';
 import type { ServiceJson, TaskJson } from './types.ts';
 
-/** How far a service is on its way to its spec. */
+/** The progress of a service in converging to its spec. */
 export type ServiceState = Readonly<{
   name: string;
-  /** `2/3 tasks running`. */
+  /** A summary such as `2/3 tasks running`. */
   text: string;
   reached: Readonly<Record<Wait, boolean>>;
-  /** Why it cannot get there by itself. */
+  /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
-  /** It runs as before its last update. */
+  /** Whether the last update was rolled back. */
   isRolledBack: boolean;
-  /** Of its last task that failed. */
+  /** The error of the most recent failed task. */
   trouble: string | undefined;
 }>;
 
@@ -20,7 +20,7 @@ const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
-/** `tasks`: those that are as the service's spec wants them. */
+/** Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec. */
 export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): ServiceState {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);

@@ -4,7 +4,7 @@ import { isSealed, signatureOf, signingKey } from './io/signing-key.ts';
 
 type Signed = Readonly<{ Digest: string; StoredAs: string }>;
 
-/** Signs the image that a name stands for on the daemon's host. The private key stays here. */
+/** Signs the named image on the daemon's host. The private key is never sent to the daemon. */
 export async function signImage(
   engine: Engine,
   name: string,

@@ -9,7 +9,7 @@ const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
   gap: '...',
 };
 
-/** `stack diff` for people: the lines that change, then what is done for them. */
+/** Formats the output of `stack diff`: the changed lines, followed by the steps that a deployment would take. */
 export function changeText({ steps, difference, others }: StackChange): string {
   const removed = new Set(steps.filter(({ kind }) => kind === 'remove').map(({ name }) => name));
   const lines = steps.map((step) => {

@@ -30,11 +30,11 @@ export type StackChange = Readonly<{
   needs: readonly Need[];
   difference: readonly DifferenceLine[];
   notes: readonly string[];
-  /** All that the file has. */
+  /** Names of all services in the Compose file. */
   services: readonly string[];
-  /** Of the stack, but not in the file. */
+  /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
-  /** The stack's secrets and configs with earlier content. */
+  /** Outdated versions of the stack's secrets and configs. */
   outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileObject[] }>[];
 }>;
 
@@ -42,7 +42,9 @@ export type ResolveImage = 'always' | 'changed' | 'never';
 
 export type ChangeOptions = Readonly<{
   stack: string;
-  /** Makes the images of services with `build`, by service; without it they stay as they are. */
+  /**
+   * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
+   */
   build?: () => Promise<ReadonlyMap<string, string>>;
   resolveImage: ResolveImage;
   prune: boolean;
@@ -50,7 +52,7 @@ export type ChangeOptions = Readonly<{
 
 type LiveService = Readonly<{ ID: string; Spec: ServiceSpec }>;
 
-/** What a deployment of compose files would change in the cluster. Without `build` not even a label is written. */
+/** Computes what deploying a Compose project would change. Without `build`, it writes nothing, not even a label. */
 export async function stackChange(
   engine: Engine,
   project: Project,
@@ -59,7 +61,7 @@ export async function stackChange(
   const { tree, reading } = project;
   const stackWith = (images: ReadonlyMap<string, string>) =>
     reading(() => withCheckedLabels(readStack(withImages(tree, images), stack), stack));
-  // Builds take long: what is wrong with the file is told before.
+  // Builds are slow, so validate the file first.
   if (build) stackWith(presentImages(project, stack, []));
   const images = await build?.();
   const [live, networks] = await Promise.all([
@@ -117,7 +119,10 @@ export async function stackChange(
   };
 }
 
-/** The managers would refuse a wrong `x-cron` or `x-autoscale` only after a part of the stack is deployed. */
+/**
+ * Validates `x-cron` and `x-autoscale` up front. The managers would reject them only after part of the stack is
+ * deployed.
+ */
 function withCheckedLabels(read: Stack, stack: string): Stack {
   for (const { Name, Labels } of read.services) {
     const errors = [parseCronLabels, parseAutoscaleLabels].flatMap((parse) => {
@@ -130,7 +135,7 @@ function withCheckedLabels(read: Stack, stack: string): Stack {
   return read;
 }
 
-/** The images that services with `build` have now, or else will be named by. */
+/** Returns the current image of each service with `build:`, or its repository name if it is not deployed yet. */
 function presentImages(
   { tree, reading, variables }: Project,
   stack: string,
@@ -154,7 +159,9 @@ function withImages(file: Tree, images: ReadonlyMap<string, string>): Tree {
   return { ...file, services: Object.fromEntries(services) };
 }
 
-/** Running services as the file that describes them would be read. */
+/**
+ * Converts the running services to a Compose file and loads that, so that they can be compared with the user's file.
+ */
 function stackOf(
   specs: readonly ServiceSpec[],
   stack: string,
@@ -185,7 +192,7 @@ function withImage(spec: ServiceSpec, image: string): ServiceSpec {
   return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
 }
 
-/** With the digests that the tasks have. */
+/** Replaces each image with the digest-pinned reference that the running service uses. */
 function withLiveImages(
   before: Stack | undefined,
   specs: readonly ServiceSpec[],
@@ -201,7 +208,7 @@ function withLiveImages(
   );
 }
 
-/** A service that follows its load keeps its number of tasks where the file names none. */
+/** Keeps the current replica count of each autoscaled service for which the file specifies no count. */
 function withLiveCounts(after: Stack, specs: readonly ServiceSpec[]): Stack {
   const scaled = new Map(specs.filter(isScaled).map(({ Name, Mode }) => [Name, Mode]));
   const services = after.services.map((spec) => {
@@ -215,7 +222,7 @@ const isScaled = (spec: ServiceSpec) =>
   'Autoscale' in spec ||
   Object.keys(spec.Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key));
 
-/** An image that the registry has anew is another one, though its name is the same. */
+/** Resolves images to digests according to `resolve`. A tag that moved in the registry counts as a changed image. */
 async function withWantedImages(
   engine: Engine,
   after: Stack,
@@ -238,7 +245,7 @@ async function withWantedImages(
         return isNamedSo ? withImage(spec, imageOf(now)) : spec;
       }
       const warn = (error: unknown) => {
-        // The server warns about a name that is new to the service.
+        // If the image name is new to the service, the daemon issues its own warning.
         if (!isNamedSo) return;
         warnings.push(
           `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
@@ -256,7 +263,9 @@ async function withWantedImages(
   return { stack: { ...after, services }, warnings };
 }
 
-/** Docker runs a job again with each deployment of its file. Those with a schedule wait for it. */
+/**
+ * Returns steps that rerun unchanged jobs, as Docker does on every deployment. Scheduled jobs wait for their schedule.
+ */
 function runsAgain(
   after: Stack,
   steps: readonly Step[],
@@ -274,7 +283,7 @@ function runsAgain(
 
 type FileChange = Readonly<{
   steps: readonly Step[];
-  /** By `secret NAME` of the file. */
+  /** The object name of the current version, by `secret NAME` or `config NAME` as named in the Compose file. */
   names: ReadonlyMap<string, string>;
   notes: readonly string[];
   outdated: StackChange['outdated'];
@@ -313,7 +322,8 @@ async function fileChange(
       names.set(`${kind} ${file.name}`, name);
       if (kept === undefined)
         steps.push({ kind: `create-${kind}`, name, file: version.body(name) });
-      // What people made by hand under that name may be all that they have of it.
+      // Remove only versions that the stack created. A manually created object could be the user's only copy of the
+      // data.
       const earlier = earlierVersions(version, file.name, kept?.ID).filter(
         ({ Spec }) => Spec.Labels?.[STACK_LABEL] === file.labels[STACK_LABEL],
       );
@@ -339,7 +349,7 @@ function namesOfFiles({ TaskTemplate }: ServiceSpec): readonly string[] {
   ];
 }
 
-/** The spec with the present versions of its secrets and configs. */
+/** Returns a spec that refers to the current versions of its secrets and configs. */
 function withFiles(spec: ServiceSpec, names: ReadonlyMap<string, string>): ServiceSpec {
   const { ContainerSpec } = spec.TaskTemplate;
   const Secrets = ContainerSpec?.Secrets?.map((each) => ({

@@ -20,8 +20,9 @@ export const WORDS: Readonly<Record<Step['kind'], readonly [will: string, doing:
 };
 
 /**
- * Does the steps of a change; a service waits for those that it depends on. Then waits until all run, and removes earlier versions
- * of secrets and configs. What is done stays when it ends early: the next deployment goes on from there.
+ * Applies the steps of a stack change, deploying each service after its dependencies. Then waits until all services are
+ * running, and removes outdated secrets and configs. An interrupted deployment is not rolled back, and the next
+ * deployment resumes it.
  */
 export async function deploy(
   engine: Engine,
@@ -51,7 +52,7 @@ export async function deploy(
   while (waiting.length > 0) {
     const open = new Set(waiting.map(({ name }) => name));
     const needsOf = ({ name }: Step) => needs.filter(({ service }) => service === name);
-    // Those whose needs are declared can be looked at.
+    // Consider the services whose dependencies have all been created or updated.
     const next = waiting.filter((step) => needsOf(step).every(({ on }) => !open.has(on)));
     const ready = await firstReady(engine, next, needsOf, watch);
     for (const step of ready) await run(step);
@@ -64,7 +65,7 @@ export async function deploy(
   for (const { kind, objects } of outdated) await removeUnused(engine, kind, objects);
 }
 
-/** The steps whose services have all that they need; waits until there is one. */
+/** Waits until the dependencies of at least one step are satisfied, and returns all such steps. */
 async function firstReady(
   engine: Engine,
   steps: readonly Step[],

@@ -1,6 +1,6 @@
 import { printable } from '../shared/text.ts';
 
-/** Rows under headings, columns two spaces wider than their widest cell, as docker prints them. */
+/** Formats a table in docker's style. Each column is two spaces wider than its widest cell. */
 export function table(headings: readonly string[], texts: readonly (readonly string[])[]): string {
   const rows = texts.map((cells) => cells.map(printable));
   const widths = headings.map((heading, column) =>
@@ -14,7 +14,7 @@ export function table(headings: readonly string[], texts: readonly (readonly str
   return [headings, ...rows].map((row) => `${line(row)}\n`).join('');
 }
 
-/** "3 minutes", "2 hours": the largest whole unit. */
+/** Formats a duration in its largest whole unit, such as "3 minutes" or "2 hours". */
 export function ageText(durationMs: number): string {
   const units: readonly [string, number][] = [
     ['day', 86_400_000],

@@ -1,26 +1,26 @@
 import type { NodeJson, TaskJson } from './types.ts';
 
-/** A container that a command is for. */
+/** The container that a command operates on. */
 export type Target = Readonly<{
   id: string;
-  /** Shown to people. */
+  /** The name shown to the user. */
   name: string;
 }>;
 
-/** `web`, `web.3`, `web.HOST` of a global service, or as docker names the container: `web.3.TASK`. */
+/** A reference to a task: `web`, `web.3`, `web.HOST` for a global service, or the container name `web.3.TASK`. */
 export type TaskReference = Readonly<{ service: string; slot: string; task: string }>;
 
 export function parseTaskReference(text: string): TaskReference {
   const [service = '', ...rest] = text.split('.');
   const last = rest.at(-1) ?? '';
-  // Names of hosts may have dots; ids of tasks are as long as this.
+  // Hostnames can contain dots, so recognize a task ID by its length of 25 characters.
   const task = rest.length > 1 && /^[0-9a-z]{25}$/.test(last) ? last : '';
   return { service, slot: (task === '' ? rest : rest.slice(0, -1)).join('.'), task };
 }
 
 /**
- * The container that is meant among the tasks of a service: one that runs, else the newest of its slot. Throws an Error that
- * says which there are.
+ * Selects the container that a reference names among the tasks of a service. Prefers a running task, and otherwise
+ * takes the newest. If none matches, throws an Error that lists the running tasks.
  */
 export function chooseTask(
   reference: TaskReference,
@@ -38,7 +38,7 @@ export function chooseTask(
   const meant = tasks.filter(isMeant).sort(
     (a, b) =>
       rank(a) - rank(b) ||
-      // Always the same one of several, so that two commands meet in it.
+      // Choose deterministically among running tasks, so that consecutive commands reach the same container.
       (rank(a) === 0 ? slotOf(a).localeCompare(slotOf(b), 'en', { numeric: true }) : 0) ||
       Date.parse(b.Status.Timestamp) - Date.parse(a.Status.Timestamp),
   );

@@ -11,7 +11,7 @@ export type ServiceJson = Readonly<{
   ID: string;
   Version: Readonly<{ Index: number }>;
   Spec: ServiceSpecJson;
-  /** Times: where the job has run, and where it has a schedule. */
+  /** Run times of a job. `LastExecution` is set if it has run, and `NextExecution` if it has a schedule. */
   JobStatus?: Readonly<{ LastExecution?: string; NextExecution?: string }>;
   UpdateStatus?: Readonly<{ State: string; Message: string }>;
   Endpoint?: Readonly<{ Ports?: readonly PortJson[] | null }>;
@@ -110,12 +110,15 @@ export type AutoscalingJson = Readonly<{
   Replicas: number;
   ReadyTasks: number;
   SetByHand: boolean;
-  /** As declared, and with the defaults; absent: the service is not scaled. */
+  /**
+   * `Settings` are the declared settings, and `Effective` adds the defaults. Both are absent if the service is not
+   * autoscaled.
+   */
   Settings?: Readonly<Record<string, string>>;
   Effective?: Readonly<Record<string, string>>;
   Last?: RecordJson;
   Records: readonly RecordJson[];
 }>;
 
-/** Of `GET /doctor`. */
+/** One finding in the response of `GET /doctor`. */
 export type FindingJson = Readonly<{ Check: string; Level: string; Text: string; Remedy: string }>;

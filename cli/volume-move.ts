@@ -1,7 +1,7 @@
 import { byteText } from '../shared/model/byte-text.ts';
 import type { NodeJson, ServiceJson, TaskJson } from './types.ts';
 
-/** A volume on one host, as `GET /nodes/NODE/volumes/NAME/state` answers. */
+/** The response of `GET /nodes/NODE/volumes/NAME/state`. */
 export type VolumeStateJson = Readonly<{
   Present: boolean;
   Labels: Readonly<Record<string, string>>;
@@ -12,12 +12,12 @@ export type VolumeStateJson = Readonly<{
   Users: readonly Readonly<{ ID: string; Name: string; Running: boolean }>[];
 }>;
 
-/** A host that was asked; without a state it did not answer. */
+/** The result of querying a node about a volume. `state` is absent if the node did not respond. */
 export type Asked = Readonly<{ node: NodeJson; state?: VolumeStateJson; error?: string }>;
 
 export const hostnameOf = ({ Description, ID }: NodeJson) => Description.Hostname || ID;
 
-/** Throws an Error that names the nodes there are. */
+/** Finds a node by ID or hostname. If there is none, throws an Error that lists the cluster's nodes. */
 export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
   const byId = nodes.find(({ ID }) => ID === reference);
   const named = nodes.filter((node) => hostnameOf(node) === reference);
@@ -28,7 +28,7 @@ export function findNode(nodes: readonly NodeJson[], reference: string): NodeJso
   throw new Error(`the cluster has no node ${reference}: it has ${known}`);
 }
 
-/** The one host that has the volume. Throws an Error when there is none, or more. */
+/** Returns the node that has the volume. Throws unless exactly one node has it. */
 export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
   const having = asked.filter(({ state }) => state?.Present);
   const [first] = having;
@@ -44,7 +44,7 @@ export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
   throw new Error(`several nodes have a volume ${volume}: choose one by --from: ${names}`);
 }
 
-/** Throws an Error that says why the volume cannot go from one host to the other. */
+/** Throws an Error with the reason if the volume cannot be moved between the two nodes. */
 export function checkMove(volume: string, from: Asked, to: Asked): void {
   const [source, target] = [from, to].map(({ node }) => hostnameOf(node));
   for (const { node, error } of [from, to]) {
@@ -77,7 +77,9 @@ function mounts(volume: string, { ContainerSpec }: Mounting): boolean {
   return (ContainerSpec.Mounts ?? []).some((m) => m.Type === 'volume' && m.Source === volume);
 }
 
-/** Services whose tasks use the volume on the node, or may wait for it; by id. */
+/**
+ * Returns the IDs of the services that mount the volume and have a task on the node or a task that is not yet assigned.
+ */
 export function servicesUsing(
   volume: string,
   nodeId: string,
@@ -94,14 +96,17 @@ export function servicesUsing(
   return [...new Set(ids)];
 }
 
-/** Services with this volume that have no task now: where their tasks start next is open. */
+/** Returns the services that mount the volume but have zero replicas. Their next tasks can start on any node. */
 export function idleServices(volume: string, services: readonly ServiceJson[]): string[] {
   return services
     .filter(({ Spec }) => Spec.Mode.Replicated?.Replicas === 0 && mounts(volume, Spec.TaskTemplate))
     .map(({ Spec }) => Spec.Name);
 }
 
-/** Running containers that no service would start elsewhere. */
+/**
+ * Returns the running containers that use the volume and are not tasks, so that no service would restart them
+ * elsewhere.
+ */
 export function strangers({ Users }: VolumeStateJson, tasks: readonly TaskJson[]): string[] {
   const ofTasks = new Set(tasks.map(({ Status }) => Status.ContainerStatus?.ContainerID));
   return Users.filter(({ ID, Running }) => Running && !ofTasks.has(ID)).map(({ Name }) => Name);

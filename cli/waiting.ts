@@ -4,7 +4,7 @@ import type { Flags } from './command.ts';
 
 const WAIT_MS = 900_000;
 
-/** Of commands that wait for services. */
+/** Flags of the commands that wait for services to converge. */
 export const WAITING = {
   timeout: { value: 'DURATION', about: 'Give up when it takes longer (default: 15m)' },
 } as const satisfies Flags;

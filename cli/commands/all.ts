@@ -25,7 +25,7 @@ import { top } from './top.ts';
 import { user } from './user.ts';
 import { volume } from './volume.ts';
 
-/** In the order of the help. */
+/** All commands, in the order in which the help lists them. */
 export const COMMANDS: readonly (Command | Group)[] = [
   setup,
   local,

@@ -39,7 +39,7 @@ export const attach = command({
       input,
       tty: Config.Tty,
       resize: ({ rows, columns }) => engine.post(`${path}/resize?h=${rows}&w=${columns}`),
-      // The service's task is not ours to end.
+      // On a signal, detach instead of forwarding it. The task belongs to the service and must keep running.
       signal: async () => {
         isLeaving = true;
         joined.socket.destroy();

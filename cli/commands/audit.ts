@@ -11,7 +11,7 @@ type Change = Readonly<{
   Action: string;
   Kind: string;
   Name: string;
-  /** Absent in answers of earlier versions. */
+  /** Absent in responses from older versions. */
   Command?: string;
   Result: string;
 }>;

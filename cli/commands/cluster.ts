@@ -5,7 +5,7 @@ import { inputFile } from '../io/input-file.ts';
 import { printLine, put, showProgress } from '../io/output.ts';
 import { passphrase } from '../io/passphrase.ts';
 
-// Loaded when it is needed: the backup's format costs a third of the start of `shoal --help`.
+// Imported lazily, because loading the backup format would account for a third of the startup time of `shoal --help`.
 const backups = () => import('../cluster.ts');
 
 const PASSPHRASE = {

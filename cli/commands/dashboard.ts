@@ -14,7 +14,7 @@ export const dashboard = command({
     if (flags.port !== undefined && !(/^\d+$/.test(flags.port) && port > 0 && port < 65_536)) {
       throw new UsageError(`--port must be a number from 1 to 65535, not "${flags.port}"`);
     }
-    await engine.get('/info'); // a wrong address is reported here, not in the browser
+    await engine.get('/info'); // Report a wrong daemon address here instead of in the browser.
     const { DashboardServer } = await import('../io/dashboard-server.ts');
     const server = await DashboardServer.open(engine, port);
     const ended = new Promise<void>((resolve) => {

@@ -1,6 +1,8 @@
 import { command } from '../command.ts';
 
-/** Scripts beside `deploy/shoal`, which starts them before this program; here is their help. */
+/**
+ * `setup` and `local` are shell scripts that the `deploy/shoal` wrapper runs itself. These entries provide their help.
+ */
 export const setup = command({
   name: 'setup',
   about: 'Install what this host needs, and shoald as a service',

@@ -98,7 +98,7 @@ const scan = command({
   },
 });
 
-// Loaded when they are needed: cryptography would slow the start of every command.
+// Imported lazily, because loading the cryptography modules would slow down the startup of every command.
 const signatures = () => import('../signatures.ts');
 const keys = () => import('../io/signing-key.ts');
 

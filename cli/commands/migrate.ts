@@ -31,7 +31,7 @@ export const migrate = command({
   ],
   async run({ engine, flags }) {
     if (flags.from === undefined) throw new UsageError('use --from unix:///var/run/docker.sock');
-    const { openMigration } = await import('../migrate/io/open.ts'); // `--help` needs none of it
+    const { openMigration } = await import('../migrate/io/open.ts'); // Lazy, to keep `--help` fast.
     const migration = await openMigration(engine, flags.from);
     const only = flags.service ?? [];
     const agreed = async (question: string) =>

@@ -86,7 +86,7 @@ const create = command({
     );
     printLine(ID);
     Warnings?.forEach(warn);
-    // A job with a schedule has nothing to wait for yet.
+    // A scheduled job does not start tasks yet, so there is nothing to wait for.
     const hasToRun = !(flags.label ?? []).some((label) => label.startsWith('cron.schedule='));
     if (!flags.detach && hasToRun) await converge(engine, ID);
   },
@@ -168,7 +168,7 @@ const update = command({
     const image =
       flags.image ??
       (await buildFor(engine, imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
-    // Read again: a build takes a while.
+    // Fetch the service again, because it may have changed during the build.
     const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(
       `/services/${ID}/update?version=${Version.Index}`,
@@ -200,7 +200,7 @@ const runNow = command({
   },
 });
 
-/** An action on the update of a service, as the API calls it. */
+/** Sends a rollout action, such as `pause`, for the service named in `rest`. Returns the service name. */
 async function rollout(engine: Engine, rest: readonly string[], query: string): Promise<string> {
   const name = one(rest, 'a service');
   const { ID, Version } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);

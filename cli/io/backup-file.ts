@@ -21,8 +21,8 @@ const READ_BYTES = 1 << 20;
 export type Progress = (objects: number, bytes: number) => void;
 
 /**
- * Writes the messages of a backup to a file of mode 0600. It is renamed at the end, so that its name never
- * shows half a backup. Throws when the file exists already.
+ * Writes the messages of a backup to a file with mode 0600. The file is renamed into place at the end, so a partial
+ * backup is never visible at `path`. Throws if the file already exists.
  */
 export async function writeBackup(
   path: string,
@@ -44,8 +44,8 @@ export async function writeBackup(
 }
 
 /**
- * Opens a backup: checks all of it against its checksum, and the passphrase against its first segment.
- * Throws BackupFileError, with what is wrong.
+ * Opens a backup and verifies the checksum of the whole file. The passphrase is checked later, when the first segment
+ * is read. Throws a BackupFileError that describes the problem.
  */
 export async function openBackup(path: string): Promise<BackupReader> {
   const file = await open(path, 'r');
@@ -76,7 +76,7 @@ export class BackupReader {
     this.#end = end;
   }
 
-  /** Takes the first of the passphrases that opens the first segment. */
+  /** Yields the decrypted messages, using the first of the passphrases that decrypts the first segment. */
   async *messages(passphrases: readonly string[], progress: Progress): AsyncGenerator<Uint8Array> {
     let key: Uint8Array | undefined;
     let at = this.#preamble.length;
@@ -97,7 +97,7 @@ export class BackupReader {
           message = open(key);
           if (message !== undefined) break;
         }
-        // The checksum is right, so the bytes are those that were written.
+        // The checksum matched, so a decryption failure means a wrong passphrase and not corruption.
         if (message === undefined) throw new BackupFileError('the passphrase is wrong');
       } else message = open(key);
       if (message === undefined) throw damaged(`part ${segment} is not what was written`);
@@ -107,7 +107,7 @@ export class BackupReader {
     if (at !== this.#end) throw damaged('something follows its end');
   }
 
-  /** Returns undefined for another key or a changed segment. */
+  /** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
   #open(key: Uint8Array, segment: number, isLast: boolean, sealed: Buffer): Buffer | undefined {
     const decipher = createDecipheriv(BACKUP_CIPHER, key, nonceOf(segment));
     decipher.setAAD(associatedData(this.#preamble, isLast));

@@ -5,7 +5,10 @@ import type { Engine } from './engine.ts';
 const LOOK_EACH_MS = 500;
 const WITHIN_MS = 3600_000;
 
-/** Asks for a backup where the scheduled ones go. Resolves when it is made, rejects with the reason when it failed. */
+/**
+ * Requests an immediate backup to the target of the backup schedule and waits for it. Rejects with the reason if the
+ * backup fails.
+ */
 export async function backupMade(engine: Engine, path: string): Promise<BackupJson> {
   const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
   const endMs = Date.now() + WITHIN_MS;

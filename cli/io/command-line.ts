@@ -14,7 +14,7 @@ import { flagRefusal, unknownCommand } from '../refusals.ts';
 
 const ABOUT = 'Run containers on a cluster of hosts';
 
-/** A command with its flags and arguments, or a text to print: help or the version. */
+/** A parsed command line: either a command to run, or the help or version text to print. */
 export type Request =
   | Readonly<{
       kind: 'run';
@@ -25,10 +25,10 @@ export type Request =
   | Readonly<{ kind: 'print'; text: string }>;
 
 /**
- * Reads the arguments of `shoal`. Throws a UsageError that names the wrong word or flag.
+ * Parses the arguments of `shoal`. Throws a UsageError that names the invalid command or flag.
  *
- * Flags may stand before and between the words of a command, which commander does not accept for a subcommand's own
- * flags. So Node's tokenizer, which knows the flags that take a value, finds the words; commander gets all the others.
+ * Flags can appear before and between the words of a command name, which commander does not accept for a subcommand's
+ * own flags. Node's tokenizer therefore finds the command name first, and commander parses the remaining arguments.
  */
 export function readCommandLine(args: readonly string[], entries: readonly Entry[]): Request {
   const all = flagsOf(entries);
@@ -45,7 +45,10 @@ export function readCommandLine(args: readonly string[], entries: readonly Entry
   return { ...request, rest: [...request.rest, ...args.slice(end)] };
 }
 
-/** `known`: the flags by which words are told from values. */
+/**
+ * Parses the arguments that are not passed through to another program. `known` lists the flags that are used to
+ * distinguish command names from flag values.
+ */
 function readOwnWords(args: readonly string[], entries: readonly Entry[], known: Flags): Request {
   const tokens = tokensOf(args, known);
   const given = tokens.filter((token) => token.kind === 'option');
@@ -83,7 +86,7 @@ function readOwnWords(args: readonly string[], entries: readonly Entry[], known:
   throw new UsageError(`"${path}" needs one of its commands: ${verbs}`);
 }
 
-/** The words and flags as typed, by what is known about the values of flags. */
+/** Splits the arguments into flags and positional arguments. `known` determines which flags take a value. */
 function tokensOf(args: readonly string[], known: Flags) {
   const options = Object.fromEntries(
     Object.entries(known).map(([name, { short, value }]) => [
@@ -99,8 +102,8 @@ function tokensOf(args: readonly string[], known: Flags) {
 }
 
 /**
- * The flags of all commands but those with their own reading. A name has the same short form, and takes a value or not,
- * wherever it is declared.
+ * Returns the flags of all commands except those with `passesAfter`, which are tokenized separately. All declarations
+ * of a flag name must agree on its short form and on whether it takes a value.
  */
 function flagsOf(entries: readonly Entry[]): Flags {
   const commands = entries
@@ -154,7 +157,7 @@ function optionOf(name: string, { short, value, many, about }: Flag): Option {
   return option.argParser<string[]>((next, previous = []) => [...previous, next]);
 }
 
-/** Returns the help or the version when the arguments ask for it. */
+/** Runs the parser. Returns the help or version text if the arguments request it. */
 function parse(parser: Parser, args: readonly string[]): string | undefined {
   let printed = '';
   parser.configureOutput({
@@ -174,7 +177,7 @@ function parse(parser: Parser, args: readonly string[]): string | undefined {
   }
 }
 
-/** The values by the names of the flags; commander has them by names in camel case, and `--no-x` as `x`. */
+/** Returns the parsed values by flag name. Commander stores them under camel-case names, and stores `--no-x` as `x`. */
 function valuesOf(parser: Parser, flags: Flags): Values<Flags & typeof GLOBAL_FLAGS> {
   const values = parser.opts();
   return Object.fromEntries(

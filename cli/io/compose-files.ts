@@ -12,19 +12,20 @@ import { inputFile } from './input-file.ts';
 
 export type Project = Loaded &
   Readonly<{
-    /** Of the folder, where the file has none. */
+    /** The project name from the file, or the directory name if the file has none. */
     name: string;
     variables: Readonly<Record<string, string | undefined>>;
   }>;
 
-/** The names that compose looks for, each with the one that is laid over it. */
+/** The default Compose file names, each paired with the name of its override file. */
 const USUAL = ['compose', 'docker-compose'].flatMap((name) =>
   ['yaml', 'yml'].map((ending) => [`${name}.${ending}`, `${name}.override.${ending}`] as const),
 );
 
 /**
- * Reads the files that the user names, `-` for standard input, or else the usual one of this folder. Paths in them begin at the
- * folder of the first; a `.env` there has values for variables that the environment does not have.
+ * Loads the given Compose files, or the default files of the working directory if none is given. `-` means standard
+ * input. Relative paths are resolved against the directory of the first file. A `.env` file in that directory supplies
+ * variables that are not set in the environment.
  */
 export async function readProject(
   given: readonly string[],
@@ -60,7 +61,7 @@ export async function readProject(
   };
 }
 
-/** As compose names a project by its folder. */
+/** Derives a project name from a directory name, as Docker Compose does. */
 function projectName(folder: string): string {
   return basename(folder)
     .toLowerCase()
@@ -94,12 +95,12 @@ function textOf(path: string): string {
   return readBy(path, () => decodeText(readFileSync(path)).text);
 }
 
-/** The bytes of a file that a compose file names. */
+/** Reads a file that a Compose file refers to. */
 export function bytesIn(path: string): Uint8Array {
   return readBy(path, () => readFileSync(path));
 }
 
-/** Errors name the file: people know of one more than of this one. */
+/** Calls `read` and adds the path to any error, because a project can involve many files. */
 function readBy<T>(path: string, read: () => T): T {
   try {
     return read();

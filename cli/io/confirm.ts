@@ -1,6 +1,9 @@
 import { createInterface } from 'node:readline';
 
-/** Asks for a yes on the terminal. Throws where there is none: `flag` is the way to say it before. */
+/**
+ * Prompts for confirmation on the terminal. If there is no terminal, throws an error that suggests `flag`, which skips
+ * the prompt.
+ */
 export async function confirm(question: string, flag: string): Promise<boolean> {
   if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: use ${flag}`);
   const lines = createInterface({ input: process.stdin, output: process.stderr });

@@ -1,11 +1,14 @@
 import { scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 
-/** About 80 ms: whoever may see the names of secrets shall not find short passwords by trying. */
+/**
+ * These scrypt parameters cost about 80 ms per hash. This keeps users who can list secrets from brute-forcing a short
+ * password from its version.
+ */
 const COST = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 2 ** 20 };
 const BYTES = 5;
 
-/** Stands for the content of a secret or config in its name and labels. */
+/** Returns a short hash that identifies the content of a secret or config in its name and labels. */
 export async function contentVersion(
   name: string,
   template: string,

@@ -5,7 +5,7 @@ import type { Pack } from 'tar-stream';
 import { type IgnoreRules, parseIgnoreFile } from '../ignore-file.ts';
 import { addEntry, tarOf } from './tar-entry.ts';
 
-/** A folder as `docker build` sends it: without what its `.dockerignore` leaves out. */
+/** Packs a build context as `docker build` does, omitting the paths that `.dockerignore` excludes. */
 export async function contextTar(folder: string, dockerfile: string): Promise<Readable> {
   if (!(await stat(folder)).isDirectory()) throw new Error(`${folder} is not a folder`);
   const ignore = await firstText([
@@ -13,7 +13,7 @@ export async function contextTar(folder: string, dockerfile: string): Promise<Re
     join(folder, '.dockerignore'),
   ]);
   const rules = parseIgnoreFile(ignore);
-  // The daemon reads these also when they are ignored, and keeps them out of the image.
+  // The daemon needs these files even if they are ignored. It keeps ignored ones out of the image.
   const always = new Set([dockerfile, `${dockerfile}.dockerignore`, '.dockerignore']);
   const chosen: IgnoreRules = {
     ignores: (path) => !always.has(path) && rules.ignores(path),

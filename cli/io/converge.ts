@@ -5,7 +5,7 @@ import type { Engine } from './engine.ts';
 const POLL_MS = 200;
 const CONVERGE_WITHIN_MS = 300_000;
 
-/** Waits until as many tasks run as are wanted; shows the progress on a terminal. */
+/** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
 export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
   const end = Date.now() + CONVERGE_WITHIN_MS;
   let last = '';
@@ -20,7 +20,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     if (process.stderr.isTTY && text !== last) process.stderr.write(`\r${text}   `);
     last = text;
     if (service === undefined) throw new Error('the service was removed meanwhile');
-    // A global job has no tasks yet at first.
+    // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
     if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob)) break;
     const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
     if (
@@ -30,7 +30,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
       (desired > 0 || wanted === 0)
     )
       break;
-    // A job takes as long as it takes.
+    // The timeout does not apply to jobs.
     if (job === undefined && Date.now() > end)
       throw new Error(
         `${text} after ${CONVERGE_WITHIN_MS / 1000} s: see "shoal service ps ${service.Spec.Name}" for why`,

@@ -11,7 +11,7 @@ import { addEntry, tarOf } from './tar-entry.ts';
 const archive = (id: string, path: string) =>
   `/containers/${id}/archive?path=${encodeURIComponent(path)}`;
 
-/** Copies from a container to a path here, with the names that `cp -r` gives. */
+/** Copies from a container to a local path. The destination is named as with `cp -r`. */
 export async function copyFrom(engine: Engine, id: string, from: string, to: string) {
   const there = await kindOf(to);
   const parent = dirname(resolve(to));
@@ -20,7 +20,7 @@ export async function copyFrom(engine: Engine, id: string, from: string, to: str
   }
   const tar = await engine.stream(archive(id, from));
   if (there === 'folder') return unpack(tar, to);
-  // Beside its place first: whatever stands there stays until all of it has come.
+  // Extract next to the destination first, so that an existing file stays intact until the transfer is complete.
   const work = await mkdtemp(join(parent, '.shoal-cp-'));
   try {
     await unpack(tar, work);
@@ -31,7 +31,7 @@ export async function copyFrom(engine: Engine, id: string, from: string, to: str
   }
 }
 
-/** Copies from a path here to a container, with the names that `cp -r` gives. */
+/** Copies from a local path to a container. The destination is named as with `cp -r`. */
 export async function copyTo(engine: Engine, id: string, from: string, to: string): Promise<void> {
   const file = await lstat(from).catch(() => {
     throw new Error(`cannot copy ${from}: there is no such file or folder`);
@@ -47,17 +47,17 @@ export async function copyTo(engine: Engine, id: string, from: string, to: strin
   await engine.putFiles(archive(id, folder), files);
 }
 
-/** Unpacks a tar from standard input in a folder of a container. */
+/** Extracts a tar archive from standard input into a directory of a container. */
 export async function copyTarTo(engine: Engine, id: string, folder: string): Promise<void> {
   await engine.putFiles(archive(id, folder), process.stdin);
 }
 
-/** Writes a file or folder of a container to standard output, as a tar. */
+/** Writes a file or directory of a container to standard output as a tar archive. */
 export async function copyTarFrom(engine: Engine, id: string, path: string): Promise<void> {
   await pipeline(await engine.stream(archive(id, path)), process.stdout);
 }
 
-/** A link is followed once, as docker does it. */
+/** Stats a path in a container. Like Docker, it follows a symbolic link once. */
 async function lookAt(
   engine: Engine,
   id: string,
@@ -82,7 +82,7 @@ async function kindOf(path: string): Promise<'folder' | 'file' | undefined> {
   return found && (found.isDirectory() ? 'folder' : 'file');
 }
 
-/** An empty name stands for the folder itself. */
+/** Adds a path to the archive recursively. If `name` is empty, only the contents of the directory are added. */
 async function addTree(tar: Pack, path: string, name: string): Promise<void> {
   const file = await lstat(path);
   if (name !== '') await addEntry(tar, name, path, file);
@@ -92,7 +92,7 @@ async function addTree(tar: Pack, path: string, name: string): Promise<void> {
   }
 }
 
-/** Runs the system's `tar`, which lets no entry out of the folder. */
+/** Extracts an archive with the system's `tar`, which prevents entries from escaping the directory. */
 async function unpack(tar: Readable, folder: string): Promise<void> {
   const child = spawn('tar', ['-x', '-p', '--no-same-owner', '-f', '-', '-C', folder], {
     stdio: ['pipe', 'ignore', 'inherit'],

@@ -8,10 +8,10 @@ import { pageFile } from '../../shared/dashboard/io/page-files.ts';
 import { cookieName, type Door, judge, type Verdict } from '../dashboard-guard.ts';
 import type { Engine } from './engine.ts';
 
-/** Of the daemon's answers the page reads these. */
+/** The response headers that are forwarded from the daemon to the page. */
 const PASSED_HEADERS = ['content-type', 'shoal-index'];
 
-/** The page on a port of 127.0.0.1 alone, and its calls to the daemon. */
+/** Serves the dashboard on 127.0.0.1 only, and proxies its API requests to the daemon. */
 export class DashboardServer {
   readonly #engine: Engine;
   readonly #server: Server;
@@ -22,7 +22,8 @@ export class DashboardServer {
     this.#door = {
       port: 0,
       token: randomBytes(32).toString('base64url'),
-      // The cookie is bound to this path: browsers send cookies to all ports of a host, which may be other users'.
+      // The cookie is scoped to this random path. Browsers send cookies to all ports of a host, and other users may own
+      // some of those ports.
       room: randomBytes(8).toString('hex'),
     };
     this.#server = createServer((request, response) => {
@@ -32,12 +33,12 @@ export class DashboardServer {
       });
     });
     this.#server.on('upgrade', (request, socket, head) => {
-      socket.on('error', () => undefined); // browsers may leave at any time
+      socket.on('error', () => undefined); // The browser can disconnect at any time.
       this.#join(request, socket, head).catch(() => socket.destroy());
     });
   }
 
-  /** Port 0 takes a free one. */
+  /** Starts the server. Port 0 selects a free port. */
   static async open(engine: Engine, port = 0): Promise<DashboardServer> {
     const dashboard = new DashboardServer(engine);
     const server = dashboard.#server;
@@ -57,7 +58,7 @@ export class DashboardServer {
 
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
-    this.#server.closeAllConnections(); // streams of events and logs have no end of their own
+    this.#server.closeAllConnections(); // Event and log streams never end on their own.
     await closed;
   }
 
@@ -84,14 +85,14 @@ export class DashboardServer {
     return judge({ method, url, host, origin, site, cookie }, this.#door);
   }
 
-  /** The one who has the daemon's socket, and so all of its rights. */
+  /** Responds with the session's identity. The user has access to the daemon's socket, and so has all permissions. */
   async #tellVisit(response: ServerResponse): Promise<void> {
     const { Name: host } = await this.#engine.get<{ Name: string }>('/info');
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify({ caller: SOCKET_CALLER, host, others: [] }));
   }
 
-  /** A WebSocket: the daemon answers the handshake, and the bytes pass. */
+  /** Proxies a WebSocket connection. The daemon completes the handshake, and the bytes are piped in both directions. */
   async #join(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     const verdict = this.#judge(request);
     if (verdict.kind !== 'api') {
@@ -108,8 +109,9 @@ export class DashboardServer {
   }
 
   /**
-   * The page goes on by itself, and the address with the token leaves the history. A redirect by status would be of the
-   * site that had the link, and browsers send a strict cookie to none of these.
+   * Sets the session cookie and redirects with a `Refresh` header, which also removes the URL with the token from the
+   * browser history. An HTTP 3xx redirect would count as coming from the site that had the link, so the browser would
+   * not send the SameSite=Strict cookie.
    */
   #enter(response: ServerResponse): void {
     const { room, token } = this.#door;
@@ -132,8 +134,8 @@ export class DashboardServer {
       if (value !== undefined) response.setHeader(name, value);
     }
     response.writeHead(answer.statusCode ?? 502);
-    response.flushHeaders(); // a stream may have nothing to say for long
-    // Whoever leaves a stream ends it on both sides: that is no fault.
+    response.flushHeaders(); // A stream can stay silent for a long time.
+    // If either side disconnects from a stream, the other side is closed too. This is not an error.
     await pipeline(answer, response).catch(() => response.destroy());
   }
 }

@@ -14,8 +14,8 @@ const API_VERSION = '1.44';
 const PASSED = ['content-type', 'api-version', 'ostype', 'docker-experimental', 'server'];
 
 /**
- * Runs docker against a socket that reads from the daemon, and turns each service that docker would create or update into
- * a plan. So a plan takes all that docker takes, in its words.
+ * Runs the docker CLI against a read-only proxy of the daemon, and returns a plan for each service that docker tries to
+ * create or update. This lets `service plan` accept all of docker's flags unchanged.
  */
 export async function plansOfDocker(engine: Engine, args: readonly string[]): Promise<PlanJson[]> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-plan-'));
@@ -35,7 +35,7 @@ function runDocker(args: readonly string[]): Promise<void> {
   const { DOCKER_CONTEXT: _context, DOCKER_TLS_VERIFY: _tls, ...rest } = process.env;
   const env = { ...rest, DOCKER_API_VERSION: API_VERSION };
   return new Promise((resolve, reject) => {
-    // What it prints is of services that were not made.
+    // Discard stdout, because docker reports services that were not really created.
     const child = spawn('docker', args, { env, stdio: ['inherit', 'ignore', 'pipe'] });
     let errors = '';
     child.stderr.on('data', (text: Buffer) => {
@@ -57,7 +57,7 @@ class PlanProxy {
   readonly plans: PlanJson[] = [];
   readonly #engine: Engine;
   readonly #server: Server;
-  /** Networks that a stack would bring, by the ids that docker was told. */
+  /** The fake IDs that docker received for networks that the stack would create. */
   readonly #networks = new Set<string>();
 
   constructor(engine: Engine) {

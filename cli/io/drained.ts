@@ -2,7 +2,7 @@ import type { TaskJson } from '../types.ts';
 import type { Engine } from './engine.ts';
 
 const POLL_MS = 500;
-/** After the deadline tasks have their grace period, which may be long. */
+/** Extra time to wait after the drain deadline, because tasks still get their stop grace period, which can be long. */
 const STOP_WITHIN_MS = 300_000;
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
@@ -14,7 +14,7 @@ export function drained(engine: Engine, nodeId: string, withinMs: number): Promi
   });
 }
 
-/** Waits until these tasks of a service have ended: others run in their place, on other nodes. */
+/** Waits until the given tasks of a service have stopped. Their replacements run on other nodes. */
 export function moved(
   engine: Engine,
   serviceId: string,
@@ -27,7 +27,7 @@ export function moved(
   });
 }
 
-/** Waits until a service has no task that may still run. `graceMs`: the time that its tasks get to stop. */
+/** Waits until all tasks of a service have stopped. `graceMs` is their stop grace period. */
 export function emptied(
   engine: Engine,
   serviceId: string,
@@ -54,7 +54,9 @@ async function untilNone(withinMs: number, count: () => Promise<number>): Promis
   if (process.stderr.isTTY) process.stderr.write('\n');
 }
 
-/** A terminal has one line that changes; a log gets a line for each count but the last. */
+/**
+ * Shows the number of remaining tasks. On a terminal it updates one line. Otherwise it prints a line per nonzero count.
+ */
 function showLeft(left: number): void {
   const text = left === 1 ? '1 task left' : `${left} tasks left`;
   if (process.stderr.isTTY) process.stderr.write(`\r${text}   `);

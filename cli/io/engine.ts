@@ -6,18 +6,18 @@ import { Readable } from 'node:stream';
 import { exactInteger, parseExactJson } from '../../shared/json-integers.ts';
 import { imageOfCall } from '../registry-login.ts';
 
-/** Shoal's own. Another daemon is asked without one, and answers in the newest that it has. */
+/** The API version prefix for Shoal. Requests to other daemons omit the prefix, so they use their newest version. */
 const API = '/v1.44';
 const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
 
-/** A connection that belongs to a process from now on. */
+/** A hijacked HTTP connection that carries the streams of a process. */
 export type Joined = Readonly<{
   socket: Socket;
-  /** Output comes in Docker's frames, which tell stdout from stderr. */
+  /** Whether the output uses Docker's multiplexed stream format, which separates stdout from stderr. */
   isFramed: boolean;
 }>;
 
-/** An error that the daemon answered, with its message. */
+/** An error response from the daemon. */
 export class EngineError extends Error {
   readonly status: number;
   constructor(status: number, message: string) {
@@ -26,10 +26,10 @@ export class EngineError extends Error {
   }
 }
 
-/** Nobody listens at the daemon's address. */
+/** No daemon is listening at the address. */
 export class NoDaemonError extends Error {}
 
-/** A client of the Engine API on a unix socket or (plain, on this machine) TCP. */
+/** An Engine API client that connects over a Unix socket, or over unencrypted TCP for a local daemon. */
 export class Engine {
   readonly #url: string;
   readonly #target: { socketPath: string } | { host: string; port: number };
@@ -39,8 +39,8 @@ export class Engine {
   readonly #api: string;
 
   /**
-   * `unix:///path` or `tcp://host:port`; throws for other forms. `staleReads`: what `get` asks of the cluster
-   * may be answered by this host's manager alone, without a leader. `api`: the path before each call's own.
+   * `url` must be `unix:///path` or `tcp://host:port`. With `staleReads`, the local manager can serve `get` requests
+   * without a leader. `api` is the prefix for every request path.
    */
   constructor(url: string, staleReads = false, api = API) {
     this.#url = url;
@@ -56,7 +56,7 @@ export class Engine {
       );
   }
 
-  /** From now on calls about an image bring the login of its registry. */
+  /** Makes later requests that refer to an image include the credentials for its registry. */
   useLogins(loginOf: (image: string) => Promise<string | undefined>): void {
     this.#loginOf = loginOf;
   }
@@ -84,48 +84,48 @@ export class Engine {
     await this.#json('DELETE', path);
   }
 
-  /** Sends a tar; returns the answer's text. */
+  /** Uploads a tar archive and returns the response body. */
   async upload(path: string, body: Readable): Promise<string> {
     const response = await this.#send('POST', path, { 'content-type': 'application/x-tar' }, body);
     return readAll(response);
   }
 
-  /** Sends a tar; gives the lines of the answer as they come. */
+  /** Uploads a tar archive and yields the lines of the response as they arrive. */
   async *uploadLines(path: string, body: Readable): AsyncGenerator<string> {
     const response = await this.#send('POST', path, { 'content-type': 'application/x-tar' }, body);
     for await (const line of createInterface({ input: response })) if (line !== '') yield line;
   }
 
-  /** Sends bytes as they come; returns the answer's text. */
+  /** Streams a request body and returns the response body. */
   async send(path: string, body: AsyncIterable<Uint8Array>, contentType: string): Promise<string> {
     const headers = { 'content-type': contentType };
     return readAll(await this.#send('POST', path, headers, Readable.from(body)));
   }
 
-  /** Puts a tar's files into a folder of a container. */
+  /** Extracts a tar archive into a directory of a container. */
   async putFiles(path: string, tar: Readable): Promise<void> {
     await readAll(await this.#send('PUT', path, { 'content-type': 'application/x-tar' }, tar));
   }
 
-  /** A header of an answer without a body. */
+  /** Sends a HEAD request and returns one header of the response. */
   async header(path: string, name: string): Promise<string> {
     const response = await this.#send('HEAD', path, {});
-    response.resume(); // one that is not read to its end keeps the program running
+    response.resume(); // An unconsumed response would keep the process alive.
     return String(response.headers[name] ?? '');
   }
 
-  /** Returns the answer's bytes as they come. */
+  /** Sends a GET request and returns the response as a stream. */
   stream(path: string): Promise<IncomingMessage> {
     return this.#send('GET', path, {});
   }
 
-  /** The same for a call that has a body. */
+  /** Sends a POST request with a JSON body and returns the response as a stream. */
   postStream(path: string, body: unknown): Promise<IncomingMessage> {
     const headers = { 'content-type': 'application/json' };
     return this.#send('POST', path, headers, JSON.stringify(body));
   }
 
-  /** A connection for a protocol of its own. */
+  /** Opens a raw connection to the daemon. */
   async connect(): Promise<Socket> {
     const socket = connect(
       'socketPath' in this.#target ? { path: this.#target.socketPath } : this.#target,
@@ -134,7 +134,10 @@ export class Engine {
     return socket;
   }
 
-  /** Makes the connection of a call a stream of bytes both ways. Throws an EngineError when that is refused. */
+  /**
+   * Sends a request and upgrades its connection to a bidirectional byte stream. Throws an EngineError if the daemon
+   * rejects the request.
+   */
   join(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Joined> {
     const text = body === undefined ? '' : JSON.stringify(body);
     const headers = {
@@ -157,7 +160,7 @@ export class Engine {
     });
   }
 
-  /** Passes a call on and gives the answer as it is, also a refusal. */
+  /** Forwards a request and returns the response unchanged, even if it has an error status. */
   forward(
     method: string,
     path: string,
@@ -191,7 +194,7 @@ export class Engine {
     if ((response.statusCode ?? 500) < 400) return response;
     const message = messageIn(await readAll(response));
     if (typeof body === 'object' && !body.readableEnded) {
-      // Nobody wants the rest, and sending it would keep this program running.
+      // Abort the upload. The daemon will not read the rest, and sending it would keep the process alive.
       body.destroy();
       response.socket.destroy();
     }
@@ -245,10 +248,10 @@ async function readAll(response: IncomingMessage): Promise<string> {
 function messageIn(text: string): string {
   try {
     const { message } = JSON.parse(text) as { message?: string };
-    // The prefix is for Docker's clients, which look for it.
+    // Strip the prefix, which exists only because Docker's clients match on it.
     return (message ?? text).replace(/^rpc error: code = \w+ desc = /, '');
   } catch {
-    // Not JSON: then the text itself is the message.
+    // The body is not JSON, so use it as the message.
     return text;
   }
 }

@@ -6,8 +6,9 @@ const NOT_FOUND = 404;
 const NO_MANAGER = 503;
 
 /**
- * The container that a user names: by a task of a service on any host, the id of a task, or, as with docker, the name or id of a
- * container. Without a leader, as this host's manager knows them. Hosts that are no managers know their own containers only.
+ * Resolves a name to a container. The name can be a task reference such as `web.3` on any node, a task ID, or a
+ * container name or ID as with docker. If the cluster has no leader, the lookup uses the local manager's possibly stale
+ * state. Workers can only resolve their own containers.
  */
 export async function findTarget(engine: Engine, text: string): Promise<Target> {
   const refusals: EngineError[] = [];

@@ -5,12 +5,12 @@ import { type Engine, EngineError, type Joined } from './engine.ts';
 import { findTarget } from './find-target.ts';
 import { warn } from './output.ts';
 
-/** Status of answers about a container that is gone, or has ended. */
+/** HTTP status codes for a container that was removed or has stopped. */
 const IS_OVER = [404, 409];
 
 type Wanted = Readonly<{ address: string; local: number; name: string; remote: number }>;
 
-/** Listens until this process ends. Each connection goes to the task, or to the one that has taken its place. */
+/** Listens on a local port until the process exits. Forwards each connection to the task, or to its replacement. */
 export async function forwardPort(
   engine: Engine,
   { address, local, name, remote }: Wanted,
@@ -26,7 +26,7 @@ export async function forwardPort(
   };
   const serve = async (client: Socket) => {
     const { socket } = await link(target).catch(linkAgain);
-    // Either side may break off: that is no fault of the other connections.
+    // Either side can disconnect at any time, which must not affect other connections.
     await Promise.allSettled([pipeline(client, socket), pipeline(socket, client)]);
   };
   const server = createServer({ allowHalfOpen: true }, (client) => {

@@ -4,7 +4,7 @@ import { envOfFile } from '../../shared/compose/env-file.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { readTextFile } from '../../shared/io/text-file.ts';
 
-/** Reads a text file that the user named, `-` for standard input; warns when it guessed the encoding. */
+/** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */
 export async function inputFile(path: string): Promise<{ text: string; bytes: Uint8Array }> {
   const { text, bytes, encoding } = await readTextFile(path);
   if (encoding === 'windows-1252') {
@@ -13,7 +13,7 @@ export async function inputFile(path: string): Promise<{ text: string; bytes: Ui
   return { text, bytes };
 }
 
-/** Reads a token or a key from a file: in the arguments every user of the host could read it. */
+/** Reads a token or key from a file. As a command-line argument, it would be visible to every user of the host. */
 export async function wordIn(file: string): Promise<string> {
   return (await inputFile(file)).text.trim();
 }
@@ -29,8 +29,8 @@ export async function envFile(file: string): Promise<string[]> {
 }
 
 /**
- * Streams the bytes of a file that the user named. Opens it first: an error in the middle of a request would read as one
- * of the connection.
+ * Returns a stream of a user-supplied file. The file is opened up front, because an error in the middle of a request
+ * would look like a connection error.
  */
 export async function inputStream(path: string): Promise<Readable> {
   const file = await open(path);
@@ -41,7 +41,7 @@ export async function inputStream(path: string): Promise<Readable> {
   return file.createReadStream();
 }
 
-/** Reads the bytes of a secret or config, `-` for standard input: they are never changed. */
+/** Reads the data of a secret or config byte for byte, without decoding it. `-` means standard input. */
 export async function payloadIn(path: string): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const part of path === '-' ? process.stdin : await inputStream(path)) parts.push(part);

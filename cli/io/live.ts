@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { screenText } from '../screen-text.ts';
 
 const EACH_MS = 1_000;
-// For a terminal that reports no size, or 0.
+// Defaults for a terminal that reports no size, or a size of 0.
 const ROWS = 24;
 const COLUMNS = 80;
 const HOME = '\x1b[H';
@@ -12,7 +12,7 @@ const CLEAR = '\x1b[2J';
 const HIDE_CURSOR = '\x1b[?25l';
 const SHOW_CURSOR = '\x1b[?25h';
 
-/** Draws the text of `render` in place each second until Ctrl-C. Shows an error and tries again. */
+/** Redraws the result of `render` every second until Ctrl-C. If `render` fails, shows the error and continues. */
 export async function drawLive(render: () => Promise<string>): Promise<void> {
   const stop = new AbortController();
   const end = () => stop.abort();

@@ -16,13 +16,16 @@ import { type Engine, EngineError } from './engine.ts';
 import { printNote } from './output.ts';
 import { counting, TAR } from './volume-file.ts';
 
-/** Tasks have their grace period, which may be long. */
+/** Time to wait for tasks to stop. Their stop grace period can be long. */
 const STOP_WITHIN_MS = 300_000;
 const POLL_MS = 500;
 const NOT_FOUND = 404;
-/** The cluster lets tasks go on where they were a minute after it heard of a move the last time. */
+/**
+ * Interval for renewing the hold on the tasks. A minute after the last renewal, the cluster resumes them on the source
+ * node.
+ */
 const RENEW_MS = 15_000;
-/** Hosts that are asked at once whether they have the volume. */
+/** Number of nodes that are queried concurrently to find the volume. */
 const ASKED_AT_ONCE = 16;
 
 export type Move = Readonly<{
@@ -34,17 +37,17 @@ export type Move = Readonly<{
 export type Moved = Readonly<{
   from: string;
   to: string;
-  /** Names of services that go on at the new place. */
+  /** Names of the services that resume on the destination node. */
   services: readonly string[];
-  /** Names of those without tasks, which may start anywhere. */
+  /** Names of the services that mount the volume but have no tasks. They can later start on any node. */
   idle: readonly string[];
 }>;
 
 type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson }>;
 
 /**
- * Copies a volume to another node, and has the tasks that use it go on there. When it fails or `signal` aborts, the tasks go on
- * where they were, and the other node has nothing of it.
+ * Copies a volume to another node and restarts the tasks that use it there. If the move fails or `signal` aborts, the
+ * tasks resume on the source node and no data is left on the destination.
  */
 export async function moveVolume(
   engine: Engine,
@@ -114,7 +117,7 @@ async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Aske
   try {
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
   } catch (error) {
-    // Also hosts without the volume know the call.
+    // A current node does not return 404 for a missing volume, so 404 means that it lacks this endpoint.
     const isOld = error instanceof EngineError && error.status === NOT_FOUND;
     if (isOld) return { node, error: 'it runs an earlier version of Shoal' };
     return { node, error: error instanceof Error ? error.message : String(error) };
@@ -123,7 +126,9 @@ async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Aske
 
 type Explained = Readonly<{ Nodes: readonly Readonly<{ NodeID: string; Refusal?: string }>[] }>;
 
-/** Throws an Error when the node takes no task of the service: it would start elsewhere, without its files. */
+/**
+ * Throws if the destination node cannot run tasks of the service. They would start on another node, without their data.
+ */
 async function checkPlace(engine: Engine, { ID, Spec }: ServiceJson, to: NodeJson): Promise<void> {
   const { Nodes } = await engine.get<Explained>(`/services/${ID}/explain`);
   const refusal = Nodes.find(({ NodeID }) => NodeID === to.ID)?.Refusal;
@@ -132,8 +137,8 @@ async function checkPlace(engine: Engine, { ID, Spec }: ServiceJson, to: NodeJso
 }
 
 /**
- * Stops the tasks of these services that use the volume while `copyTo` copies it. Then they go on: at the new place, or where they
- * were when anything failed.
+ * Stops the tasks of `services` that use the volume while `copyTo` runs. The tasks then resume on the destination node,
+ * or on the source node if any step failed.
  */
 async function whileHeld(
   engine: Engine,
@@ -163,7 +168,7 @@ async function whileHeld(
     await step('place', placed);
   } catch (error) {
     await step('release').catch(() => {
-      printNote('the tasks go on within a minute\n'); // the cluster sees to it
+      printNote('the tasks go on within a minute\n'); // The hold expires automatically.
     });
     if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
     throw error;
@@ -185,7 +190,10 @@ async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): P
   }
 }
 
-/** Removes the copy again when somebody began to use the volume meanwhile, or the move was stopped at the last moment. */
+/**
+ * Verifies that the copy is consistent. Removes the copy and throws if a container started to use the source volume in
+ * the meantime, or if the move was aborted at the last moment.
+ */
 async function checkWhole(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
   const { volume, from, to } = route;
   const { state, error } = await ask(engine, volume, from);

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 
-/** Writes a file that is not there yet; one that is may be the only copy of a key. */
+/** Creates a file. It never overwrites an existing file, which could be the only copy of a key. */
 export async function newFile(path: string, text: string, mode: number): Promise<void> {
   try {
     await writeFile(path, text, { flag: 'wx', mode });

@@ -6,7 +6,7 @@ import { table } from '../table.ts';
 
 type Format = Readonly<{ format?: string }>;
 
-/** Prints a list: the objects for programs, a table for people. */
+/** Prints a list as JSON or as a table, depending on `--format`. */
 export function show(flags: Format, objects: unknown, listing: Listing): void {
   if (flags.format === 'json') print(objects);
   else put(flags, { json: objects, text: table(listing.headings, listing.rows) });
@@ -30,7 +30,7 @@ function print(value: unknown): void {
   console.log(JSON.stringify(value, undefined, 2));
 }
 
-/** Shows on a terminal how many bytes of how many objects are done. */
+/** Returns a callback that shows the number of objects and the bytes processed so far, if stderr is a terminal. */
 export function showProgress(verb: string) {
   return (objects: number, bytes: number): void => {
     if (!process.stderr.isTTY) return;
@@ -38,7 +38,7 @@ export function showProgress(verb: string) {
   };
 }
 
-/** Shows on a terminal how many bytes are done. */
+/** Returns a callback that shows the bytes processed so far, if stderr is a terminal. */
 export function showBytes(verb: string) {
   let shown = '';
   return (bytes: number): void => {
@@ -49,17 +49,17 @@ export function showBytes(verb: string) {
   };
 }
 
-/** Takes away what `showBytes` has shown: the next line begins at the left. */
+/** Erases the progress line of `showBytes` and returns the cursor to the first column. */
 export function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
 }
 
-/** Prints text as it is, without a line end of its own. */
+/** Writes text to stdout without adding a newline. */
 export function printText(text: string): void {
   process.stdout.write(text);
 }
 
-/** The same where it is not the result: how work goes on. */
+/** Writes progress text to stderr without adding a newline. */
 export function printNote(text: string): void {
   process.stderr.write(text);
 }
@@ -68,7 +68,7 @@ export function isTerminal(): boolean {
   return process.stdout.isTTY;
 }
 
-/** Passes on the exit code of another program. */
+/** Sets the exit code of the CLI, to propagate that of another process. */
 export function exitWith(code: number): void {
   process.exitCode = code;
 }

@@ -6,8 +6,8 @@ import { inputFile } from './input-file.ts';
 const VARIABLE = 'SHOAL_PASSPHRASE';
 
 /**
- * Reads the passphrase of a backup or a key: the first line of a file, else SHOAL_PASSPHRASE, else typed; `twice` asks
- * for it again. Throws when there is none.
+ * Reads the passphrase for a backup or key from the first line of `file`, from SHOAL_PASSPHRASE, or from a prompt, in
+ * that order. With `twice`, the prompt asks for confirmation. Throws if no passphrase is available.
  */
 export async function passphrase(
   file: string | undefined,
@@ -32,14 +32,14 @@ export async function passphrase(
   return passphraseOf(typed);
 }
 
-/** The same for a key that signs; COSIGN_PASSWORD counts too, also an empty one, as cosign reads it. */
+/** Reads the passphrase for a signing key. Like cosign, it also accepts COSIGN_PASSWORD, even if that is empty. */
 export async function keyPassphrase(file: string | undefined, twice: boolean): Promise<string> {
   const given = process.env.COSIGN_PASSWORD;
   if (file === undefined && given !== undefined) return given;
   return (await passphrase(file, twice, 'the key')).words;
 }
 
-/** Asks without showing the answer. */
+/** Prompts on the terminal without echoing the input. */
 async function ask(question: string): Promise<string> {
   process.stderr.write(question);
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });

@@ -11,7 +11,10 @@ type Config = Readonly<{
   credHelpers?: Readonly<Record<string, string>>;
 }>;
 
-/** The logins of `docker login`, as `X-Registry-Auth` for the registry of an image; undefined without one. */
+/**
+ * Loads the credentials that `docker login` stored. The returned function gives the `X-Registry-Auth` header for the
+ * registry of an image, or undefined if there are no credentials.
+ */
 export async function registryLogins(): Promise<(image: string) => Promise<string | undefined>> {
   const path = `${process.env.DOCKER_CONFIG ?? `${homedir()}/.docker`}/config.json`;
   const text = existsSync(path) ? (await inputFile(path)).text : '{}';
@@ -26,7 +29,9 @@ export async function registryLogins(): Promise<(image: string) => Promise<strin
   };
 }
 
-/** The parser's own error would show a part of the text, which has passwords. */
+/**
+ * Parses a JSON object. Throws `complaint` instead of the parser's error, which could quote a password from the input.
+ */
 function objectIn(text: string, complaint: string): Tree {
   let parsed: unknown;
   try {
@@ -39,7 +44,10 @@ function objectIn(text: string, complaint: string): Tree {
 
 const HELPER_WITHIN_MS = 30_000;
 
-/** `docker-credential-NAME get` reads the registry and writes JSON; it fails where there is no login. */
+/**
+ * Runs `docker-credential-NAME get`, which reads a registry name from stdin and prints JSON. The helper fails if it has
+ * no credentials, and the result is then undefined.
+ */
 function askHelper(
   name: string,
   registry: string,
@@ -63,7 +71,7 @@ function askHelper(
         reject(wrong);
       }
     });
-    child.stdin?.on('error', () => undefined); // it has ended already: the callback tells
+    child.stdin?.on('error', () => undefined); // The callback above handles an early exit.
     child.stdin?.end(registry);
   });
 }

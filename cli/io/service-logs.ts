@@ -1,7 +1,7 @@
 import { FrameReader } from '../../shared/stream-frames.ts';
 import type { Engine } from './engine.ts';
 
-/** Prints the output of a service's tasks, each stream to its own. */
+/** Prints the logs of a service's tasks, keeping stdout and stderr separate. */
 export async function serviceLogs(
   engine: Engine,
   flags: Readonly<{ follow?: boolean; tail?: string }>,
@@ -18,7 +18,7 @@ export async function serviceLogs(
     `/services/${encodeURIComponent(name)}/logs?${query}`,
   )) {
     for (const { stream, data } of frames.push(chunk as Uint8Array)) {
-      // The daemon found lines missing after it had begun to answer.
+      // Stream 3 carries an error. The daemon uses it to report missing lines after the response has started.
       if (stream === 3) throw new Error(Buffer.from(data).toString().trim());
       (stream === 2 ? process.stderr : process.stdout).write(data);
     }

@@ -9,13 +9,13 @@ const POLL_MS = 300;
 export type WatchOptions = Readonly<{
   withinMs: number;
   signal: AbortSignal;
-  /** Services that were updated just now: going back to what they were is a failure. */
+  /** The services that were just updated. A rollback of one of them counts as a failure. */
   updated: ReadonlySet<string>;
 }>;
 
 /**
- * Looks at services until `isOver`, and shows on a terminal how far they are. Throws when one of them cannot go on, and when it
- * takes longer than `withinMs`.
+ * Polls the services until `isOver` returns true, and shows their progress on a terminal. Throws if a service fails or
+ * if `withinMs` elapses.
  */
 export async function watchServices(
   engine: Engine,
@@ -67,7 +67,7 @@ async function statesOf(
 ): Promise<ReadonlyMap<string, ServiceState>> {
   if (names.length === 0) return new Map();
   const all = await engine.get<ServiceJson[]>('/services?status=true', { name: names });
-  // The filter finds what begins so, too.
+  // The name filter also matches prefixes.
   const services = all.filter(({ Spec }) => names.includes(Spec.Name));
   const gone = names.find((name) => !services.some(({ Spec }) => Spec.Name === name));
   if (gone !== undefined) throw new Error(`service ${gone} was removed meanwhile`);
@@ -78,7 +78,7 @@ async function statesOf(
   return new Map(services.map((service) => [service.Spec.Name, serviceState(service, tasks)]));
 }
 
-/** Aborts with the first Ctrl-C; a second one ends the program. */
+/** Calls `run` with a signal that the first Ctrl-C aborts. A second Ctrl-C terminates the process. */
 export async function interruptible<T>(run: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const stop = new AbortController();
   const abort = () => stop.abort();

@@ -9,11 +9,11 @@ import {
 import { secretbox } from '@noble/ciphers/salsa.js';
 import { isObject } from '../../shared/codec.ts';
 
-/** As cosign writes it; older versions wrote the second one. */
+/** Matches an encrypted private key in cosign's format. Older cosign versions wrote COSIGN instead of SIGSTORE. */
 const SEALED =
   /^-----BEGIN ENCRYPTED (SIGSTORE|COSIGN) PRIVATE KEY-----\s([\sA-Za-z0-9+/=]+)-----END /;
 const SCRYPT = { N: 65_536, r: 8, p: 1 };
-/** Memory that a key file may ask for: N * r * 128 bytes, and a little. */
+/** Memory limit for the scrypt parameters of a key file. scrypt needs slightly more than N * r * 128 bytes. */
 const MAX_SCRYPT_BYTES = 256 << 20;
 const KEY_BYTES = 32;
 const NONCE_BYTES = 24;
@@ -27,7 +27,7 @@ type Sealed = Readonly<{
   ciphertext: Buffer;
 }>;
 
-/** A new key for signatures: ECDSA on P-256, the private one sealed by the passphrase in cosign's format. */
+/** Generates an ECDSA P-256 signing key. The private key is encrypted with the passphrase, in cosign's format. */
 export function newSigningKey(passphrase: string): { privatePem: string; publicPem: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
   const der = privateKey.export({ type: 'pkcs8', format: 'der' });
@@ -46,12 +46,12 @@ export function newSigningKey(passphrase: string): { privatePem: string; publicP
   };
 }
 
-/** Whether a passphrase is needed to use the key. */
+/** Reports whether the key is encrypted with a passphrase. */
 export function isSealed(pem: string): boolean {
   return SEALED.test(pem) || /BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED/.test(pem);
 }
 
-/** Reads a private key in PEM: cosign's, PKCS#8 or SEC 1. Throws an error for people. */
+/** Parses a PEM private key in cosign, PKCS#8 or SEC 1 format. Throws an error with a user-facing message. */
 export function signingKey(pem: string, passphrase: string): KeyObject {
   const body = SEALED.exec(pem)?.[2];
   let key: KeyObject;
@@ -70,7 +70,7 @@ export function signingKey(pem: string, passphrase: string): KeyObject {
   return key;
 }
 
-/** Base64 of DER, as the format wants it. */
+/** Signs the payload and returns the DER signature in base64, as cosign's format requires. */
 export function signatureOf(payload: string, key: KeyObject): string {
   return sign('sha256', Buffer.from(payload), key).toString('base64');
 }
@@ -88,13 +88,13 @@ function sealedIn(body: string): Sealed {
   if (name !== 'scrypt' || cipherName !== 'nacl/secretbox') throw new Error('unknown encryption');
   const { N, r, p } = fields(params);
   const needsBytes = 128 * Number(N) * Number(r);
-  // Not left to OpenSSL: its error would be taken for one of the next key that is read.
+  // Check the limit here. An error from OpenSSL's own check would be attributed to the next key that is read.
   if (!(needsBytes <= MAX_SCRYPT_BYTES / 2)) throw new Error('it asks for too much memory');
   const bytes = (value: unknown) => Buffer.from(String(value), 'base64');
   return {
     N: Number(N),
     r: Number(r),
-    p: Math.min(Number(p), 16), // time, which no limit of memory bounds
+    p: Math.min(Number(p), 16), // p costs CPU time, which the memory limit does not bound.
     salt: bytes(salt),
     nonce: bytes(nonce),
     ciphertext: bytes(ciphertext),

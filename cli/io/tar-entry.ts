@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Header, type Pack, pack } from 'tar-stream';
 
-/** A tar that is made while it is read. It breaks off where `fill` fails. */
+/** Returns a tar stream that `fill` produces on demand. If `fill` rejects, the stream fails with that error. */
 export function tarOf(fill: (tar: Pack) => Promise<void>): Readable {
   const tar = pack();
   fill(tar).then(
@@ -14,7 +14,7 @@ export function tarOf(fill: (tar: Pack) => Promise<void>): Readable {
   return Readable.from(tar as AsyncIterable<Buffer>);
 }
 
-/** Adds a file, folder or link of this machine under a name. It belongs to root there. */
+/** Adds a local file, directory or symbolic link to the archive as `name`, owned by root. */
 export async function addEntry(tar: Pack, name: string, path: string, file: Stats): Promise<void> {
   const headers: Partial<Header> & { name: string } = {
     name,
@@ -28,10 +28,10 @@ export async function addEntry(tar: Pack, name: string, path: string, file: Stat
     tar.entry({ ...headers, type: 'symlink', linkname: await readlink(path) });
   } else if (file.isFile()) {
     const entry = tar.entry({ ...headers, size: file.size });
-    // A log may grow meanwhile.
+    // Read only the size in the header, because a file such as a log can grow in the meantime.
     const bytes =
       file.size === 0 ? Readable.from([]) : createReadStream(path, { end: file.size - 1 });
     await pipeline(bytes, entry);
   }
-  // Sockets, pipes and devices have no content that could be sent.
+  // Sockets, pipes and devices are skipped, because they have no content to send.
 }

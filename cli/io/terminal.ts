@@ -6,43 +6,43 @@ import type { Joined } from './engine.ts';
 type Size = Readonly<{ rows: number; columns: number }>;
 
 export type Conversation = Readonly<{
-  /** Standard input goes to the process. */
+  /** Whether standard input is forwarded to the remote process. */
   input: boolean;
-  /** The process has a terminal: this one passes each key on, also Ctrl-C. */
+  /** Whether the remote process has a TTY. If so, every key is forwarded to it, including Ctrl-C. */
   tty: boolean;
-  /** Told of this terminal's size, now and when it changes. */
+  /** Called with the size of the local terminal, at the start and whenever it changes. */
   resize: (size: Size) => Promise<unknown>;
-  /** Told of Ctrl-C and the like where no terminal passes them on. */
+  /** Called for signals such as SIGINT, unless the local terminal is in raw mode and forwards the keys. */
   signal: (name: string) => Promise<unknown>;
 }>;
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 
-/** Undefined where standard output is no terminal. */
+/** Returns the size of the terminal, or undefined if standard output is not a terminal. */
 export function terminalSize(): Size | undefined {
   const { isTTY, rows, columns } = process.stdout;
   return isTTY ? { rows, columns } : undefined;
 }
 
-/** Throws an Error when standard input is no terminal, which nobody could type into. */
+/** Throws if standard input is not a terminal. */
 export function needTerminal(): void {
   if (!process.stdin.isTTY) {
     throw new Error('standard input is no terminal: leave out --tty');
   }
 }
 
-/** Joins this process's streams with those of another until that has ended. */
+/** Connects the standard streams of the CLI to a remote process until the connection closes. */
 export async function converse({ socket, isFramed }: Joined, how: Conversation): Promise<void> {
   const { stdin } = process;
   const isRaw = how.input && how.tty && stdin.isTTY;
   const resized = () => {
     const size = terminalSize();
-    // The process may be ending: then there is nothing to fit.
+    // Ignore errors, because the remote process may be exiting.
     if (size !== undefined) how.resize(size).catch(() => undefined);
   };
   const signalled = (name: NodeJS.Signals) => {
     how.signal(name).catch(() => undefined);
-    // The second signal ends this program.
+    // A second signal terminates the CLI.
     process.once(name, () => process.exit(128 + constants.signals[name]));
   };
   if (how.tty) {
@@ -51,7 +51,7 @@ export async function converse({ socket, isFramed }: Joined, how: Conversation):
   }
   if (isRaw) stdin.setRawMode(true);
   else for (const name of SIGNALS) process.once(name, signalled);
-  // A process that ends while somebody types has no use for the rest.
+  // Ignore write errors, because the remote process can exit before it has read all input.
   if (how.input) pipeline(stdin, socket).catch(() => undefined);
   try {
     const frames = new FrameReader();
@@ -65,7 +65,7 @@ export async function converse({ socket, isFramed }: Joined, how: Conversation):
     if (isRaw) stdin.setRawMode(false);
     process.stdout.off('resize', resized);
     for (const name of SIGNALS) process.removeAllListeners(name);
-    stdin.destroy(); // or this process would wait for its end
+    stdin.destroy(); // Otherwise the CLI would wait for the end of input.
   }
 }
 

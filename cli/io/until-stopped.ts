@@ -1,8 +1,9 @@
 import { warn } from './output.ts';
 
 /**
- * Ctrl-C ends the work in order; a second one ends it at once. A lost terminal ends it in order, too, however often shells say
- * so. `note` is shown at once, `reason` is the error at the end.
+ * Runs `work` with a signal that aborts it gracefully on Ctrl-C. A second Ctrl-C terminates the process immediately.
+ * SIGHUP always aborts gracefully, because shells can send it more than once. `note` is printed when the abort starts,
+ * and `reason` becomes the error message.
  */
 export async function untilStopped<T>(
   { note, reason }: Readonly<{ note: string; reason: string }>,
@@ -14,7 +15,7 @@ export async function untilStopped<T>(
     controller.abort(new Error(reason));
   };
   const hangUp = () => {
-    // Nobody reads them any more.
+    // The terminal is gone, so ignore write errors on stdout and stderr.
     for (const output of [process.stdout, process.stderr]) output.on('error', () => undefined);
     if (!controller.signal.aborted) stop();
   };

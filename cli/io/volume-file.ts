@@ -7,13 +7,16 @@ import { writeWhole } from './whole-file.ts';
 
 type Progress = (bytes: number) => void;
 
-/** The fastest one: data that can be compressed at all is half as long. */
+/** The fastest level. It already halves the size of typical compressible data. */
 const GZIP_LEVEL = 1;
 export const TAR = 'application/x-tar';
 
 export const volumePath = (volume: string) => `/volumes/${encodeURIComponent(volume)}/archive`;
 
-/** Writes a volume's files to a file: compressed, unless its name ends with `.tar`. Returns how many bytes they are. */
+/**
+ * Writes the contents of a volume to an archive, which is compressed unless `path` ends in `.tar`. Returns the
+ * uncompressed size in bytes.
+ */
 export async function backupVolume(
   engine: Engine,
   volume: string,
@@ -37,7 +40,7 @@ export async function backupVolume(
   });
 }
 
-/** Makes a volume of what `backupVolume` wrote. */
+/** Creates a volume from an archive that `backupVolume` wrote. */
 export async function restoreVolume(
   engine: Engine,
   volume: string,

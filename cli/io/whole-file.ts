@@ -4,8 +4,8 @@ import { abandonWrites, replaceFile } from '../../shared/io/replace-file.ts';
 const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Writes a new file of mode 0600. It gets its name at the end, so that no name ever stands for half a file, also when the
- * user ends the program. Throws when the file exists already.
+ * Atomically creates a file with mode 0600. The file is renamed into place at the end, so a partial file is never
+ * visible at `path`, even if the user interrupts the command. Throws if the file already exists.
  */
 export async function writeWhole<T>(
   path: string,

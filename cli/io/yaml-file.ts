@@ -1,9 +1,9 @@
 import { inputFile } from './input-file.ts';
 
-// Loaded when it is needed: most commands read no file.
+// Imported lazily, because most commands do not read YAML.
 const yaml = () => import('../../shared/compose/io/yaml.ts');
 
-/** Reads a file of YAML (or JSON, which is YAML), `-` for standard input. Throws an Error that names file and line. */
+/** Parses a YAML or JSON file, or standard input for `-`. Throws an Error that names the file and line. */
 export async function yamlFile(path: string): Promise<unknown> {
   const { text } = await inputFile(path);
   const { parseYaml } = await yaml();

@@ -1,6 +1,6 @@
 /**
- * A text that is the same for the same settings: keys in order, and without empty lists and objects, which daemons leave out or
- * write as they like.
+ * Serializes settings so that equivalent settings give the same string. Keys are sorted. Empty arrays and objects are
+ * dropped, because daemons differ in whether they include them.
  */
 export function canonical(value: unknown): string {
   return JSON.stringify(simplified(value) ?? null);

@@ -9,14 +9,17 @@ export type ConvertedContainer = Readonly<{
   notes: readonly string[];
 }>;
 
-/** Labels of tasks of Docker's swarm mode: its services bring them. */
+/** Reports whether a container is a Swarm task. Tasks are migrated through their services. */
 export function isTask({ Config }: Container): boolean {
   return Config.Labels?.['com.docker.swarm.task.id'] !== undefined;
 }
 
 export const nameOf = ({ Name }: Pick<Container, 'Name'>): string => Name.replace(/^\//, '');
 
-/** Containers by name or id of those that it shares something with: they are to be there first. */
+/**
+ * Returns the names or IDs of the containers that this container depends on through shared namespaces, links or
+ * volumes. They must be created first.
+ */
 export function neededBy({ HostConfig }: Container): string[] {
   const { NetworkMode = '', PidMode = '', IpcMode = '', Links, VolumesFrom } = HostConfig;
   return [
@@ -28,22 +31,22 @@ export function neededBy({ HostConfig }: Container): string[] {
   ];
 }
 
-/** Named and anonymous volumes that it has mounted. */
+/** Returns the named and anonymous volumes that a container mounts. */
 export function volumesOf({ Mounts }: Container): string[] {
   return (Mounts ?? []).flatMap(({ Type, Name }) => (Type === 'volume' && Name ? [Name] : []));
 }
 
-/** The facts about Docker's host that the conversion of one of its containers depends on. */
+/** Information about the Docker host that is needed to convert its containers. */
 export type SourceHost = Readonly<{
   hostname: string;
   containers: readonly Container[];
-  /** `keepsSubnet`: the network gets the same subnets in Shoal, so static addresses stay valid. */
+  /** `keepsSubnet` is set if the network gets the same subnets in Shoal, so that static addresses stay valid. */
   networks: readonly Readonly<{ id: string; name: string; driver: string; keepsSubnet: boolean }>[];
-  /** `SecurityOptions` of `docker info`: daemon settings that inspect does not show. */
+  /** `SecurityOptions` from `docker info`. These daemon settings do not appear when a container is inspected. */
   securityOptions: readonly string[];
 }>;
 
-/** Returns the body of `POST /containers/create` for a container. `image`: the name of its image in Shoal. */
+/** Returns the body of `POST /containers/create` for a container. `image` is the name of its image in Shoal. */
 export function convertContainer(
   container: Container,
   image: string,
@@ -86,9 +89,9 @@ export function convertContainer(
       ...Config,
       Image: image,
       Hostname: hostnameOf(container, host),
-      // After `--entrypoint ''`, inspect shows no entrypoint. Sending none would restore that of the image.
+      // After `--entrypoint ''`, inspect shows no entrypoint. Omitting the field would restore the image's entrypoint.
       Entrypoint: Config.Entrypoint?.length ? Config.Entrypoint : [''],
-      // Inspect shows the ports of the image, which a request cannot combine with this mode.
+      // Inspect lists the image's exposed ports, but a create request cannot combine them with this network mode.
       ...(joinsContainer && { ExposedPorts: {} }),
       Labels: { ...Config.Labels, [SOURCE]: Id },
       HostConfig: {
@@ -137,7 +140,10 @@ function hostnameOf({ Id, Config, HostConfig, Mounts }: Container, host: SourceH
   return isDerived ? '' : Hostname;
 }
 
-/** `NetworkMode` keeps the value from the creation: it can be an ID, or a network that the container has left. */
+/**
+ * Returns the name of the container's primary network. `NetworkMode` keeps its value from creation time, so it can be
+ * an ID, or a network from which the container was disconnected.
+ */
 function primaryNetwork(mode: string, attached: readonly string[], host: SourceHost): string {
   const wanted = ['', 'default'].includes(mode) ? 'bridge' : mode;
   if (attached.includes(wanted)) return wanted;
@@ -187,7 +193,7 @@ const isDefaultMask = (paths: readonly string[]) =>
   paths.every((path) => ALWAYS_MASKED.includes(path) || MASKED_BY_DEFAULT.test(path));
 const isDefaultReadonly = (paths: readonly string[]) => paths.join(' ') === READONLY_BY_DEFAULT;
 
-/** Converts a link from the form of inspect, `/db:/web/db`, to that of a request, `db:db`. */
+/** Converts a link from the inspect format, `/db:/web/db`, to the request format, `db:db`. */
 export function shortLink(link: string): string {
   const [name = '', alias = ''] = link.split(':');
   return `${name.replace(/^\//, '')}:${alias.split('/').at(-1) || name}`;

@@ -5,8 +5,9 @@ import type { Container, Mount } from './docker-types.ts';
 export const cleanTarget = (target = ''): string => absolutePath('/', target);
 
 /**
- * Returns `Binds` and `Mounts` that give a new container the same volumes as the original. Docker generated the names of
- * anonymous volumes, and only the top-level `Mounts` of inspect has them. `inherited`: targets that `VolumesFrom` provides.
+ * Returns `Binds` and `Mounts` that give a new container the same volumes as the original. The generated names of
+ * anonymous volumes appear only in the top-level `Mounts` of the inspect output. `inherited` lists the targets that
+ * `VolumesFrom` provides.
  */
 export function convertMounts(
   { HostConfig, Mounts }: Container,
@@ -32,7 +33,8 @@ export function convertMounts(
       ...inherited,
     ].map(cleanTarget),
   );
-  // The rest comes from `VOLUME`, from `-v /path`, or from `--volumes-from` of a container that no longer exists.
+  // The remaining mounts come from `VOLUME`, from `-v /path`, or from `--volumes-from` of a container that no longer
+  // exists.
   const others = (Mounts ?? [])
     .filter(({ Destination }) => !declared.has(Destination))
     .flatMap(({ Type, Name = '', Source = '', Driver, Destination, RW = true }): Mount[] => {

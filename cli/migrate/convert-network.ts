@@ -10,19 +10,19 @@ export type ConvertedNetwork = Readonly<{
   notes: readonly string[];
 }>;
 
-/** Options that Docker writes into its answer by itself. */
+/** An option that Docker allocates and adds to the network automatically. */
 const ALLOCATED = 'com.docker.network.driver.overlay.vxlanid_list';
 const BRIDGE_NAME = 'com.docker.network.bridge.name';
 
-/** Docker's own, which are there without anyone creating them. */
+/** Reports whether a network is one that Docker creates automatically. */
 export function isBuiltIn({ Name, Ingress }: Network): boolean {
   return ['bridge', 'host', 'none', 'docker_gwbridge'].includes(Name) || Ingress === true;
 }
 
 /**
- * A network for `POST /networks/create`. Docker's answer does not tell a subnet that was asked for from one that was chosen:
- * those of the cluster's pools count as chosen, and are chosen anew. `besideOld`: Docker's bridges have their
- * subnets and names on the same host.
+ * Converts a Docker network to the body of `POST /networks/create`. Docker's API does not distinguish a requested
+ * subnet from an allocated one, so a subnet from the cluster's address pools counts as allocated and is allocated
+ * again. `besideOld` means that Docker runs on the same host, where its bridges already use their subnets and names.
  */
 export function convertNetwork(
   network: Network,

@@ -2,16 +2,16 @@ import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import type { Mount, ServiceSpec } from './docker-types.ts';
 import { restarted, SOURCE } from './marks.ts';
 
-/** What references in a spec mean. */
+/** Lookup tables for resolving the references in a service spec. */
 export type ServiceNames = Readonly<{
-  /** By the ids of the old cluster. */
+  /** Network names and node hostnames, by their IDs in the Docker swarm. */
   networks: ReadonlyMap<string, string>;
   nodes: ReadonlyMap<string, string>;
-  /** Hostnames of the new cluster. */
+  /** Hostnames of the nodes in the Shoal cluster. */
   here: ReadonlySet<string>;
 }>;
 
-/** A service for `POST /services/create`, or the reasons why there can be none. */
+/** The body for `POST /services/create`, and any problems that prevent the service from being migrated. */
 export type ConvertedService = Readonly<{
   body: ServiceSpec;
   problems: readonly string[];
@@ -19,8 +19,9 @@ export type ConvertedService = Readonly<{
 }>;
 
 /**
- * The service as the new cluster takes it: what refers to others does so by name, since ids are others there. `hosts`: where
- * its local volumes are; undefined for a cluster of one host, where nothing can move away from them.
+ * Converts a Swarm service spec for Shoal. References to other objects use names, because IDs differ between the
+ * clusters. `hosts` lists the hosts that have the service's local volumes. It is undefined for a single-node cluster,
+ * where a task cannot be scheduled away from its volumes.
  */
 export function convertService(
   old: ServiceSpec,
@@ -90,8 +91,8 @@ export function convertService(
 }
 
 /**
- * Returns the names of the service's volumes that are directories of its hosts. A source with a template, such as
- * `data-{{.Task.Slot}}`, also stands for each volume in `existing` that the template can produce.
+ * Returns the names of the service's volumes that are directories on its hosts. A templated source, such as
+ * `data-{{.Task.Slot}}`, also matches each volume in `existing` that the template can produce.
  */
 export function localVolumes(
   { Name, TaskTemplate }: ServiceSpec,

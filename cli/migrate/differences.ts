@@ -5,14 +5,14 @@ import type { Container, Endpoint, ServiceSpec } from './docker-types.ts';
 
 /** Lists whose order matters. In other lists, the daemon may reorder entries and add its defaults. */
 const ORDERED = ['Cmd', 'Entrypoint', 'Test', 'Command', 'Args'];
-/** Fields in which zero is a setting. Elsewhere, an empty value asks for the daemon's default. */
+/** Fields in which zero is a meaningful value. In other fields, an empty value selects the daemon's default. */
 const ZERO_IS_A_VALUE = ['StopTimeout', 'MemorySwappiness', 'Replicas', 'StopGracePeriod'];
-/** Objects whose keys are the setting, with empty values. */
+/** Objects that act as sets. Only their keys matter, and their values are empty. */
 const SETS = ['ExposedPorts', 'Mode'];
 
 /**
- * Returns the paths of the settings in `expected` that `actual` lacks or has with another value. The values are left out, because
- * they can be secret.
+ * Returns the paths of the settings in `expected` that are missing or different in `actual`. The values are omitted,
+ * because they can be secret.
  */
 export function missingSettings(expected: unknown, actual: unknown, path = ''): string[] {
   const field = path.slice(path.lastIndexOf('.') + 1);
@@ -76,7 +76,10 @@ export function containerDifferences(
   ];
 }
 
-/** Returns the settings in which a new service differs from `expected`. `networkNames`: names of the new networks by ID. */
+/**
+ * Returns the settings in which a new service differs from `expected`. `networkNames` maps the IDs of the new networks
+ * to their names.
+ */
 export function serviceDifferences(
   expected: ServiceSpec,
   actual: ServiceSpec,
@@ -103,7 +106,7 @@ export function serviceDifferences(
   );
 }
 
-/** Rewrites the values that a daemon may report in another form than the request had. */
+/** Normalizes the values that a daemon may report in a different form than they were requested in. */
 function comparable(host: Container['HostConfig']) {
   const mode = (value = '') => (value.startsWith('container:') ? 'container' : value);
   const capabilities = (names?: readonly string[] | null) =>

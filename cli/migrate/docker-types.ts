@@ -1,4 +1,4 @@
-/** Docker's objects as far as this command looks at them; all other fields travel along untouched. */
+/** The fields of Docker's API objects that `shoal migrate` reads. All other fields are passed through unchanged. */
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -93,7 +93,7 @@ export type Node = Readonly<{
   ManagerStatus?: Readonly<{ Addr?: string }>;
 }>;
 
-/** Configs and secrets; the data of a secret is never there. */
+/** A config or secret. The API never returns the data of a secret. */
 export type NamedFile = Readonly<{
   ID: string;
   Spec: Readonly<{
@@ -156,11 +156,11 @@ export type PortBindings = Readonly<
   Record<string, readonly Readonly<{ HostIp?: string; HostPort?: string }>[] | null>
 >;
 
-/** As `GET /containers/{id}/json` shows it. */
+/** The response of `GET /containers/{id}/json`. */
 export type Container = Readonly<{
   Id: string;
   Name: string;
-  /** The image's id. */
+  /** The image ID. */
   Image: string;
   Path?: string;
   Args?: readonly string[] | null;

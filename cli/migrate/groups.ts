@@ -1,9 +1,9 @@
-/** Something with a name that shares others, by their names. */
+/** A named item, and the names of the resources or other items that it shares. */
 export type Sharing = Readonly<{ name: string; shares: readonly string[] }>;
 
 /**
- * Puts those together that share something, also by way of others. Who is shared comes before those that share it, as far as
- * that is possible; else the order stays.
+ * Groups the items that share something, directly or transitively. Within a group, an item comes before the items that
+ * depend on it where possible. Otherwise the input order is kept.
  */
 export function groupsOf<T extends Sharing>(all: readonly T[]): T[][] {
   const groups: { members: T[]; keys: Set<string> }[] = [];

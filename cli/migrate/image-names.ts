@@ -4,12 +4,12 @@ const NO_NAME = '<none>';
 export const namesOf = ({ RepoTags }: Image) =>
   (RepoTags ?? []).filter((name) => !name.startsWith(NO_NAME));
 
-/** No registry is known to have it. */
+/** Reports whether the image has no repository digest, which means that no registry is known to have it. */
 export function isLocal({ RepoDigests }: Image): boolean {
   return (RepoDigests ?? []).every((name) => name.startsWith(NO_NAME));
 }
 
-/** `reference` as a service or container has it: a name, with or without a tag, or an id. */
+/** Reports whether `reference` refers to the image. The reference is an image ID, or a name with an optional tag. */
 export function isCalled(image: Image, reference: string): boolean {
   const name = /[:@][^/]*$/.test(reference) ? reference : `${reference}:latest`;
   return image.Id === reference || namesOf(image).includes(name);

@@ -1,33 +1,38 @@
 import type { Labels, Service, ServiceSpec } from './docker-types.ts';
 
 /**
- * Labels by which a later run knows what an earlier one did: the state of a migration lies in the objects themselves, so that it
- * can go on, and back, from any host.
+ * Labels that record the progress of a migration. The state is stored in the objects themselves, so a migration can be
+ * resumed or rolled back from any host.
  */
 
-/** On services and containers made here: a digest of what they were made from. */
+/** Identifies the original of a migrated object: a digest of the spec for a service, or the ID for a container. */
 export const SOURCE = 'shoal.migrate.source';
-/** On volumes made here: `whole`, or `in-use` for files that changed while they were copied. */
+/** Set on copied volumes. The value is `whole`, or `in-use` if the files could change during the copy. */
 export const COPY = 'shoal.migrate.copy';
-/** On volumes made here: containers that ran until they were stopped for the copy, with commas between. */
+/**
+ * Set on copied volumes. The value is a comma-separated list of the running containers that were stopped for the copy.
+ */
 export const STOPPED = 'shoal.migrate.stopped';
-/** On containers made here that are to run, as the old ones did: an earlier run may have ended before it started them. */
+/**
+ * Set on migrated containers that should run because their originals did. A run can be interrupted before it starts
+ * them.
+ */
 export const STARTS = 'shoal.migrate.starts';
-/** On services of the old cluster that this command stopped: how they ran before. */
+/** Set on Swarm services that the migration stopped. The value records how they ran before. */
 export const BEFORE = 'shoal.migrate.before';
-/** On what this command makes in the old daemon for a moment. */
+/** Set on the temporary helper objects that the migration creates in Docker. */
 export const HELPER = 'shoal.migrate.helper';
 /** The value of `SOURCE` on services that a rollback stopped. */
 export const PARKED = 'parked';
 
-/** How a service of the old cluster ran before it was stopped. */
+/** The state of a Swarm service before the migration stopped it. */
 export type Before = Readonly<{
   replicas?: number;
-  /** Hostnames that had tasks of it: its local volumes are there. */
+  /** Hostnames of the nodes that ran its tasks and therefore have its local volumes. */
   hosts: readonly string[];
 }>;
 
-/** No node has this id: tasks of a global service find no place. */
+/** A constraint that matches no node. It stops all tasks of a global service. */
 const NOWHERE = 'node.id==stopped-by-shoal-migrate';
 
 export function beforeOf({ Labels }: ServiceSpec): Before | undefined {
@@ -35,7 +40,7 @@ export function beforeOf({ Labels }: ServiceSpec): Before | undefined {
   return text === undefined ? undefined : (JSON.parse(text) as Before);
 }
 
-/** The service without tasks; it remembers how it ran. */
+/** Returns a spec that runs no tasks, with the previous state recorded in the `BEFORE` label. */
 export function stopped(spec: ServiceSpec, hosts: readonly string[]): ServiceSpec {
   if (beforeOf(spec) !== undefined) return spec;
   const replicas = spec.Mode?.Replicated === undefined ? {} : { replicas: replicasOf(spec) };
@@ -44,7 +49,7 @@ export function stopped(spec: ServiceSpec, hosts: readonly string[]): ServiceSpe
   return withoutTasks(marked);
 }
 
-/** The service as it was before `stopped`. */
+/** Reverses `stopped`. */
 export function restarted(spec: ServiceSpec): ServiceSpec {
   const before = beforeOf(spec);
   if (before === undefined) return spec;
@@ -61,7 +66,7 @@ export function restarted(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-/** Of this cluster: no tasks and no ports, so that the old service can have them again. */
+/** Returns a spec for a Shoal service with no tasks and no published ports, so that the original can use the ports. */
 export function parked(spec: ServiceSpec): ServiceSpec {
   return withoutTasks({
     ...spec,
@@ -74,7 +79,7 @@ export function replicasOf({ Mode }: ServiceSpec): number {
   return Mode?.Replicated?.Replicas ?? 1;
 }
 
-/** It has tasks, or would have them if its nodes were there. */
+/** Reports whether a service should have tasks, even if no node is currently available for them. */
 export function isMeantToRun({ Spec }: Pick<Service, 'Spec'>): boolean {
   return beforeOf(Spec) === undefined && !(Spec.Mode?.Replicated && replicasOf(Spec) === 0);
 }

@@ -18,14 +18,17 @@ import type { NewWorld, OldWorld } from './worlds.ts';
 
 type Common = Sharing &
   Readonly<{
-    /** As the user knows it; `name` has its kind before it, since a service and a container may have the same one. */
+    /**
+     * The name shown to the user. `name` is prefixed with the kind, because a service and a container can have the same
+     * name.
+     */
     title: string;
-    /** The old one has tasks, or is up. */
+    /** Whether the original is running. */
     runs: boolean;
     volumes: readonly string[];
     images: readonly string[];
     networks: readonly string[];
-    /** Ports of its hosts that it asks for, in words. */
+    /** Descriptions of the host ports that the member publishes, such as `port 80/tcp`. */
     ports: readonly string[];
     notes: readonly string[];
     problems: readonly string[];
@@ -37,7 +40,7 @@ export type ServiceMember = Common &
     old: Service;
     converted: ConvertedService;
     digest: string;
-    /** Where it has or had tasks. */
+    /** The hosts on which the service has tasks, or had them before it was stopped. */
     hosts: readonly string[];
   }>;
 export type ContainerMember = Common &
@@ -45,10 +48,10 @@ export type ContainerMember = Common &
     kind: 'container';
     old: Container;
     converted: ConvertedContainer;
-    /** It ran until an earlier run of this command stopped it, and its successor did not start. */
+    /** Whether an earlier run stopped the running container and did not start its replacement. */
     wasStopped: boolean;
   }>;
-/** A service or a container that may be taken over. */
+/** A service or container that is a candidate for migration. */
 export type Member = ServiceMember | ContainerMember;
 
 const volumeKey = (name: string) => `volume ${name}`;
@@ -115,7 +118,7 @@ export function containerMember(
 ): ContainerMember {
   const names = new Map(containers.map((one) => [one.Id, nameOf(one)]));
   const image = images.find(({ Id }) => Id === old.Image);
-  // Its name may mean another image by now.
+  // The image name may have been moved to another image since the container was created.
   const isNamed = image !== undefined && isCalled(image, old.Config.Image);
   const reference = isNamed ? old.Config.Image : old.Image;
   const converted = convertContainer(old, reference, {
@@ -171,7 +174,7 @@ export function wasStoppedForCopy(old: Container, here: NewWorld['volumes']): bo
   );
 }
 
-/** Who has a volume of the old host mounted now, by the keys of members. */
+/** Returns the keys of the members that have a Docker volume mounted in a running container. */
 export function usersOf(volume: string, containers: readonly Container[]): string[] {
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))
@@ -181,7 +184,10 @@ export function usersOf(volume: string, containers: readonly Container[]): strin
     });
 }
 
-/** What of a member is here: made by this command of the same source, of another one, or not by this command. */
+/**
+ * Classifies the Shoal object that has the member's name. It is `same` if it was migrated from the current original,
+ * `changed` if from a different one, and `foreign` if the migration did not create it.
+ */
 export function standing(member: Member, now: NewWorld): 'none' | 'same' | 'changed' | 'foreign' {
   const labels =
     member.kind === 'service'

@@ -6,13 +6,15 @@ import { type Block, blockedVolumes, type Context, planVolume } from './plan-vol
 
 export type MemberContext = Context &
   Readonly<{
-    /** This host runs both daemons. */
+    /** Whether this host runs both Docker and Shoal. */
     besideOld: boolean;
-    /** At least one host runs both. */
+    /** Whether at least one host runs both Docker and Shoal. */
     clusterBeside: boolean;
   }>;
 
-/** What depends on others: volumes, and who uses them. */
+/**
+ * Plans the migration of volumes and of the services and containers that use them, in groups that must move together.
+ */
 export function planGroups(
   members: readonly Member[],
   isAll: boolean,
@@ -25,7 +27,7 @@ export function planGroups(
       .filter((one) => standing(one, now) !== 'foreign')
       .map(({ name }) => name),
   );
-  // One that goes on running, for whatever reason, keeps its volumes busy, and so others from moving.
+  // A member that keeps running holds its volumes, which can block other members. Iterate until the set is stable.
   const blocked = new Map<string, Block>();
   for (let before = -1; before !== stopping.size; ) {
     before = stopping.size;
@@ -64,7 +66,7 @@ export function planGroups(
   return [...others.map((one) => ({ volumes: [one], services: [], containers: [] })), ...groups];
 }
 
-/** Why a member that could be taken over has to wait. */
+/** Returns the reasons why an otherwise migratable member must wait. */
 function waits(
   member: Member,
   waiting: ReadonlySet<string>,

@@ -4,7 +4,10 @@ import { namesOf } from './image-names.ts';
 import type { FileJob, ImageJob, Item, NetworkJob, NodeJob } from './plan-types.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
 
-/** Labels and availability of a node of both clusters; undefined where there is nothing to take over. */
+/**
+ * Plans copying a node's labels and availability to the Shoal node with the same hostname. Returns undefined if there
+ * is nothing to copy.
+ */
 export function planNode(node: Node, { nodes }: NewWorld): Item<NodeJob> | undefined {
   const { Labels, Availability } = node.Spec;
   const labels = Object.entries(Labels ?? {});

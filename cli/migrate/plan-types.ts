@@ -1,13 +1,13 @@
 import type { Labels, ServiceSpec } from './docker-types.ts';
 
 export type Options = Readonly<{
-  /** Only these services and containers, with what they need; empty: everything. */
+  /** Names of the services and containers to migrate, along with their dependencies. Empty means everything. */
   only: readonly string[];
-  /** Old ones are stopped before new ones start. */
+  /** Stop each original before its replacement starts. */
   stopOld: boolean;
-  /** Volumes in use are copied as they are. */
+  /** Copy volumes even while they are in use. */
   live: boolean;
-  /** Volumes of services on other hosts have been copied there. */
+  /** The volumes of services on other hosts have already been copied on those hosts. */
   volumesCopied: boolean;
   digest: (text: string) => string;
 }>;
@@ -23,50 +23,57 @@ export type Kind =
   | 'container';
 
 /**
- * `make`: taken over now. `stop`: only the old one is stopped now. `there`: nothing to do. `wait`: in a later run, with another
- * flag or after something else. `no`: cannot be taken over.
+ * The planned action for an item:
+ * - `make`: migrate it now.
+ * - `stop`: only stop the original now.
+ * - `there`: nothing to do.
+ * - `wait`: migrate it in a later run, with another flag or after a prerequisite is met.
+ * - `no`: it cannot be migrated.
  */
 export type Verdict = 'make' | 'stop' | 'there' | 'wait' | 'no';
 
-/** `job` is there for the verdicts `make` and `stop`. */
+/** One object in a plan. `job` is set for the verdicts `make` and `stop`. */
 export type Item<Job = unknown> = Readonly<{
   kind: Kind;
   name: string;
   verdict: Verdict;
-  /** Why it waits or cannot be taken over, and what else is good to know. */
+  /** Notes for the user, such as why the item must wait or cannot be migrated. */
   notes: readonly string[];
   job?: Job;
 }>;
 
 export type NodeJob = Readonly<{ id: string; labels: Labels; availability: string }>;
-/** `names`: what `GET /images/get` is asked for. */
+/** `names` are the image references to export with `GET /images/get`. */
 export type ImageJob = Readonly<{ names: readonly string[]; bytes: number }>;
 export type NetworkJob = Readonly<{ body: object }>;
 export type FileJob = Readonly<{ id: string; spec: Readonly<{ Name: string }> }>;
 export type VolumeJob = Readonly<{
   spec: Readonly<{ Name: string; Labels: Labels }>;
-  /** It is a folder of the old host, and has files to copy. */
+  /** Whether the volume is a directory on the Docker host, so that its files must be copied. */
   copies: boolean;
-  /** An earlier copy goes first. */
+  /** Whether an earlier copy must be removed first. */
   replaces: boolean;
 }>;
 export type ServiceJob = Readonly<{
-  /** Undefined: the new one is there, or waits for its volumes. `update`: the service here that gets the spec. */
+  /**
+   * The spec to apply, or undefined if the new service already exists or is waiting for its volumes. `update` is the ID
+   * of an existing Shoal service to update.
+   */
   make: Readonly<{ body: ServiceSpec; update: string | undefined }> | undefined;
-  /** The old service that is stopped first. */
+  /** The ID of the Swarm service to stop first. */
   stops: string | undefined;
-  /** Where it has tasks. */
+  /** The hosts on which the Swarm service has tasks. */
   hosts: readonly string[];
 }>;
 export type ContainerJob = Readonly<{
-  /** Undefined: the new one is there. */
+  /** The body of the create request, or undefined if the new container already exists. */
   body: object | undefined;
-  /** The old container that is stopped first. */
+  /** The ID of the Docker container to stop first. */
   stops: string | undefined;
   starts: boolean;
 }>;
 
-/** Services and containers that share volumes, or need each other, stand still together. */
+/** Services and containers that share volumes or depend on each other, and so must be stopped and migrated together. */
 export type Group = Readonly<{
   volumes: readonly Item<VolumeJob>[];
   services: readonly Item<ServiceJob>[];
@@ -74,7 +81,7 @@ export type Group = Readonly<{
 }>;
 
 export type Plan = Readonly<{
-  /** About the whole. */
+  /** Notes about the migration as a whole. */
   notes: readonly string[];
   nodes: readonly Item<NodeJob>[];
   images: readonly Item<ImageJob>[];
@@ -84,7 +91,7 @@ export type Plan = Readonly<{
   groups: readonly Group[];
 }>;
 
-/** All items in the order in which they are worked on. */
+/** Returns all items of a plan in execution order. */
 export function itemsOf(plan: Plan): readonly Item[] {
   const { nodes, images, networks, configs, secrets, groups } = plan;
   const grouped = groups.flatMap((each) => [...each.volumes, ...each.services, ...each.containers]);

@@ -13,10 +13,13 @@ export type Context = Readonly<{
   stopping: ReadonlySet<string>;
 }>;
 
-/** Why a volume cannot be copied now. `busy`: somebody there may write to it. `used-here`: containers have an outdated copy. */
+/**
+ * The reason why a volume cannot be copied now. `busy` means that a Docker container may be writing to it. `used-here`
+ * means that Shoal containers are using an outdated copy.
+ */
 export type Block = 'busy' | 'used-here';
 
-/** By their names: those that keep who uses them from being taken over now. */
+/** Returns the volumes that cannot be copied now, by name. They block the migration of the members that use them. */
 export function blockedVolumes(context: Context): Map<string, Block> {
   return new Map(
     context.old.volumes.flatMap((volume) => {
@@ -93,7 +96,7 @@ function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
   if (here !== undefined && !here.isEmpty) {
     const copy = here.labels[COPY];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
-    // Left by a rollback: a successor must not start on it while the old one has newer files.
+    // This copy was left by a rollback. A replacement must not start on it while the original has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
     if (copy === undefined || isBusy || !isOutdated) return 'there';
     return here.isUsed ? 'used-here' : 'make';
@@ -102,12 +105,15 @@ function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
   return isBusy && !options.live ? 'busy' : 'make';
 }
 
-/** Its files are the old host's own, and not on a device or with a plugin. */
+/** Reports whether a volume is a plain directory on the host, and not backed by a device or plugin. */
 function isFolder({ Driver, Options: options }: Volume): boolean {
   return Driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
-/** Whether what ran there may have written after the copy: it runs until now, or was started again and has stopped. */
+/**
+ * Reports whether a Docker container may have written to the volume after it was copied, because the container is
+ * running or was started after the copy.
+ */
 function wasUsedSince(
   { Name }: Volume,
   { createdAt = '' }: NewVolume,
@@ -120,7 +126,7 @@ function wasUsedSince(
   );
 }
 
-/** Who has it mounted there and is not stopped. */
+/** Returns the members that have the volume mounted in Docker and will not be stopped. */
 function busyUsers({ Name }: Volume, { old, stopping }: Context): string[] {
   return [...new Set(usersOf(Name, old.containers))].filter((name) => !stopping.has(name));
 }

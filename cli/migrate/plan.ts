@@ -9,8 +9,8 @@ import type { Item, Options, Plan } from './plan-types.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
 
 /**
- * Decides what is taken over now, what later, and what cannot be. Throws for a name in `only` that the old side does not
- * have.
+ * Decides which objects to migrate now, which must wait, and which cannot be migrated. Throws if `only` names a service
+ * or container that Docker does not have.
  */
 export function plan(old: OldWorld, now: NewWorld, options: Options): Plan {
   const besideOld = old.hostname === now.hostname;
@@ -67,7 +67,10 @@ function chosenMembers(
   return only.length === 0 ? all : all.filter(({ title }) => only.includes(title));
 }
 
-/** On macvlan and ipvlan both engines would give out the same addresses on one wire: all members of such a network move together. */
+/**
+ * Puts all members of a macvlan or ipvlan network into one group. If both engines used the network, they would assign
+ * the same addresses on one LAN.
+ */
 function withLans(member: Member, { networks }: OldWorld): Member {
   const lans = networks
     .filter(
@@ -107,7 +110,10 @@ function chosenNetworks(
   return [...configs, ...chosen];
 }
 
-/** Those of containers, and of services those that no registry has: others are pulled where they are needed. */
+/**
+ * Selects the images to copy: those that containers use, and those that no registry has. Other service images are
+ * pulled on demand.
+ */
 function chosenImages(
   { images }: OldWorld,
   members: readonly Member[],
@@ -120,7 +126,7 @@ function chosenImages(
   });
 }
 
-/** What it needs cannot be taken over: then it cannot, either. */
+/** Adds a problem to the member for each of its dependencies that cannot be migrated. */
 function withCauses(member: Member, refused: readonly Item[]): Member {
   const needed = {
     network: member.networks,

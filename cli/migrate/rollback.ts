@@ -3,18 +3,18 @@ import { beforeOf, SOURCE, STARTS } from './marks.ts';
 import { wasStoppedForCopy } from './members.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
 
-/** What runs again on the old side; what was made of it here goes first. */
+/** A Docker service or container to restart in a rollback. Its Shoal replacement is stopped first. */
 export type Return = Readonly<{
   kind: 'service' | 'container';
   name: string;
   old: string;
-  /** The one here; undefined: it is gone already. */
+  /** The ID of the Shoal replacement, or undefined if there is none. */
   here: string | undefined;
-  /** Of a container, for the old one to have again. */
+  /** The restart policy to restore on the Docker container. */
   restartPolicy?: Readonly<{ Name?: string; MaximumRetryCount?: number }>;
 }>;
 
-/** Everything that this command stopped on the old side, or of it those with the names in `only`. */
+/** Plans a rollback of everything that the migration stopped in Docker. A non-empty `only` limits it to those names. */
 export function rollback(old: OldWorld, now: NewWorld, only: readonly string[]): Return[] {
   const services = old.services
     .filter(({ Spec }) => beforeOf(Spec) !== undefined)
@@ -30,7 +30,7 @@ export function rollback(old: OldWorld, now: NewWorld, only: readonly string[]):
     if (here === undefined) {
       return wasStoppedForCopy(source, now.volumes) ? [{ ...item, here: undefined }] : [];
     }
-    // One that failed here, or did not get to start, is the more reason to go back.
+    // Also roll back a replacement that failed or never started.
     const isMeantToRun = here.State.Running || here.Config.Labels?.[STARTS] !== undefined;
     const { RestartPolicy: restartPolicy = {} } = here.HostConfig;
     return isMeantToRun ? [{ ...item, here: here.Id, restartPolicy }] : [];

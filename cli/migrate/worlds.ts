@@ -10,24 +10,24 @@ import type {
   Volume,
 } from './docker-types.ts';
 
-/** What the old daemon has: its cluster, where it is a manager, and its own host. */
+/** A snapshot of the Docker daemon: the objects on its host, and those of its swarm if it is a manager. */
 export type OldWorld = Readonly<{
   hostname: string;
-  /** In its cluster; empty where it is in none. */
+  /** The swarm node ID, or empty if the daemon is not in a swarm. */
   nodeId: string;
-  /** `worker`: the cluster is there, but cannot be seen from this host. */
+  /** A `worker` is part of a swarm but cannot read the swarm's objects. */
   role: 'manager' | 'worker' | 'alone';
   /** Daemon settings from `docker info` that apply to containers and tasks. */
   logDriver?: string | undefined;
   securityOptions?: readonly string[];
   nodes: readonly Node[];
   services: readonly Service[];
-  /** Hostnames with tasks, by the ids of services. */
+  /** Hostnames of the nodes that run tasks, by service ID. */
   hostsOf: ReadonlyMap<string, readonly string[]>;
-  /** Also those that only services know, as the cluster's `host`. */
+  /** Network names by ID. Includes unlisted networks that services refer to, such as the swarm-scoped `host`. */
   networkNames: ReadonlyMap<string, string>;
   networks: readonly Network[];
-  /** Those that the cluster cuts its networks from. */
+  /** The address pools from which the swarm allocates subnets. */
   pools: AddressPools;
   configs: readonly NamedFile[];
   secrets: readonly NamedFile[];
@@ -36,7 +36,7 @@ export type OldWorld = Readonly<{
   images: readonly Image[];
 }>;
 
-/** A volume here, as far as a copy depends on it. */
+/** The properties of a Shoal volume that determine whether it can receive a copy. */
 export type NewVolume = Readonly<{
   labels: Labels;
   isEmpty: boolean;
@@ -44,7 +44,7 @@ export type NewVolume = Readonly<{
   createdAt?: string | undefined;
 }>;
 
-/** What is here already. */
+/** A snapshot of the objects that already exist in Shoal. */
 export type NewWorld = Readonly<{
   hostname: string;
   isManager: boolean;
@@ -57,6 +57,6 @@ export type NewWorld = Readonly<{
   secrets: readonly NamedFile[];
   containers: readonly Container[];
   volumes: ReadonlyMap<string, NewVolume>;
-  /** Ids and names. */
+  /** The IDs and names of all images. */
   images: ReadonlySet<string>;
 }>;

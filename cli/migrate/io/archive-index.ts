@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 
-/** A digest of the type, owner, mode and content of each entry of a volume's archive, by its path in the volume. */
+/** Maps each path in a volume's archive to a digest of the entry's type, owner, mode and content. */
 export type ArchiveIndex = ReadonlyMap<string, string>;
 
-/** Reads a tar whose only top-level entry is the volume's directory. */
+/** Indexes a tar archive whose only top-level entry is the volume's directory. */
 export async function indexArchive(tar: AsyncIterable<Uint8Array>): Promise<ArchiveIndex> {
   const index = new Map<string, string>();
   const entries = extract();

@@ -3,7 +3,7 @@ import type { Engine } from '../../io/engine.ts';
 import type { Service } from '../docker-types.ts';
 import { parked, restarted, stopped } from '../marks.ts';
 
-/** Updates a service from what it is now. */
+/** Fetches the current spec of a service and updates the service with the result of `change`. */
 export async function changeService(
   engine: Engine,
   id: string,
@@ -13,7 +13,7 @@ export async function changeService(
   await engine.post(`/services/${id}/update?version=${Version.Index}`, change(Spec));
 }
 
-/** Resolves when its last task has ended. */
+/** Stops a service in the Docker swarm and waits until its last task has exited. */
 export async function stopService(
   from: Engine,
   id: string,
@@ -25,7 +25,10 @@ export async function stopService(
   await emptied(from, id, signal, (Spec.TaskTemplate.ContainerSpec?.StopGracePeriod ?? 0) / 1e6);
 }
 
-/** Takes the successor's tasks and ports away. Resolves when both are free for the old service. */
+/**
+ * Removes the tasks and published ports of a migrated service, and waits for the tasks to exit so that the original
+ * service can run again.
+ */
 export async function parkService(engine: Engine, id: string): Promise<void> {
   await changeService(engine, id, parked);
   await emptied(engine, id);
@@ -40,18 +43,21 @@ export async function stopContainer(from: Engine, id: string): Promise<void> {
   await from.post(`/containers/${id}/stop`);
 }
 
-/** By name or id. */
+/** Starts a container by name or ID. */
 export async function startContainer(engine: Engine, id: string): Promise<void> {
   await engine.post(`/containers/${encodeURIComponent(id)}/start`);
 }
 
-/** Lets it end in order: it may share folders with the old one. Its volumes stay. */
+/**
+ * Removes a container but not its volumes. It is stopped gracefully first, because it may share directories with the
+ * original container.
+ */
 export async function removeContainer(engine: Engine, id: string): Promise<void> {
   await stopContainer(engine, id);
   await engine.remove(`/containers/${encodeURIComponent(id)}?force=1`);
 }
 
-/** `no`: it must not start again with its daemon. */
+/** Sets the restart policy of a container. The policy `no` keeps a migrated original from restarting with Docker. */
 export async function setRestartPolicy(
   from: Engine,
   id: string,

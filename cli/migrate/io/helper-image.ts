@@ -7,14 +7,14 @@ import type { Engine } from '../../io/engine.ts';
 
 const run = promisify(execFile);
 
-/** What the image is for: to print files, and to wait. */
+/** The binaries in the helper image. `cat` prints secrets, and `sleep` keeps the container running. */
 export const CAT = '/usr/bin/cat';
 export const SLEEP = '/usr/bin/sleep';
 export const IMAGE_NAME = 'shoal-migrate';
 
 /**
- * A small image for the old daemon, of two programs of this host and their libraries: no registry is asked, and none of the
- * images there needs to have a shell.
+ * Imports a minimal helper image into Docker, built from two binaries of this host and their libraries. This avoids any
+ * need for a registry or for an existing image with a shell.
  */
 export async function makeHelperImage(from: Engine): Promise<string> {
   const tar = pack();

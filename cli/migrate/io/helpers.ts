@@ -3,8 +3,8 @@ import { HELPER } from '../marks.ts';
 import { IMAGE_NAME } from './helper-image.ts';
 
 /**
- * Removes what this command made in the old daemon for itself, also what a run has left there that was killed. `isManager`: it
- * may have services, too.
+ * Removes the temporary helper containers and images from Docker, including any left by a killed run. If Docker is a
+ * swarm manager, helper services are removed too.
  */
 export async function removeHelpers(from: Engine, isManager: boolean): Promise<void> {
   const labelled = { label: [HELPER] };

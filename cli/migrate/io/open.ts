@@ -18,7 +18,7 @@ const STOPPING = {
 
 const digest = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
-/** Reads both sides once; `address`: of the old daemon. */
+/** Takes one snapshot each of Docker and Shoal, and returns the migration operations. `address` is Docker's socket. */
 export async function openMigration(engine: Engine, address: string) {
   const from = new Engine(address, false, '');
   const { Platform } = await from.get<Version>('/version').catch((error: unknown) => {

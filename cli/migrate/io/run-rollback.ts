@@ -10,7 +10,10 @@ import {
 } from './calls.ts';
 import type { Sides } from './run.ts';
 
-/** Ends what runs here before the old one starts: they may share ports. */
+/**
+ * Performs a rollback. Each Shoal object is stopped before its Docker original starts, because they may use the same
+ * ports.
+ */
 export async function runRollback(
   { from, engine }: Sides,
   returns: readonly Return[],
@@ -28,7 +31,7 @@ export async function runRollback(
       if (here !== undefined) await stopContainer(engine, here);
       if (restartPolicy !== undefined) await setRestartPolicy(from, old, restartPolicy);
       await startContainer(from, old);
-      // Last: by its labels another try finds what this one has left undone.
+      // Remove the migrated container last, because a retry uses its labels to find unfinished work.
       if (here !== undefined) await removeContainer(engine, here);
     }
     printLine(`${kind} ${name}: the old one runs again`);

@@ -32,7 +32,7 @@ import { readSecrets } from './secrets.ts';
 import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
 import { copyVolume } from './volumes.ts';
 
-/** The old daemon, and this one. */
+/** The clients for Docker (`from`) and Shoal (`engine`). */
 export type Sides = Readonly<{ from: Engine; engine: Engine }>;
 
 type OldSide = Pick<OldWorld, 'nodeId' | 'role'>;
@@ -40,7 +40,7 @@ type Todo<Job> = Item<Job> & Readonly<{ job: Job }>;
 const todo = <Job>(items: readonly Item<Job>[]) =>
   items.filter((item): item is Todo<Job> => item.job !== undefined);
 
-/** Carries out a plan. One failure does not keep others from being taken over. */
+/** Executes a migration plan. If one item fails, the other items are still migrated. */
 export class Migration {
   readonly #from: Engine;
   readonly #engine: Engine;
@@ -56,7 +56,9 @@ export class Migration {
     this.#signal = signal;
   }
 
-  /** Returns how many items failed. Throws when `signal` aborts; what was stopped then runs again. */
+  /**
+   * Returns the number of failed items. If `signal` aborts, restarts the originals of the group in progress and throws.
+   */
   async run(plan: Plan): Promise<number> {
     const isManager = this.#old.role === 'manager';
     await removeHelpers(this.#from, isManager);
@@ -144,8 +146,9 @@ export class Migration {
   }
 
   /**
-   * Moves what belongs together. What can be refused before the old side is touched is made by then; if something fails after
-   * that, all old ones start again: with some on each side both copies of a shared volume would go on, each in its own way.
+   * Migrates one group. Every object that can be created in advance is created first, so that Shoal rejects it before
+   * anything in Docker is stopped. If a later step fails, all originals of the group are restarted. If the group were
+   * split between the two engines, the two copies of a shared volume would diverge.
    */
   async #takeOver(group: Group): Promise<void> {
     const services = todo(group.services);
@@ -174,7 +177,8 @@ export class Migration {
         if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
       });
       await each(volumes, (item) => this.#makeVolume(item.job));
-      // A container holds its volumes from the beginning, and none that is held can be filled.
+      // A container holds its volumes from the moment it is created, and a volume in use cannot be filled. If there are
+      // volumes to copy, the containers are therefore created later.
       if (volumes.length === 0) await createContainers();
       await each(services, async (item) => {
         const { stops, hosts } = item.job;
@@ -186,14 +190,14 @@ export class Migration {
         });
         await stopService(this.#from, stops, hosts, this.#signal);
       });
-      // Containers stop before those that they depend on.
+      // Stop containers before their dependencies.
       await each(containers.toReversed(), async (item) => {
         const { stops } = item.job;
         if (stops === undefined) return;
         restarts.set(item, async () => {
           const successor = made.get(item);
           if (successor !== undefined) await removeContainer(this.#engine, successor);
-          // An earlier run has made it.
+          // An earlier run created the new container, so only stop it.
           else if (item.job.body === undefined) await stopContainer(this.#engine, item.name);
           await startContainer(this.#from, stops);
         });
@@ -244,7 +248,10 @@ export class Migration {
     return id;
   }
 
-  /** Its labels are there before anything is stopped: they tell a later run what ran. */
+  /**
+   * Creates the volume with its labels before anything is stopped. A later run reads from the labels which containers
+   * were running.
+   */
   async #makeVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);
     await this.#engine.post('/volumes/create', spec);

@@ -10,12 +10,13 @@ export type Secret = Readonly<{ id: string; name: string }>;
 const POLL_MS = 200;
 const STARTED_WITHIN_MS = 60_000;
 const GONE_WITHIN_MS = 20_000;
-/** It ends by itself when nobody is left to remove it. */
+/** Lifetime of the helper task, so that it exits even if the CLI is killed before removing it. */
 const LIFE_S = 600;
 
 /**
- * Reads secrets of the old cluster, which only tasks get to see: one on this host mounts them, in memory, and an exec
- * prints each to this process by the daemon's socket. The task has no log. Gives the contents by id.
+ * Reads secrets from the Docker swarm and returns their contents by ID. Only tasks can read secrets, so a helper task
+ * on this node mounts them in memory, and an exec prints each one through the daemon's socket. Logging is disabled for
+ * the task.
  */
 export async function readSecrets(
   from: Engine,
@@ -60,7 +61,7 @@ export async function readSecrets(
   }
 }
 
-/** Its image cannot be removed before. */
+/** Waits until the helper container is removed, because its image cannot be removed before that. */
 async function gone(from: Engine, container: string): Promise<void> {
   const end = Date.now() + GONE_WITHIN_MS;
   const filters = { id: [container] };

@@ -19,7 +19,7 @@ type SwarmAnswer = Readonly<{ DefaultAddrPool?: readonly string[] | null; Subnet
 const isHelper = (labels: Readonly<Record<string, string>> | null | undefined) =>
   labels?.[HELPER] !== undefined;
 
-/** Asks the old daemon for all that can be taken over. Changes nothing there. */
+/** Reads everything that can be migrated from Docker, without changing anything. */
 export async function readOld(from: Engine): Promise<OldWorld> {
   const info = await from.get<DockerInfo>('/info');
   const { LocalNodeState: state, ControlAvailable: isManager } = info.Swarm;
@@ -87,7 +87,10 @@ async function readCluster(from: Engine) {
   };
 }
 
-/** The cluster's own `host` and `bridge` are not in the list. */
+/**
+ * Returns network names by ID. The swarm-scoped `host` and `bridge` networks are not listed, so they are inspected
+ * individually.
+ */
 async function networkNames(
   from: Engine,
   networks: readonly Network[],
@@ -106,7 +109,7 @@ async function networkNames(
   return names;
 }
 
-/** Undefined for what was removed meanwhile. */
+/** Returns the result of a request, or undefined if the object was removed in the meantime. */
 async function unlessGone<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await asked;

@@ -14,7 +14,7 @@ import type {
 import { namesOf } from '../image-names.ts';
 import type { NewVolume, NewWorld } from '../worlds.ts';
 
-/** Asks this side for what is there already. `volumes`: names that matter. */
+/** Reads the objects that already exist in Shoal. Only the volumes named in `volumes` are inspected. */
 export async function readNew(engine: Engine, volumes: ReadonlySet<string>): Promise<NewWorld> {
   const info = await engine.get<DockerInfo>('/info');
   const isManager = info.Swarm.LocalNodeState === 'active' && info.Swarm.ControlAvailable;
@@ -57,7 +57,10 @@ async function readVolumes(
   return found;
 }
 
-/** Reads the beginning of its archive: the volume's own folder, and then a file or nothing. */
+/**
+ * Reports whether a volume is empty. Reads at most two entries of its archive, the first of which is the volume's
+ * directory.
+ */
 async function hasNoFiles(engine: Engine, name: string): Promise<boolean> {
   const answer = await engine.stream(volumePath(name));
   const entries = answer.pipe(extract());

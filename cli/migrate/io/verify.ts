@@ -7,7 +7,7 @@ import { SOURCE } from '../marks.ts';
 
 /** Maximum number of differences that an error message lists. */
 const MAX_LISTED = 10;
-/** Time after its start in which a container must not fail. */
+/** Time for which a newly started container must run without failing. */
 const SETTLE_MS = 1_000;
 
 /** A migrated object is not equal to its original. */
@@ -57,7 +57,7 @@ export async function verifyService(
   if (differences.length > 0) throw new MismatchError(differences);
 }
 
-/** Throws if a container that was just started fails at once. */
+/** Throws if a newly started container fails immediately. */
 export async function verifyStarted(
   engine: Engine,
   name: string,

@@ -7,13 +7,14 @@ import { changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';
 import { MismatchError } from './verify.ts';
 
-/** The only folder at the top of a volume's archive. */
+/** The only top-level directory in a volume's archive. */
 const FOLDER = '/data';
 
 /**
- * Copies the files of an old volume into one here that is empty. Docker has no archives of volumes: a container that never
- * starts has it mounted, and gives that folder. The copy is then read back and compared with what Docker sent. If it cannot be
- * verified, it is removed, so that a later run does not use it.
+ * Copies the files of a Docker volume into an empty Shoal volume. Docker has no archive API for volumes, so the volume
+ * is mounted in a container that is never started and is read through that container's archive API. The copy is then
+ * read back and compared with what Docker sent. If it cannot be verified, it is removed, so that a later run does not
+ * use it.
  */
 export async function copyVolume(
   from: Engine,
