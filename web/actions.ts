@@ -1,19 +1,19 @@
 import { nextForceUpdate } from '../shared/json-integers.ts';
 import type { ServiceSpecJson } from './types.ts';
 
-/** What is about to be done, in words; `run` gets the number where one is asked for. */
+/** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
 export type Action = Readonly<{
   title: string;
-  /** What it means for those who use the service. */
+  /** Describes the effect on the users of the service. */
   effect: (count: number) => string;
   button: string;
-  /** Cannot be undone. */
+  /** Whether the action is irreversible. */
   isDanger?: boolean;
   count?: number;
   run: (count: number) => Promise<void>;
 }>;
 
-/** The spec with another count of tasks; of a job, of runs that must succeed. */
+/** Returns the spec with a new replica count, or for a job with a new number of completions. */
 export function scaledTo(spec: ServiceSpecJson, count: number): ServiceSpecJson {
   const { Replicated, ReplicatedJob } = spec.Mode;
   if (Replicated) return { ...spec, Mode: { Replicated: { ...Replicated, Replicas: count } } };
@@ -23,7 +23,7 @@ export function scaledTo(spec: ServiceSpecJson, count: number): ServiceSpecJson 
   throw new Error('A service with a task on each node cannot be scaled');
 }
 
-/** The same spec, which replaces all tasks. */
+/** Returns the spec with `ForceUpdate` incremented, which replaces all tasks. */
 export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
   return {

@@ -1,10 +1,13 @@
 export type LogLine = Readonly<{ taskId: string; at: string; isError: boolean; text: string }>;
 
 const HEAD_BYTES = 8;
-/** No line is longer by far: what says so is no frame. */
+/** Maximum frame length. It is far above any real log line, so a larger length indicates an invalid frame. */
 const LONGEST_BYTES = 64 * 1024 * 1024;
 
-/** Docker's frames (stream, three zeros, length in four bytes), or a terminal's plain bytes, to lines. */
+/**
+ * Splits a log stream into lines. The input is either raw TTY output or Docker's multiplexed format, whose frame header
+ * is a stream byte, three zeros and a four-byte length.
+ */
 export class LogReader {
   readonly #isFramed: boolean;
   readonly #decoder = new TextDecoder();
@@ -15,7 +18,7 @@ export class LogReader {
     this.#isFramed = isFramed;
   }
 
-  /** The lines that the next bytes complete; throws when they are no log. */
+  /** Consumes more bytes and returns the lines that they complete. Throws on an invalid frame. */
   push(bytes: Uint8Array): LogLine[] {
     if (!this.#isFramed) return this.#lines(this.#decoder.decode(bytes, { stream: true }), false);
     const all = joined(this.#rest, bytes);
@@ -43,7 +46,7 @@ export class LogReader {
 }
 
 const LINE = /^(\d{4}-\S+) (?:(\S*com\.docker\.swarm\.task\.id=([^, ]+)\S*) )?/;
-/** Colours and other orders to a terminal. */
+/** Matches ANSI escape sequences, such as colours. */
 const ORDERS = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
 
 function lineOf(line: string, isError: boolean): LogLine {

@@ -1,9 +1,9 @@
 import type { NodeJson, NodeLoadJson, PortJson, ServiceJson, TaskJson } from './types.ts';
 
-/** `bad` needs somebody, `busy` is on its way to what was asked for. */
+/** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
 export type Level = 'ok' | 'busy' | 'bad' | 'off';
 
-/** What the page keeps of a task: a tenth of what the API says of it. */
+/** The task fields that the dashboard keeps, about a tenth of the API object. */
 export type Task = Readonly<{
   id: string;
   serviceId: string;
@@ -11,29 +11,29 @@ export type Task = Readonly<{
   slot: number;
   state: string;
   isWanted: boolean;
-  /** Why it failed, or waits. */
+  /** The reason why the task failed or is pending. */
   reason: string;
   at: string;
   cpus: number;
   memoryBytes: number;
-  /** Empty before it has one. */
+  /** Empty until the task has a container. */
   containerId: string;
 }>;
 
 export type ServiceRow = Readonly<{
   id: string;
   name: string;
-  /** The stack that it belongs to; empty: none. */
+  /** The stack that the service belongs to, or empty. */
   stack: string;
   image: string;
-  /** As published: `8080:80`. */
+  /** Published ports, such as `8080:80`. */
   ports: readonly string[];
   updatedAt: string;
   kind: 'replicated' | 'global' | 'job';
   running: number;
   wanted: number;
   level: Level;
-  /** Why it does not run as wanted; empty when it does. */
+  /** The reason why the service is not running as desired, or empty. */
   reason: string;
   canRollBack: boolean;
 }>;
@@ -43,16 +43,16 @@ export type NodeRow = Readonly<{
   name: string;
   address: string;
   role: string;
-  /** In words: `ready`, `down`, `drained`. */
+  /** The state for display, such as `ready`, `down` or `drained`. */
   state: string;
   availability: string;
   level: Level;
   reason: string;
   tasks: number;
-  /** Shares of what the node has that its tasks reserve; undefined when it never said what it has. */
+  /** Fractions of the node's resources that tasks reserve. Undefined if the node has not reported its capacity. */
   cpuShare: number | undefined;
   memoryShare: number | undefined;
-  /** Shares that are in use; undefined when the node does not say. */
+  /** Fractions of the node's resources that are in use. Undefined if the node does not report its load. */
   cpuLoad: number | undefined;
   memoryLoad: number | undefined;
   cpus: number;
@@ -67,11 +67,11 @@ export type Cluster = Readonly<{
   nodes: readonly NodeRow[];
   tasksOfService: ReadonlyMap<string, readonly Task[]>;
   tasksOfNode: ReadonlyMap<string, readonly Task[]>;
-  /** Names by id, for tasks. */
+  /** Service and node names by ID, for displaying tasks. */
   names: ReadonlyMap<string, string>;
 }>;
 
-/** Of all that `docker stack deploy` makes. */
+/** The label on every object that `docker stack deploy` creates. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
@@ -96,7 +96,7 @@ export function taskOf(task: TaskJson): Task {
   };
 }
 
-/** All that the lists show; about 10 ms for 1,000 services and 10,000 tasks. */
+/** Builds the view model for all lists. Takes about 10 ms for 1,000 services and 10,000 tasks. */
 export function clusterOf(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
@@ -122,7 +122,7 @@ export function clusterOf(
   };
 }
 
-/** Trouble stands on top. */
+/** Sort order that puts unhealthy objects first. */
 const ORDER: Readonly<Record<Level, number>> = { bad: 0, busy: 1, ok: 2, off: 2 };
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -155,7 +155,7 @@ function serviceRow(service: ServiceJson, tasks: readonly Task[]): ServiceRow {
   };
 }
 
-/** The reason that most waiting tasks have, else that of the last failure. */
+/** Explains missing replicas with the most common reason among pending tasks, or else with the latest task failure. */
 function whyNot(tasks: readonly Task[]): string {
   const waiting = tasks.filter(({ state, isWanted, reason }) => {
     return isWanted && state === 'pending' && reason !== '';
@@ -214,12 +214,12 @@ function share(tasks: readonly Task[], of: (task: Task) => number, all: number) 
   return all === 0 ? undefined : tasks.reduce((sum, task) => sum + of(task), 0) / all;
 }
 
-/** Without its digest and the registry's default. */
+/** Shortens an image reference by removing its digest and the default registry prefix. */
 export function imageName(image: string): string {
   return image.replace(/@sha256:.*$/, '').replace(/^docker\.io\/(library\/)?/, '');
 }
 
-/** Tasks that are wanted first, by service and slot; then those that ended, the last one first. */
+/** Sorts tasks. Tasks that should be running come first, by service and slot. The others follow, newest first. */
 export function inOrder(tasks: readonly Task[], names: ReadonlyMap<string, string>): Task[] {
   const name = ({ serviceId }: Task) => names.get(serviceId) ?? serviceId;
   const byPlace = (a: Task, b: Task) => collator.compare(name(a), name(b)) || a.slot - b.slot;

@@ -1,9 +1,9 @@
-/** Fields of the form, as they were typed. */
+/** The raw field values of the new-service form. */
 export type ServiceForm = Readonly<{
   name: string;
   image: string;
   replicas: string;
-  /** On each node one, instead. */
+  /** Run one task on every node, and ignore `replicas`. */
   isGlobal: boolean;
   ports: string;
   environment: string;
@@ -36,7 +36,10 @@ const parts = (text: string, by: RegExp) =>
 
 const given = (value: string) => (value.trim() === '' ? undefined : value.trim());
 
-/** The compose file that says the same: one reader judges both. Nothing typed is a variable. */
+/**
+ * Converts the form to a Compose file, so that the Compose loader validates both. `$` is escaped to prevent variable
+ * interpolation.
+ */
 export function fileOfForm(form: ServiceForm): object {
   const plain = (text: string) => text.replaceAll('$', '$$$$');
   const constraints = parts(form.constraints, /[\n,]/);

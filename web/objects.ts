@@ -1,17 +1,17 @@
 import { imageName, type Level, STACK_LABEL } from './model.ts';
 import type { ContainerJson, FileJson, NetworkJson, VolumeJson } from './types.ts';
 
-/** A line of the lists of networks, volumes, secrets, configs and containers. */
+/** A row in the list of networks, volumes, secrets, configs or containers. */
 export type ObjectRow = Readonly<{
   id: string;
   name: string;
-  /** In one or two words: its driver, or whether it is a secret or a config. */
+  /** A short description, such as the driver name, `secret` or `config`. */
   kind: string;
   level: Level;
   details: string;
   stack: string;
   atMs: number | undefined;
-  /** The system's own: nobody removes it. */
+  /** Whether the object is predefined and cannot be removed. */
   isFixed: boolean;
 }>;
 
@@ -92,7 +92,7 @@ const LEVELS: Readonly<Record<string, Level>> = {
   dead: 'bad',
 };
 
-/** Those that `docker run` and compose made on this host; tasks stand with their services. */
+/** Returns rows for the standalone containers on this host. Task containers are shown with their services instead. */
 export function containerRows(containers: readonly ContainerJson[]): readonly ObjectRow[] {
   return containers
     .filter(({ Labels }) => Labels?.['com.docker.swarm.task.id'] === undefined)

@@ -12,16 +12,19 @@ export const PAGES = [
 ] as const;
 export type PageName = (typeof PAGES)[number];
 
-/** What the page shows: a list, and perhaps one thing opened over it. */
+/** The current route: a list page, and optionally one object that is open in a dialog over it. */
 export type Place = Readonly<{
   page: PageName;
-  /** Of what is open; empty: nothing is. */
+  /** The kind, ID and tab of the open object. All are empty if nothing is open. */
   kind: string;
   id: string;
   tab: string;
 }>;
 
-/** It stands in the address: the browser's way back closes what is open, and a reload keeps it. */
+/**
+ * Parses the route from the URL fragment. Keeping it in the URL lets the Back button close a dialog and a reload
+ * restore it.
+ */
 export function placeOf(hash: string): Place {
   const [name = '', kind = '', id = '', tab = ''] = hash.replace(/^#/, '').split('/').map(decoded);
   const page = PAGES.find((each) => each === name) ?? 'overview';
@@ -40,6 +43,6 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    return part; // typed by hand: nothing has this name
+    return part; // A malformed escape in a manually typed URL matches no object.
   }
 }

@@ -4,12 +4,12 @@ import { STACK_LABEL } from './model.ts';
 
 export type OtherManager = Readonly<{ nodeId: string; url: string }>;
 
-/** Whoever looks at the page, and where else it is served. */
+/** The current user and the managers that serve the dashboard. */
 export type Visit = Readonly<{
   caller: Caller;
-  /** Where other managers serve this page. */
+  /** The dashboard URLs of the other managers. */
   others: readonly OtherManager[];
-  /** Name of the host that serves it. */
+  /** The name of the host that serves this page. */
   host: string;
 }>;
 
@@ -18,8 +18,8 @@ type Owned = Readonly<{ name: string; stack?: string }>;
 const labelsOf = ({ stack }: Owned) => (stack ? { [STACK_LABEL]: stack } : {});
 
 /**
- * Why a button has no effect for this person; undefined: it has. Managers judge each call again: this only spares the
- * attempt.
+ * Returns the reason why the user is not allowed to change an object, or undefined if the change is allowed. This only
+ * disables buttons. The managers authorize every request themselves.
  */
 export function whyNotChange(
   caller: Caller,
@@ -29,7 +29,9 @@ export function whyNotChange(
   return missingRight(caller, 'change', { kind, name: object.name, labels: labelsOf(object) });
 }
 
-/** `exec`, and containers without a service, equal root on the hosts. */
+/**
+ * Reports whether the user can use `exec` and standalone containers, which is equivalent to root access on the hosts.
+ */
 export function mayUseHosts(caller: Caller): boolean {
   return can(caller, 'change', { kind: 'host', name: '', labels: {} });
 }

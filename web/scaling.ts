@@ -1,12 +1,12 @@
 import type { AutoscalingJson, ScaleRecordJson } from './types.ts';
 
-/** At one time: how many tasks, and the load as a share of what the settings aim at. */
+/** One point of the scaling chart: the task count, and the load as a fraction of the target. */
 export type Sample = Readonly<{ atMs: number; tasks: number; load: number | undefined }>;
 
-/** Two readings a second apart for half an hour; older ones go. */
+/** Maximum number of samples, which covers half an hour at one sample per second. */
 const KEPT = 1_800;
 
-/** What was seen before, with what the answer adds: its decisions, and where it stands now. */
+/** Appends new samples from the response's recorded decisions and latest evaluation. */
 export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): readonly Sample[] {
   const last = seen.at(-1)?.atMs ?? 0;
   const added = [...shown.Records, ...(shown.Last ? [shown.Last] : [])]
@@ -22,12 +22,12 @@ function sampleOf(record: ScaleRecordJson): Sample {
   return {
     atMs: Date.parse(record.At),
     tasks: record.To,
-    // The metric that asks for most decides.
+    // The metric with the highest ratio determines the replica count.
     load: ratios.length === 0 ? undefined : Math.max(...ratios),
   };
 }
 
-/** The last ones first, without those that changed nothing. */
+/** Returns the decisions that changed the replica count, newest first. */
 export function decisionsOf({ Records }: AutoscalingJson): readonly ScaleRecordJson[] {
   return Records.filter(({ From, To }) => From !== To).toReversed();
 }

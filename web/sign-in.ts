@@ -1,6 +1,9 @@
-// The one page for people who have not signed in: it imports nothing, for nothing else is served to them.
+// The script of the sign-in page. It has no imports, because no other script is served to unauthenticated users.
 
-/** A link that `shoal user link` made; it is in no log, since browsers keep this part of an address to themselves. */
+/**
+ * The prefix of a sign-in link from `shoal user link`. Browsers do not send the URL fragment, so the link never appears
+ * in logs.
+ */
 const LINK = '#link=';
 
 const form = document.querySelector('form');
@@ -8,7 +11,7 @@ const button = document.querySelector('button');
 const other = document.querySelector('.other');
 const problem = document.querySelector('p');
 
-/** As a step of its own, so that the browser sends the cookie that it keeps from other pages. */
+/** Opens the dashboard with a separate same-site navigation, so that the browser sends the SameSite cookie. */
 function enter(hash: string): void {
   location.replace(`./?signed-in&${location.search.slice(1)}${hash}`);
 }
@@ -49,7 +52,7 @@ form?.addEventListener('submit', (event) => {
   void signIn(Object.fromEntries(new FormData(form)), () => enter(location.hash));
 });
 
-/** Another site, which sends the browser back. */
+/** Redirects to the identity provider, which later redirects back. */
 async function leave(answer: Response): Promise<void> {
   location.assign(((await answer.json()) as { url: string }).url);
 }
@@ -61,9 +64,9 @@ if (location.hash.startsWith(LINK)) {
   history.replaceState(null, '', location.pathname);
   void signIn({ link }, () => enter(''));
 } else if (!location.search.includes('signed-in')) {
-  // Somebody who is signed in and came by a link elsewhere: the browser left the cookie out.
+  // A signed-in user who follows a link from another site arrives without the SameSite cookie, so check for a session.
   fetch('session').then(
     (answer) => answer.ok && enter(location.hash),
-    () => undefined, // the form says so when it is sent
+    () => undefined, // Submitting the form reports connection errors.
   );
 }

@@ -6,13 +6,13 @@ export type StackRow = Readonly<{
   running: number;
   wanted: number;
   level: Level;
-  /** Of its first service in trouble. */
+  /** The reason from the stack's first unhealthy service. */
   reason: string;
 }>;
 
 const WORST: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
 
-/** Services that were deployed together; those in trouble first, as services are. */
+/** Groups the services into stacks. Unhealthy stacks come first, as in the service list. */
 export function stacksOf({ services }: Cluster): readonly StackRow[] {
   const groups = Map.groupBy(services, ({ stack }) => stack);
   groups.delete('');

@@ -1,4 +1,4 @@
-/** `system` follows the system as it changes. */
+/** The available themes. `system` tracks the operating system's light or dark setting. */
 export const THEMES = ['system', 'light', 'dark'] as const;
 export type Theme = (typeof THEMES)[number];
 

@@ -16,7 +16,7 @@ export type ServiceJson = Readonly<{
   PreviousSpec?: object;
   Endpoint?: Readonly<{ Ports?: readonly PortJson[] | null }>;
   UpdateStatus?: Readonly<{ State?: string; Message?: string }>;
-  /** Why it has no addresses or ports. */
+  /** The reason why the service's addresses or ports could not be allocated. */
   AllocationError?: string;
   ServiceStatus?: Readonly<{ RunningTasks: number; DesiredTasks: number; CompletedTasks?: number }>;
 }>;
@@ -89,7 +89,7 @@ export type VolumeJson = Readonly<{
   Labels?: Labels | null;
 }>;
 
-/** A secret or a config; what a secret holds never leaves the managers. */
+/** A secret or config. The API never returns the data of a secret. */
 export type FileJson = Readonly<{
   ID: string;
   CreatedAt?: string;
@@ -135,11 +135,11 @@ export type AutoscalingJson = Readonly<{
   Records: readonly ScaleRecordJson[];
 }>;
 
-/** What a node uses now, whoever uses it. */
+/** The current resource usage of a node, including processes that are not tasks. */
 export type NodeLoadJson = Readonly<{
   NodeID: string;
-  /** Share of all its CPUs. */
+  /** Fraction of all CPUs in use. */
   CPU: number;
-  /** Share of its memory. */
+  /** Fraction of memory in use. */
   Memory: number;
 }>;

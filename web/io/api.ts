@@ -1,15 +1,18 @@
 import { type ClusterApi, changeObject } from '../../shared/compose/apply.ts';
 import { exactInteger, parseExactJson } from '../../shared/json-integers.ts';
 
-/** Beside the page, wherever it is served. */
+/** The API path, relative to the page. */
 const API = 'api/';
 const LONGEST_WAIT_MS = 30_000;
-/** A host that lost its power closes no connection: it is known by its silence. */
+/**
+ * Time to wait for a response to start. A host that loses power does not close its connections, so only a timeout
+ * detects it.
+ */
 const LONGEST_SILENCE_MS = 10_000;
 
 export type Answer<T> = Readonly<{ value: T; index: string | null }>;
 
-/** An answer that is no success; `status` is 0 when there was none. */
+/** A failed request. `status` is 0 if there was no response. */
 export class CallError extends Error {
   readonly status: number;
 
@@ -24,7 +27,7 @@ export async function get<T>(path: string, signal?: AbortSignal): Promise<Answer
   return { value: (await response.json()) as T, index: response.headers.get('shoal-index') };
 }
 
-/** What the server of the page answers itself. */
+/** Fetches JSON from the dashboard server's own endpoints, outside the Engine API. */
 export async function getPage<T>(path: string, signal?: AbortSignal): Promise<T> {
   return (await read(path, signal)).json() as Promise<T>;
 }
@@ -42,7 +45,7 @@ export async function remove(path: string): Promise<void> {
   await call(API + path, { method: 'DELETE', signal: within() });
 }
 
-/** The answer has to begin soon; its end may take as long as any. */
+/** Sends a GET request. The response must start within `LONGEST_SILENCE_MS` and finish within `LONGEST_WAIT_MS`. */
 async function read(path: string, signal?: AbortSignal): Promise<Response> {
   const silence = new AbortController();
   const late = () => silence.abort(new DOMException('no answer', 'TimeoutError'));
@@ -68,7 +71,7 @@ function within(signal?: AbortSignal): AbortSignal {
   return signal ? AbortSignal.any([signal, late]) : late;
 }
 
-/** For code that other clients share: paths begin with a slash there. */
+/** Adapter for the code that is shared with the CLI, whose paths start with a slash. */
 export const cluster: ClusterApi = {
   get: async <T>(path: string) => (await get<T>(path.slice(1))).value,
   getForUpdate: async <T>(path: string) =>
@@ -77,7 +80,7 @@ export const cluster: ClusterApi = {
   remove: (path) => remove(path.slice(1)),
 };
 
-/** Changes an object as it stands now, and never what somebody else changed in between. */
+/** Updates an object based on its current version, so that a concurrent change is never overwritten. */
 export async function change<T extends Readonly<{ Version: { Index: number }; Spec: object }>>(
   path: string,
   changed: (spec: T['Spec']) => object,
@@ -86,7 +89,7 @@ export async function change<T extends Readonly<{ Version: { Index: number }; Sp
   await changeObject<T>(cluster, `/${path}`, changed, query);
 }
 
-/** An answer that goes on until the signal aborts or the server ends it. */
+/** Opens a streaming response, which lasts until the signal aborts or the server closes it. */
 export async function stream(
   path: string,
   signal: AbortSignal,
@@ -97,7 +100,7 @@ export async function stream(
   return { type, chunks: chunksOf(response.body) };
 }
 
-/** Bytes in both directions, by WebSocket. */
+/** Opens a binary WebSocket to the API. */
 export function connect(path: string): WebSocket {
   const url = new URL(API + path, document.baseURI);
   url.protocol = url.protocol.replace('http', 'ws');
@@ -106,7 +109,7 @@ export function connect(path: string): WebSocket {
   return socket;
 }
 
-/** Not all browsers iterate over streams themselves. */
+/** Iterates over a stream manually, because not all browsers support async iteration of ReadableStream. */
 async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   const reader = body.getReader();
   for (;;) {
@@ -128,7 +131,7 @@ async function call(path: string, options: RequestInit): Promise<Response> {
     );
   });
   if (response.ok) return response;
-  // The session is over: the server shows the sign-in in place of the page.
+  // The session has expired. On reload, the server shows the sign-in page.
   if (response.status === SIGNED_OUT) location.reload();
   const text = await response.text();
   throw new CallError(messageIn(text) || `The server answered ${response.status}`, response.status);
@@ -138,6 +141,6 @@ function messageIn(text: string): string {
   try {
     return (JSON.parse(text) as { message?: string }).message ?? text;
   } catch {
-    return text; // not JSON: the text itself is the message
+    return text; // The body is not JSON, so use it as the message.
   }
 }

@@ -18,10 +18,10 @@ import { CallError, get, stream } from './api.ts';
 import { pause, repeat, seen } from './repeat.ts';
 
 export type Overview = Readonly<{
-  /** The last one that was read; undefined before the first. */
+  /** The most recently fetched state, or undefined before the first fetch. */
   cluster: Cluster | undefined;
   scaled: readonly AutoscalingJson[];
-  /** Why it is not up to date; empty when it is. */
+  /** The reason why the state is stale, or empty if it is current. */
   problem: string;
 }>;
 
@@ -30,7 +30,7 @@ const KEPT_EVENTS = 500;
 const PAST_EVENTS_S = 3_600;
 const KEPT_LINES = 1_000;
 
-/** A change that the page made shows at once. */
+/** Wakes the polling loops, so that a change made in the dashboard shows immediately. */
 const changes = new EventTarget();
 export function refresh(): void {
   changes.dispatchEvent(new Event('wake'));
@@ -48,7 +48,7 @@ export function watchCluster(tell: (overview: Overview) => void, signal: AbortSi
         get<AutoscalingJson[]>('autoscale', signal),
         get<NodeLoadJson[]>('cluster/load', signal).catch(withoutLoads),
       ]);
-      // The longest list by far: read when something in the cluster has changed since.
+      // The task list is by far the largest, so fetch it only if the cluster's index has changed.
       if (tasksIndex === null || tasksIndex !== services.index) {
         const answer = await get<TaskJson[]>('tasks', signal);
         tasks = answer.value.map(taskOf);
@@ -60,7 +60,7 @@ export function watchCluster(tell: (overview: Overview) => void, signal: AbortSi
         problem: '',
       };
     } catch (error) {
-      tasksIndex = null; // another manager may count otherwise
+      tasksIndex = null; // Another manager may report a different index.
       now = { ...now, problem: messageOf(error) };
     }
     if (!signal.aborted) tell(now);
@@ -68,7 +68,7 @@ export function watchCluster(tell: (overview: Overview) => void, signal: AbortSi
   repeat(round, signal, changes);
 }
 
-/** `shoal dashboard` may look at a host of an earlier version. */
+/** Treats a 404 as no load data, because `shoal dashboard` may be connected to an older daemon. */
 function withoutLoads(error: unknown): Readonly<{ value: readonly NodeLoadJson[] }> {
   if (error instanceof CallError && error.status === 404) return { value: [] };
   throw error;
@@ -80,7 +80,7 @@ export function watchScaling(
   signal: AbortSignal,
 ): void {
   const round = async () => {
-    // What goes wrong here goes wrong for the whole page, which says so.
+    // Ignore errors. The same failure affects the main poll, which reports it in the banner.
     const answer = await get<AutoscalingJson>(`services/${id}/autoscale`, signal).catch(
       () => undefined,
     );
@@ -129,7 +129,7 @@ export function watchObjects(
   repeat(round, signal, changes);
 }
 
-/** The cluster's events, the last one first; with those of the last hour. */
+/** Follows the cluster's events, starting with those of the last hour. `tell` receives them newest first. */
 export function watchEvents(
   tell: (events: readonly EventRow[]) => void,
   signal: AbortSignal,
@@ -157,10 +157,10 @@ export function watchEvents(
   void follow(read, signal);
 }
 
-/** The key stays the same while the line is shown. */
+/** A log line with a rendering key that is stable while the line is displayed. */
 export type ShownLine = LogLine & Readonly<{ key: number }>;
 
-/** The last lines of a service, a task or a container, and what they write from now on. */
+/** Follows the logs of a service, task or container, starting with the most recent lines. */
 export function watchLogs(
   path: string,
   tell: (lines: readonly ShownLine[], problem: string) => void,
@@ -169,7 +169,7 @@ export function watchLogs(
   let lines: readonly ShownLine[] = [];
   let count = 0;
   let isDue = false;
-  // Many lines come at a time: they are drawn once a frame.
+  // Lines arrive in bursts, so render at most once per animation frame.
   const draw = (problem = '') => {
     if (isDue && problem === '') return;
     isDue = true;
@@ -182,7 +182,7 @@ export function watchLogs(
     const query = 'follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=200';
     const { type, chunks } = await stream(`${path}/logs?${query}`, ended);
     const reader = new LogReader(type.includes('multiplexed'));
-    lines = []; // the last ones come again
+    lines = []; // A reconnect sends the most recent lines again.
     draw();
     for await (const chunk of chunks) {
       const fresh = reader.push(chunk).map((line) => ({ ...line, key: count++ }));
@@ -193,7 +193,10 @@ export function watchLogs(
   void follow(read, signal, draw);
 }
 
-/** Reads a stream, and again when it ends. A page that nobody sees gives its connection back: browsers have few. */
+/**
+ * Reads a stream and reconnects when it ends. A hidden page closes its connection, because browsers limit connections
+ * per host.
+ */
 async function follow(
   read: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,

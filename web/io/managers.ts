@@ -1,7 +1,7 @@
 import type { OtherManager } from '../rights.ts';
 import { pause } from './repeat.ts';
 
-/** A manager that is restarted is back by then. */
+/** Time to wait before failing over. A manager that is only restarting is back within this time. */
 const PATIENCE_MS = 8_000;
 const BETWEEN_MS = 4_000;
 const ANSWER_WITHIN_MS = 3_000;
@@ -9,8 +9,9 @@ const ANSWER_WITHIN_MS = 3_000;
 const none = new EventTarget();
 
 /**
- * The first other manager that serves this page, after the own one was away for a while; undefined once the signal aborts. One
- * whose certificate the browser does not trust counts as away: the page has links for that.
+ * Waits for `PATIENCE_MS`, then returns the first other manager that serves the dashboard. Returns undefined if the
+ * signal aborts. A manager whose certificate the browser does not trust counts as unreachable, so the page also shows
+ * links to the managers.
  */
 export async function findOther(
   others: readonly OtherManager[],
@@ -38,15 +39,15 @@ export async function findOther(
 
 const FROM = 'from';
 
-/** The same place of the same page, there. */
+/** Navigates to the same view on another manager. */
 export function moveTo({ url }: OtherManager): void {
   location.assign(`${url}/?${FROM}=${encodeURIComponent(location.host)}${location.hash}`);
 }
 
-/** The manager that the page left for this one; empty: none. */
+/** Returns the manager from which the page failed over, or an empty string. */
 export function movedFrom(): string {
   const from = new URLSearchParams(location.search).get(FROM) ?? '';
-  // Also what the sign-in added.
+  // Clear the whole query string, including the parameter that the sign-in page added.
   if (location.search !== '') history.replaceState(null, '', location.pathname + location.hash);
   return from.slice(0, 100);
 }

@@ -1,10 +1,10 @@
-/** Between two rounds, and longer where a round takes long: a fifth of the time at most goes into asking. */
+/** Minimum pause between polls. A slow poll lengthens the pause, so that polling takes at most a fifth of the time. */
 const PAUSE_MS = 2_000;
 const PAUSE_RATIO = 4;
 
 /**
- * Runs `round` again and again until the signal aborts, and not while nobody sees the page. `wake` starts the next
- * round at once.
+ * Calls `round` repeatedly until the signal aborts, and pauses while the page is hidden. A `wake` event starts the next
+ * round immediately.
  */
 export function repeat(
   round: () => Promise<void>,
@@ -37,7 +37,7 @@ export function pause(ms: number, wake: EventTarget, signal: AbortSignal): Promi
   });
 }
 
-/** Resolves while the page is seen, else when it is seen again. */
+/** Resolves as soon as the page is visible. */
 export async function seen(signal: AbortSignal): Promise<void> {
   while (document.hidden && !signal.aborted) {
     await new Promise((resolve) => {

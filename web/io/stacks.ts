@@ -13,20 +13,20 @@ import type { FileJson, NetworkJson } from '../types.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
 
-/** What is edited: a stack by its name, or one service that is in none. */
+/** The object being edited: either a stack, or a single service that belongs to no stack. */
 export type Subject = Readonly<{ stack: string; service: string }>;
 
 export type Original = Readonly<{
-  /** Empty: there is nothing yet. */
+  /** The Compose file of the running services, or empty if nothing is deployed yet. */
   text: string;
   networks: ReadonlySet<string>;
-  /** Secrets and configs that are there, as `secret NAME`. */
+  /** The existing secrets and configs, as `secret NAME` or `config NAME`. */
   files: ReadonlySet<string>;
 }>;
 
 type Live = Readonly<{ ID: string; Spec: ServiceSpec }>;
 
-/** The file that describes what runs. */
+/** Generates the Compose file that describes the running services. */
 export async function loadOriginal({ stack, service }: Subject): Promise<Original> {
   const { value: networks } = await get<NetworkJson[]>('networks');
   const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
@@ -56,12 +56,12 @@ export type Plan = Readonly<{
   difference: readonly DifferenceLine[];
 }>;
 
-/** Throws an Error that names the line that is wrong. */
+/** Plans the changes for an edited Compose file. Throws an Error that names the invalid line. */
 export function planText(subject: Subject, original: Original, text: string): Plan {
   return planOver(subject.stack, original, parseYaml(text));
 }
 
-/** The same for a service that was described by a form. */
+/** Plans the creation of a service from the Compose tree that the new-service form produces. */
 export function planTree(original: Original, tree: unknown): Plan {
   return planOver('', { ...original, text: '' }, nodeOf(tree, { file: '', line: 1, folder: '' }));
 }
@@ -113,7 +113,7 @@ const refuse = (path: string): never => {
 };
 const NO_FILES = { parse: refuse, text: refuse };
 
-/** Secrets and configs whose content stands in the file. */
+/** Returns the step that creates a secret or config. The content must be inline in the Compose file. */
 function fileStep(
   { kind, name, labels, template, source, driver }: StackFile,
   reading: Reading,
@@ -138,7 +138,7 @@ function fileStep(
   return { kind: `create-${kind}`, name, file };
 }
 
-/** Does the steps in their order; `tell` gets the one that is under way. */
+/** Applies the steps in order, and calls `tell` before each one. */
 export async function apply(steps: readonly Step[], tell: (step: Step) => void): Promise<void> {
   try {
     for (const step of steps) {

@@ -1,18 +1,18 @@
 import type { Terminal } from '@xterm/xterm';
 import { connect, get, post } from './api.ts';
 
-/** Shells by the likes of people; `sh` is in nearly every image. */
+/** Runs `bash` if it is available, and otherwise `sh`, which nearly every image has. */
 const SHELL = ['sh', '-c', 'command -v bash >/dev/null 2>&1 && exec bash; exec sh'];
 
 type ExecJson = Readonly<{ ExitCode: number | null }>;
 
 export type Session = Readonly<{
   resize: (columns: number, rows: number) => void;
-  /** Resolves with the shell's exit code; undefined when the connection broke. */
+  /** Resolves with the shell's exit code, or with undefined if the connection was lost. */
   ended: Promise<number | undefined>;
 }>;
 
-/** Starts a shell in the container and joins it with the terminal, until the signal aborts. */
+/** Starts a shell in the container and connects it to the terminal until the signal aborts. */
 export async function openShell(
   containerId: string,
   terminal: Terminal,
@@ -27,8 +27,8 @@ export async function openShell(
     Env: ['TERM=xterm-256color'],
     ConsoleSize: [terminal.rows, terminal.cols],
   });
-  signal.throwIfAborted(); // it is not told again
-  // Closing the terminal ends its shell.
+  signal.throwIfAborted(); // A listener added after the abort would never fire.
+  // `hangup=1` terminates the shell when the terminal is closed.
   const socket = connect(`exec/${Id}/ws?hangup=1`);
   signal.addEventListener('abort', () => socket.close());
   const ended = new Promise<void>((resolve) => socket.addEventListener('close', () => resolve()));
@@ -44,7 +44,7 @@ export async function openShell(
   return {
     resize: (columns, rows) => {
       if (socket.readyState !== WebSocket.OPEN) return;
-      // The shell may be ending: then there is nothing to fit.
+      // Ignore errors, because the shell may be exiting.
       post(`exec/${Id}/resize?w=${columns}&h=${rows}`, {}).catch(() => undefined);
     },
     ended: ended.then(async () => {

@@ -2,7 +2,7 @@ import { THEMES, type Theme } from '../theme.ts';
 
 const KEY = 'theme';
 
-/** Told when colours change, for charts. */
+/** Dispatches `change` when the theme changes, so that charts can redraw. */
 export const themeChanges = new EventTarget();
 
 export function savedTheme(): Theme {

@@ -43,7 +43,7 @@ export function App() {
     watchEvents(setEvents, stop.signal);
     return () => stop.abort();
   }, []);
-  // Asked again after a fault: the page may come from a server that was started anew.
+  // Fetch the session again after an outage, because the server may have restarted.
   useEffect(() => {
     if (problem === '') askVisit().then(setVisit, () => undefined);
   }, [problem === '']);
@@ -98,7 +98,7 @@ export function App() {
 
 function Creators({ shared }: Readonly<{ shared: Shared }>) {
   const { visit, go } = shared;
-  // Of one in the scope of this person, if there is a scope.
+  // If the user has a scope, check the permission with a service name inside that scope.
   const [limit] = visit.caller.scope;
   const name = limit?.prefixes[0] ?? '';
   const refusal = whyNotChange(visit.caller, 'service', { name });
@@ -142,7 +142,7 @@ function Page({ place, shared, scaled, events }: PageProps) {
   }
 }
 
-/** What is open over the page. Nothing, when it is gone from the cluster. */
+/** Renders the dialog for the open object, or nothing if the object no longer exists. */
 function Opened({ place, shared }: Readonly<{ place: Place; shared: Shared }>) {
   const { cluster, go } = shared;
   const { kind, id, tab } = place;
@@ -196,7 +196,7 @@ function usePlace(): [Place, (place: Partial<Place>) => void] {
   return [place, go];
 }
 
-/** `/` goes to the search, as in other such pages. */
+/** Makes the `/` key focus the search box. */
 function useSearchKey() {
   const box = useRef<HTMLInputElement>(null);
   useEffect(() => {

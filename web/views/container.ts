@@ -12,7 +12,7 @@ type Props = Readonly<{
   close: () => void;
 }>;
 
-/** A container without a service, of the host that serves the page. */
+/** The detail view of a standalone container on the host that serves the page. */
 export function Container({ id, shared, tab, show, close }: Props) {
   const { host } = shared.visit;
   return h(Details, {

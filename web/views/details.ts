@@ -7,12 +7,12 @@ import { Mark } from './parts.ts';
 type Tab = Readonly<{ name: string; label: string; draw: () => ComponentChildren }>;
 
 type Props = Readonly<{
-  /** `Service`, and the thing's own name. */
+  /** The kind of object, such as `Service`. */
   kind: string;
   name: string;
   level: Level;
   facts: readonly string[];
-  /** Why it is in trouble. */
+  /** The reason why the object is unhealthy. */
   problem?: string;
   buttons?: ComponentChildren;
   tabs: readonly Tab[];
@@ -21,7 +21,7 @@ type Props = Readonly<{
   close: () => void;
 }>;
 
-/** One thing, opened over the list: what it is, what can be done, and its parts behind tabs. */
+/** The detail dialog of one object, with a summary, action buttons and tabs. */
 export function Details(props: Props) {
   const { kind, name, level, facts, problem = '', buttons, tabs, tab, show, close } = props;
   const shown = tabs.find((each) => each.name === tab) ?? tabs[0];

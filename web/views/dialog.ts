@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../actions.ts';
 import { refresh } from '../io/feeds.ts';
 
-/** A modal window; the browser keeps the focus inside, and Escape closes it. */
+/** A modal dialog. The browser traps the focus in it, and Escape closes it. */
 export function Dialog({
   label,
   kind,
@@ -23,14 +23,14 @@ export function Dialog({
       class: kind,
       'aria-label': label,
       onClose: (event: Event) => event.target === box.current && close(),
-      // A click beside it is on the dialog itself.
+      // A click on the backdrop has the dialog element as its target.
       onClick: (event: MouseEvent) => event.target === box.current && box.current?.close(),
     },
     h('div', { class: 'inside' }, children),
   );
 }
 
-/** One line of a form. */
+/** Renders a labelled form field. */
 export function field(label: string, control: ComponentChildren) {
   return h('label', { class: 'field' }, h('span', null, label), control);
 }

@@ -12,7 +12,7 @@ import { Icon } from './icons.ts';
 type Props = Readonly<{
   stack: string;
   service: string;
-  /** Names that are taken, for a new stack. */
+  /** Existing stack names, which a new stack cannot use. */
   taken: ReadonlySet<string>;
   close: () => void;
 }>;
@@ -25,10 +25,10 @@ const EXAMPLE = `services:
       replicas: 2
 `;
 
-/** How long nobody types before the file is read again. */
+/** Debounce delay between the last keystroke and parsing the file. */
 const PAUSE_MS = 250;
 
-/** A compose file beside what it would change. Nothing is changed before the button says so. */
+/** A Compose file editor with a preview of the changes. Nothing is applied until the user submits the form. */
 export function Editor({ stack, service, taken, close }: Props) {
   const isNew = stack === '' && service === '';
   const [name, setName] = useState(stack);
@@ -66,7 +66,7 @@ export function Editor({ stack, service, taken, close }: Props) {
       close();
     } catch (error) {
       setProblem(messageOf(error));
-      // What was done before it is there: the next difference is to that.
+      // The steps before the failure were applied, so reload the state that the next diff is based on.
       const now = await loadOriginal({ stack: name, service }).catch(() => original);
       setOriginal(now);
       setDoing(undefined);
@@ -210,7 +210,7 @@ function Difference({ lines }: Readonly<{ lines: readonly DifferenceLine[] }>) {
   );
 }
 
-/** Files as people save them: with any line ends, byte-order mark and code page. */
+/** A button that loads a local file. It accepts any line endings, byte order mark and code page. */
 function FileButton({
   take,
   fail,

@@ -1,6 +1,6 @@
 import { h } from 'preact';
 
-/** Strokes on a grid of 24. */
+/** SVG stroke paths on a 24 by 24 grid. */
 const PATHS = {
   overview: 'M4 4h7v9H4zM13 4h7v5h-7zM13 11h7v9h-7zM4 15h7v5H4z',
   services: 'M12 3l8 4.5v9L12 21l-8-4.5v-9zM4 7.5l8 4.5 8-4.5M12 12v9',

@@ -1,7 +1,7 @@
 import { type ComponentType, h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
-/** A view whose code is loaded once somebody opens it. */
+/** Wraps a component so that its code is loaded when it is first rendered. */
 export function later<P extends object>(load: () => Promise<ComponentType<P>>): ComponentType<P> {
   return function Later(props: P) {
     const [view, setView] = useState<{ of: ComponentType<P> }>();
@@ -13,7 +13,7 @@ export function later<P extends object>(load: () => Promise<ComponentType<P>>): 
       );
     }, []);
     if (problem !== '') {
-      // Browsers remember a file that failed until then.
+      // Browsers cache a failed module import until the page is reloaded.
       const reload = () => location.reload();
       return h(
         'p',

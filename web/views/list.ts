@@ -7,15 +7,18 @@ type ListProps<T> = Readonly<{
   rowHeight: number;
   keyOf: (item: T) => string;
   draw: (item: T) => ComponentChildren;
-  /** Rows without it cannot be chosen. */
+  /** Called when a row is activated. If absent, rows cannot be opened. */
   open?: (item: T) => void;
   empty: string;
 }>;
 
-/** Rows drawn above and below what is seen. */
+/** Number of extra rows rendered above and below the viewport. */
 const SPARE_ROWS = 5;
 
-/** A list that draws only the rows that are seen. Arrow keys, Page Up and Down, Home and End move; Enter opens. */
+/**
+ * A virtualized list that renders only the visible rows. The arrow keys, Page Up, Page Down, Home and End move the
+ * selection, and Enter opens it.
+ */
 export function List<T>({ label, items, rowHeight, keyOf, draw, open, empty }: ListProps<T>) {
   const box = useRef<HTMLDivElement>(null);
   const [top, setTop] = useState(0);
@@ -31,7 +34,7 @@ export function List<T>({ label, items, rowHeight, keyOf, draw, open, empty }: L
   const at = items.findIndex((item) => keyOf(item) === chosen);
   const first = Math.max(0, Math.floor(top / rowHeight) - SPARE_ROWS);
   const last = Math.min(items.length, Math.ceil((top + height) / rowHeight) + SPARE_ROWS);
-  // A list that became shorter may stand below its end.
+  // After the list shrinks, the stored scroll position can be past its end.
   useEffect(() => {
     if (box.current && first >= items.length) setTop(box.current.scrollTop);
   }, [items.length]);

@@ -5,7 +5,10 @@ import { clock } from './parts.ts';
 
 type Log = Readonly<{ lines: readonly ShownLine[]; problem: string }>;
 
-/** The last lines, and those that come. `labelOf` says who wrote a line, where several may. */
+/**
+ * Shows recent log lines and follows new ones. If the log combines several tasks, `labelOf` labels the source of each
+ * line.
+ */
 export function Logs({
   path,
   labelOf,
@@ -19,7 +22,7 @@ export function Logs({
     watchLogs(path, (all, why) => setLog({ lines: all, problem: why }), stop.signal);
     return () => stop.abort();
   }, [path]);
-  // Follows the end, unless somebody reads further up.
+  // Keep scrolling to the end, unless the user has scrolled up.
   useEffect(() => {
     if (box.current && isFollowing) box.current.scrollTop = box.current.scrollHeight;
   }, [lines, isFollowing, word]);

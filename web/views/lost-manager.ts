@@ -6,11 +6,11 @@ import type { OtherManager } from '../rights.ts';
 type Props = Readonly<{
   problem: string;
   others: readonly OtherManager[];
-  /** Something is on the page, if old. */
+  /** Whether the page shows any data, even if it is stale. */
   hasShown: boolean;
 }>;
 
-/** Says that the page is not up to date, and goes on to another manager when its own stays away. */
+/** Shows a banner while the data is stale, and fails over to another manager if this one stays unreachable. */
 export function LostManager({ problem, others, hasShown }: Props) {
   const [from, setFrom] = useState(movedFrom);
   const isLost = problem !== '';
@@ -19,7 +19,7 @@ export function LostManager({ problem, others, hasShown }: Props) {
     const stop = new AbortController();
     findOther(others, stop.signal).then(
       (other) => other && moveTo(other),
-      () => undefined, // the manager is back
+      () => undefined, // The manager is reachable again.
     );
     return () => stop.abort();
   }, [isLost, others]);

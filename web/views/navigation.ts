@@ -23,7 +23,7 @@ export const TITLES: Readonly<Record<PageName, string>> = {
 
 type Props = Readonly<{ page: PageName; troubled: number; visit: Visit | undefined }>;
 
-/** Beside the page; on phones below it. */
+/** The navigation bar. It is a sidebar, or a bottom bar on phones. */
 export function Navigation({ page, troubled, visit }: Props) {
   const [theme, setTheme] = useState(savedTheme);
   const [isChanging, setChanging] = useState(false);

@@ -7,7 +7,7 @@ import { Dialog, field } from './dialog.ts';
 
 const LOCAL = new Set(['bridge', 'none', 'ingress', 'docker_gwbridge']);
 
-/** One service of its own; all else that a service may have is said in a stack's file. */
+/** A form that creates a single service. Settings that the form lacks require a Compose file. */
 export function NewService({ close }: Readonly<{ close: () => void }>) {
   const [form, setForm] = useState<ServiceForm>(EMPTY_FORM);
   const [original, setOriginal] = useState<Original>({
@@ -29,7 +29,7 @@ export function NewService({ close }: Readonly<{ close: () => void }>) {
       await apply(planTree(original, fileOfForm(form)).steps, () => undefined);
       close();
     } catch (error) {
-      // The form has no such places.
+      // Strip the Compose line number and path from the message, because the form has neither.
       setProblem(
         messageOf(error).replace(/^line 1: services\.[^: ]*\.(?=[a-z_]+(\[\d+\])?[: ])/, ''),
       );

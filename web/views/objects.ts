@@ -23,7 +23,7 @@ const TEXTS: Readonly<Record<ObjectPage, Texts>> = {
   },
 };
 
-/** Everything that is a name with a few words: networks, volumes, secrets, containers. */
+/** The list page for networks, volumes, secrets and configs, or containers. */
 export function Objects({
   shared,
   page,
@@ -84,7 +84,7 @@ export function Objects({
             ? h('span', null)
             : h(
                 'span',
-                // A click on the button is none on the row.
+                // A click on the button must not also open the row.
                 { class: 'act', onClick: (event: Event) => event.stopPropagation() },
                 h(ActionButton, {
                   label: 'Remove…',

@@ -14,7 +14,7 @@ type Props = Readonly<{
   events: readonly EventRow[];
 }>;
 
-/** The cluster at a glance. */
+/** The overview page, with cluster totals, services, nodes, autoscaling and events. */
 export function Overview({ shared, scaled, events }: Props) {
   const { cluster, go, word } = shared;
   const services = cluster.services.filter((row) => matches(word, row.name, row.image));
@@ -110,7 +110,7 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
 
 type Total = Readonly<{ word: string; value: string; share: number; all: number; isBad: boolean }>;
 
-/** Over all nodes that say it; what is reserved where none does. */
+/** Totals the usage of a resource over the reachable nodes. Falls back to reservations if no node reports its usage. */
 function loadOf(
   nodes: readonly NodeRow[],
   size: 'cpus' | 'memoryBytes',
@@ -147,7 +147,9 @@ function Tile({
   );
 }
 
-/** The service that was looked at last, at first the one that changed last. */
+/**
+ * Shows the autoscaling chart of the selected service. The initial selection is the service with the latest decision.
+ */
 function ScalingPanel({ scaled }: Readonly<{ scaled: readonly AutoscalingJson[] }>) {
   const [chosen, setChosen] = useState('');
   const latest = useMemo(

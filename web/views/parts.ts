@@ -4,25 +4,25 @@ import type { Cluster, Level } from '../model.ts';
 import type { Place } from '../place.ts';
 import type { Visit } from '../rights.ts';
 
-/** What every view gets. */
+/** The state and callbacks that every view receives. */
 export type Shared = Readonly<{
   cluster: Cluster;
   visit: Visit;
-  /** Services that follow their load. */
+  /** IDs of the autoscaled services. */
   scaledIds: ReadonlySet<string>;
-  /** Shows something else; what is not named stays. */
+  /** Navigates to another route. Omitted fields keep their current values. */
   go: (place: Partial<Place>) => void;
-  /** Asks before it acts. */
+  /** Runs an action after the user confirms it. */
   ask: (action: Action) => void;
   word: string;
 }>;
 
-/** Never colour alone: the word stands beside it. */
+/** A coloured status marker. For accessibility, always show the status as text next to it. */
 export function Mark({ level }: Readonly<{ level: Level }>) {
   return h('span', { class: `mark ${level}`, 'aria-hidden': 'true' });
 }
 
-/** How many of the wanted tasks run: in figures, and as a bar. */
+/** Shows the running and desired task counts as numbers and as a bar. */
 export function Replicas({
   running,
   wanted,
@@ -41,7 +41,7 @@ export function Replicas({
   );
 }
 
-/** Use, with what tasks reserve as a line on it. */
+/** A usage bar with a marker at the amount that tasks reserve. */
 export function Gauge({
   label,
   used,
@@ -89,7 +89,7 @@ const UNITS = [
   ['s', 1],
 ] as const;
 
-/** How long ago, in the largest unit: `3 h`. */
+/** Shows the time since `atMs` in its largest unit, such as `3 h`. */
 export function Age({ atMs }: Readonly<{ atMs: number | undefined }>) {
   if (atMs === undefined || Number.isNaN(atMs)) return h('time', null, '');
   const seconds = Math.max(0, Math.round((Date.now() - atMs) / 1000));
@@ -104,7 +104,7 @@ export function bytes(count: number): string {
     : `${Math.round(count / 2 ** 20)} MiB`;
 }
 
-/** A button that says why it has no effect. */
+/** A button that is disabled if `refusal` is set, and then shows the reason as a tooltip. */
 export function ActionButton({
   label,
   refusal,

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { changePassword } from '../io/session.ts';
 import { Dialog, field } from './dialog.ts';
 
-/** Of whoever is signed in. */
+/** The dialog in which the signed-in user changes their password. */
 export function PasswordForm({ name, close }: Readonly<{ name: string; close: () => void }>) {
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);

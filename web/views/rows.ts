@@ -4,7 +4,7 @@ import type { EventRow } from '../events.ts';
 import { type Cluster, type NodeRow, type ServiceRow, type Task, taskLevel } from '../model.ts';
 import { Age, Gauge, Mark, Replicas, Time } from './parts.ts';
 
-/** A service in two lines: the reason of a trouble has the whole width. */
+/** Renders a service row on two lines, so that a failure reason can use the full width. */
 export function drawService({ level, name, image, ports, running, wanted, reason }: ServiceRow) {
   return h(
     'div',
@@ -61,7 +61,7 @@ export function drawEvent({ atMs, kind, text }: EventRow) {
   );
 }
 
-/** Its service's name and number; of a global service the node tells them apart. */
+/** Returns `service.slot`. Tasks of a global service have no slot and are distinguished by their node. */
 export function taskName({ serviceId, slot, id }: Task, { names }: Cluster): string {
   const service = names.get(serviceId) ?? id.slice(0, 12);
   return slot === 0 ? service : `${service}.${slot}`;

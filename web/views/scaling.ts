@@ -8,7 +8,7 @@ import type { ScaleRecordJson } from '../types.ts';
 import { List } from './list.ts';
 import { Time } from './parts.ts';
 
-/** How one service follows its load: tasks and load over time, and each decision with its reason. */
+/** The autoscaling view of a service: a chart of task count and load, and each decision with its reason. */
 export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
   const [samples, setSamples] = useState<readonly Sample[]>([]);
   const [decisions, setDecisions] = useState<readonly ScaleRecordJson[]>([]);
@@ -102,7 +102,7 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
   );
 }
 
-/** The colours of the style sheet, also after the system changes between light and dark. */
+/** Returns a getter for a stylesheet colour, so that the chart follows changes between light and dark themes. */
 const colour = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
 
 function options(width: number): uPlot.Options {

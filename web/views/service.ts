@@ -18,7 +18,7 @@ type Props = Readonly<{
   close: () => void;
 }>;
 
-/** One service: its tasks, its load when it follows one, its logs, and what can be done to it. */
+/** The detail view of a service, with its actions, tasks, logs and autoscaling. */
 export function Service({ service, shared, tab, show, close }: Props) {
   const { cluster, visit, scaledIds, ask, go } = shared;
   const { id, name, image, kind, running, wanted, level, reason, ports } = service;

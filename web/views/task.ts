@@ -15,7 +15,7 @@ type Props = Readonly<{
   close: () => void;
 }>;
 
-/** One task: its logs, and a terminal in it. */
+/** The detail view of a task, with its logs and a terminal. */
 export function TaskView({ task, shared, tab, show, close }: Props) {
   const { cluster, visit } = shared;
   const { id, state, nodeId, reason, containerId } = task;

@@ -4,7 +4,7 @@ import { openShell } from '../io/terminal.ts';
 
 type Props = Readonly<{ containerId: string }>;
 
-/** A shell in a container: of a task on any host, or of the host that serves the page. */
+/** A shell in a task on any node, or in a standalone container on the host that serves the page. */
 export function Terminal({ containerId }: Props) {
   const box = useRef<HTMLDivElement>(null);
   const [problem, setProblem] = useState('');
@@ -49,7 +49,7 @@ async function run(
   containerId: string,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  // Loaded for those who use it: it is larger than all the rest.
+  // Load xterm.js on demand, because it is larger than the rest of the dashboard.
   const [{ Terminal: Xterm }, { FitAddon }] = await Promise.all([
     import('@xterm/xterm'),
     import('@xterm/addon-fit'),
@@ -75,7 +75,10 @@ async function run(
   return shell.ended;
 }
 
-/** xterm.js makes style elements, and the content policy takes those with the nonce of the page alone. */
+/**
+ * Runs `open` and adds the page's nonce to the style elements that xterm.js creates. The Content Security Policy blocks
+ * styles without it.
+ */
 function withNonce(open: () => void): void {
   const nonce = document.querySelector<HTMLScriptElement>('script[nonce]')?.nonce;
   const create = document.createElement;
