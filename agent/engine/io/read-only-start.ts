@@ -1,11 +1,11 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { type Dispatch, engineDispatch } from '../../engine/dispatch.ts';
-import { json, type Reply } from '../../engine/http.ts';
-import { EngineServer } from '../../engine/io/server.ts';
-import type { DiskMonitor } from '../monitor.ts';
-import { remedyFor, usageText } from '../pressure.ts';
+import type { DiskMonitor } from '../../disk/monitor.ts';
+import { remedyFor, usageText } from '../../disk/pressure.ts';
+import { type Dispatch, engineDispatch } from '../dispatch.ts';
+import { json, type Reply } from '../http.ts';
+import { EngineServer } from './server.ts';
 
 const POLL_MS = 1_000;
 
