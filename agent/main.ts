@@ -47,6 +47,7 @@ import { lastUsesFile } from './image/io/last-uses-file.ts';
 import { releaseAbandonedLeases } from './image/io/leases.ts';
 import { useHostRoots } from './image/io/trust.ts';
 import { proxiesOfEnvironment } from './image/proxy.ts';
+import { hostRoutes } from './network/io/host-routes.ts';
 import { cpuDemandMs } from './node/io/cpu-demand.ts';
 import { preflight } from './node/io/preflight.ts';
 import { Supervisor } from './node/io/supervisor.ts';
@@ -386,14 +387,26 @@ async function main(): Promise<void> {
     ownMetrics: () => processMetrics('shoald'),
     cdiDevices: () => cdiDeviceNames(readCdiSpecs(log)),
     sessions,
+    hostRoutes: async () => ({ ...(await hostRoutes()), hostname: flags.hostname }),
     examine: (signal) =>
       examineHost(
         {
           stateDir: flags.stateDir,
           membership,
           networks,
-          nodes: async (within) =>
-            (await access.controlIfManager(SOCKET_CALLER)?.list('node', {}, within))?.objects,
+          forwarding: flags.forwarding,
+          dnsServers: flags.taskDefaults.nameservers,
+          hostRoutes: async () => ({ ...(await hostRoutes()), hostname: flags.hostname }),
+          inboundProblem: (within) => membership.side?.inboundProblem(within),
+          objects: async (within) => {
+            const control = access.controlIfManager(SOCKET_CALLER);
+            return (
+              control && {
+                nodes: (await control.list('node', {}, within)).objects,
+                networks: (await control.list('network', {}, within)).objects,
+              }
+            );
+          },
           identity: async () => (await container.resolve(NODE_STORE).load())?.identity,
           clock: systemClock,
         },

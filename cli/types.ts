@@ -3,7 +3,7 @@ export type NodeJson = Readonly<{
   ID: string;
   Spec: Readonly<{ Role: string; Availability: string }>;
   Description: Readonly<{ Hostname: string; Engine: Readonly<{ EngineVersion: string }> }>;
-  Status: Readonly<{ State: string; Addr: string; DiskPressure?: boolean }>;
+  Status: Readonly<{ State: string; Addr: string; DiskPressure?: boolean; OutwardOnly?: boolean }>;
   ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string }>;
 }>;
 

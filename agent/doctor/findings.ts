@@ -1,4 +1,6 @@
-import type { ClusterNode, Finding, HostCheck, ReachedManager } from './types.ts';
+import { ok, problem, warning } from './finding.ts';
+import { networkFindings } from './network-findings.ts';
+import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
 
 const GIB = 1024 ** 3;
 const OLDEST_KERNEL = [4, 18] as const;
@@ -16,6 +18,7 @@ export function findings(check: HostCheck): Finding[] {
     clock(check),
     ...check.warnings.map((text) => warning('host', text, 'see the text')),
     ...(check.cluster === undefined ? [] : ofCluster(check.cluster)),
+    ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
   return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
 }
@@ -76,17 +79,21 @@ function ofCluster(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
             'open its port (TCP) between all hosts, and see that shoald runs there',
           ),
     ),
-    ...cluster.overlay.map(({ host, isOpen }) =>
-      isOpen
-        ? ok('overlay', `containers here reach those on ${host}`)
-        : problem(
-            'overlay',
-            `containers here do not reach those on ${host}`,
-            'open UDP port 4789, or the one of --data-path-port, between all hosts',
-          ),
-    ),
+    ...cluster.overlay.map(overlay),
     ...(cluster.nodes === undefined ? [] : ofNodes(cluster.nodes)),
   ];
+}
+
+function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
+  const containers = isEncrypted ? 'containers on encrypted networks' : 'containers';
+  if (isOpen) return ok('overlay', `${containers} here reach those on ${host}`);
+  return problem(
+    'overlay',
+    `${containers} here do not reach those on ${host}`,
+    isEncrypted
+      ? 'open UDP port 4790, or the one after --data-path-port, between all hosts'
+      : 'open UDP port 4789, or the one of --data-path-port, between all hosts',
+  );
 }
 
 function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
@@ -148,17 +155,3 @@ function isBefore(version: string, oldest: readonly number[]): boolean {
   }
   return false;
 }
-
-const ok = (check: string, text: string): Finding => ({ check, level: 'ok', text, remedy: '' });
-const warning = (check: string, text: string, remedy: string): Finding => ({
-  check,
-  level: 'warning',
-  text,
-  remedy,
-});
-const problem = (check: string, text: string, remedy: string): Finding => ({
-  check,
-  level: 'problem',
-  text,
-  remedy,
-});

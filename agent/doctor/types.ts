@@ -1,3 +1,5 @@
+import type { NamedHostRoutes } from '../../shared/model/host-routes.ts';
+
 /** A manager, as this host reaches it. */
 export type ReachedManager = Readonly<{
   address: string;
@@ -10,7 +12,33 @@ export type ReachedManager = Readonly<{
 }>;
 
 /** One container of another host, asked from a container here over an overlay network. */
-export type OverlayPath = Readonly<{ host: string; isOpen: boolean }>;
+export type OverlayPath = Readonly<{ host: string; isOpen: boolean; isEncrypted?: boolean }>;
+
+/** The kernel's measurements on the TCP connections to another node. `sent` and `lost` count segments. */
+export type TcpPath = Readonly<{
+  peer: string;
+  roundTripMs: number;
+  mtu: number;
+  sent: number;
+  lost: number;
+}>;
+
+export type NetworkCheck = Readonly<{
+  /** `router` is unrestricted forwarding that the settings ask for, and `open` is unrestricted forwarding otherwise. */
+  forwarding: readonly Readonly<{
+    family: 'ip' | 'ip6';
+    state: 'unused' | 'disabled' | 'restricted' | 'router' | 'open';
+  }>[];
+  dnsServers: readonly Readonly<{ address: string; error?: string }>[];
+  /** This host and, on a manager, all other nodes. */
+  hosts: readonly NamedHostRoutes[];
+  networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
+  /** Nodes that do not accept inbound connections. */
+  outwardOnly: readonly Readonly<{ hostname: string; address: string }>[];
+  /** The largest MTU of this host's overlay networks. */
+  overlayMtu: number;
+  paths: readonly TcpPath[];
+}>;
 
 export type ClusterNode = Readonly<{
   hostname: string;
@@ -38,6 +66,8 @@ export type HostCheck = Readonly<{
         nodes: readonly ClusterNode[] | undefined;
       }>
     | undefined;
+  /** Absent if the check failed. */
+  network?: NetworkCheck | undefined;
 }>;
 
 export type Finding = Readonly<{

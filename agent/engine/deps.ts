@@ -2,6 +2,7 @@ import type { Caller } from '../../shared/access/caller.ts';
 import type { Clock } from '../../shared/clock.ts';
 import type { Metric } from '../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../shared/log.ts';
+import type { NamedHostRoutes } from '../../shared/model/host-routes.ts';
 import type { Random } from '../../shared/random.ts';
 import type { People } from '../access/people.ts';
 import type { Contexts } from '../build/context/types.ts';
@@ -65,6 +66,7 @@ export type EngineDeps = Readonly<{
   cdiDevices: () => readonly string[];
   /** That clients have opened for their builds. */
   sessions: Sessions;
+  hostRoutes: () => Promise<NamedHostRoutes>;
   /** Looks at this host for what is wrong with it. */
   examine: (signal: AbortSignal) => Promise<HostCheck>;
   /** What builds take from them. */

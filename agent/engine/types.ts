@@ -81,7 +81,8 @@ export interface Membership {
   standing(): NodeStanding;
   /** The node's id once its manager answers. Throws ShoalError `unavailable`, in Docker's words, on a node of a cluster. */
   init(request: InitRequest, signal: AbortSignal): Promise<string>;
-  join(request: JoinRequest, signal: AbortSignal): Promise<void>;
+  /** Resolves to a warning if the node has joined but does not accept inbound connections. */
+  join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
   leave(force: boolean, signal: AbortSignal): Promise<void>;
   /** With the key that `docker swarm unlock-key` showed; `failed-precondition` when nothing is locked. */
   unlock(key: string, signal: AbortSignal): Promise<void>;

@@ -10,6 +10,7 @@ import type { DataPlane } from '../network/types.ts';
 import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
 import type { TaskManager } from '../task/manager.ts';
+import type { InboundMonitor } from './inbound.ts';
 import type { ClusterSide } from './membership-ports.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
@@ -54,8 +55,9 @@ export type MemberSideDeps = Readonly<{
   guests: Pick<ClusterLinks, 'shown' | 'leave'>;
   images: Readonly<{ findByName: ClusterSide['findImage']; close(): Promise<void> }>;
   publishLogs(change: LogSubscriptionChange): void;
-  /** Reports changes of this host's volume drivers, disk pressure and listening ports to the managers, until the signal aborts. */
+  /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
+  inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
   /** Measures tasks, and tells who waits for services that have none. */
   signals: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateKeeper, 'told' | 'refused' | 'run'>;
@@ -157,6 +159,7 @@ export class MemberSide implements ClusterSide {
         this.#roles.run(signal),
         this.#followUnlockKey(signal),
         this.#deps.followHost(signal),
+        this.#deps.inbound.run(signal),
       ].map((loop) =>
         loop.catch((error: unknown) => {
           if (!signal.aborted) log.error('a loop of this node broke', { error: messageOf(error) });
@@ -211,7 +214,14 @@ export class MemberSide implements ClusterSide {
   }
 
   warnings(): readonly string[] {
-    return this.#deps.dataPlane.warnings;
+    const { dataPlane, inbound } = this.#deps;
+    return [...dataPlane.warnings, ...(inbound.problem === undefined ? [] : [inbound.problem])];
+  }
+
+  async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {
+    const { inbound } = this.#deps;
+    await (recheck === undefined ? inbound.checked : inbound.check(recheck));
+    return inbound.problem;
   }
 
   taskImages(): readonly string[] {

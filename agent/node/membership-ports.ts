@@ -39,6 +39,8 @@ export interface ClusterSide {
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];
   /** What the administrator of this host has to see to. */
   warnings(): readonly string[];
+  /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
+  inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
   /** Asks the cluster to take this manager out of the quorum. */
   resign(signal: AbortSignal): Promise<void>;
   /** Ends and removes everything that the membership brought: containers, links, processes. */

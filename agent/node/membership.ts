@@ -163,7 +163,7 @@ export class NodeMembership implements Membership {
     });
   }
 
-  join(request: JoinRequest, signal: AbortSignal): Promise<void> {
+  join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined> {
     return this.#exclusively(async () => {
       if (request.remoteAddresses.length === 0) {
         throw new ShoalError('invalid-argument', 'at least one RemoteAddr is required to join');
@@ -194,6 +194,7 @@ export class NodeMembership implements Membership {
         kind: 'run',
         remotes: record.managers.map(({ address }) => address),
       });
+      return this.#side?.inboundProblem();
     });
   }
 
@@ -357,9 +358,12 @@ export class NodeMembership implements Membership {
       side = await this.#deps.startSide(record, identity, mode);
       await this.#ready(side, signal);
     } catch (error) {
+      // A manager that the others cannot connect to never becomes ready.
+      const problem = record.role === 'manager' ? await side?.inboundProblem() : undefined;
       await side?.tearDown();
       await store.clear();
-      throw error;
+      if (problem === undefined) throw error;
+      throw new ShoalError('unavailable', `cannot join as a manager: ${problem}`, { cause: error });
     }
     this.#side = side;
     this.#state = 'active';

@@ -11,6 +11,7 @@ import type { NodeDescription } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../shared/log.ts';
 import { ownTime } from '../../shared/own-time.ts';
 import { Rhythm } from '../../shared/rhythm.ts';
+import { type RoundTrip, retransmissionMs } from '../../shared/round-trip.ts';
 import { AssignmentJoiner } from './joiner.ts';
 import type { ManagerLink, SessionStream } from './link.ts';
 import type { ManagerDirectory } from './managers.ts';
@@ -43,6 +44,8 @@ const WELCOME_MOST_MS = 5_000;
 const SILENT_PERIODS = 2;
 /** With very short periods a busy manager must not look like a dead one. */
 const SILENT_LEAST_MS = 1_500;
+/** On a slow link, the agent waits for this many retransmissions. After more losses, a new connection is faster. */
+const TOLERATED_LOSSES = 2;
 /** What was carried into the kernel is told soon, not at the next beat: updates wait for it. */
 const APPLIED_SOON_MS = 50;
 
@@ -65,6 +68,7 @@ export class OpenSession {
   #periodMs = 1_000;
   readonly #ownTime: Clock;
   readonly #rhythm = new Rhythm();
+  readonly #roundTrip: RoundTrip;
   /** Times of silence are those in which this program ran. */
   #heardMs: number;
   /** When the heartbeat was sent that the manager has not answered yet. */
@@ -79,7 +83,9 @@ export class OpenSession {
     target: string,
     reports: ReportQueue,
     progress: () => Heartbeat,
+    roundTrip: RoundTrip,
   ) {
+    this.#roundTrip = roundTrip;
     this.#deps = deps;
     this.target = target;
     this.#reports = reports;
@@ -94,7 +100,7 @@ export class OpenSession {
     this.#reports.restart();
     this.say({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
     const spareMs = 1_000 * Math.max(0, failures - IMPATIENT_ROUNDS);
-    const welcomeMs = Math.min(WELCOME_MOST_MS, WELCOME_WITHIN_MS + spareMs);
+    const welcomeMs = Math.min(WELCOME_MOST_MS, WELCOME_WITHIN_MS + spareMs) + this.#slowLinkMs();
     this.#watchdog = this.#ownTime.after(welcomeMs, () => this.#fail('no welcome'));
     try {
       for await (const { message } of this.#stream.messages) {
@@ -193,6 +199,7 @@ export class OpenSession {
   /** The manager knew of the first heartbeat since its last answer, at least. */
   #noteSight(leaderSilentMs: number): void {
     if (this.#beatMs === undefined) return;
+    this.#roundTrip.add(this.#deps.clock.monotonicMs() - this.#beatMs);
     this.#deps.handler.seen?.(this.#beatMs - leaderSilentMs);
     this.#beatMs = undefined;
   }
@@ -244,13 +251,19 @@ export class OpenSession {
   #sayBeat(): void {
     this.#askedMs ??= this.#ownTime.monotonicMs();
     this.#beatMs ??= this.#deps.clock.monotonicMs();
-    this.say({ message: { $case: 'heartbeat', value: this.#progress() } });
+    const roundTripMs = this.#roundTrip.slowMs;
+    this.say({
+      message: {
+        $case: 'heartbeat',
+        value: { ...this.#progress(), ...(roundTripMs && { roundTripMs }) },
+      },
+    });
   }
 
   #watch(): void {
     const periodMs = this.#periodMs;
     const leastMs = Math.max(SILENT_LEAST_MS, SILENT_PERIODS * periodMs);
-    const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs);
+    const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();
     // A beat that this program sent late has its answer late: that has a period of its own.
     const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
@@ -260,6 +273,10 @@ export class OpenSession {
       return;
     }
     this.#watchdog = this.#ownTime.after(leftMs, () => this.#watch());
+  }
+
+  #slowLinkMs(): number {
+    return retransmissionMs(this.#roundTrip.slowMs, TOLERATED_LOSSES);
   }
 
   #fail(why: string): void {

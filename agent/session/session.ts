@@ -11,6 +11,7 @@ import type { LogMessage, LogPublication } from '../../shared/gen/shoal/v1/logs.
 import type { NodeDescription } from '../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusChange } from '../../shared/gen/shoal/v1/store.ts';
 import { type Random, randomInt } from '../../shared/random.ts';
+import { RoundTrip } from '../../shared/round-trip.ts';
 import { OpenSession, type OpenSessionDeps } from './open-session.ts';
 import { ReportQueue } from './reports.ts';
 import type { Session } from './types.ts';
@@ -46,6 +47,8 @@ export class AgentSession implements Session {
   readonly #deps: SessionDeps;
   readonly #end = new AbortController();
   readonly #reports = new ReportQueue();
+  /** Outlives sessions, because a slow link also delays the next connection. */
+  readonly #roundTrip = new RoundTrip();
   #description: NodeDescription;
   #applied = 0;
   #networkFault = '';
@@ -153,11 +156,18 @@ export class AgentSession implements Session {
       const localOnly = lost === undefined && clock.monotonicMs() < localOnlyUntilMs;
       for (const target of managers.targets(lost, localOnly)) {
         if (this.#isOver()) return;
-        const session = new OpenSession(this.#deps, target, this.#reports, () => ({
+        const progress = () => ({
           appliedRevision: this.#applied,
           networkFault: this.#networkFault || undefined,
           load: this.#deps.load?.(),
-        }));
+        });
+        const session = new OpenSession(
+          this.#deps,
+          target,
+          this.#reports,
+          progress,
+          this.#roundTrip,
+        );
         this.#current = session;
         try {
           await session.run(this.#description, failures);

@@ -3,7 +3,7 @@ import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts'
 import { one, UsageError, wholeNumber } from '../arguments.ts';
 import { command, type Flags, type Group } from '../command.ts';
 import { wordIn } from '../io/input-file.ts';
-import { printLine } from '../io/output.ts';
+import { printLine, warn } from '../io/output.ts';
 import type { SwarmJson } from '../types.ts';
 
 const ADVERTISE = {
@@ -62,12 +62,13 @@ const join = command({
     const file = flags['token-file'];
     const token = file === undefined ? flags.token : await wordIn(file);
     if (token === undefined) throw new UsageError('swarm join needs --token or --token-file');
-    await engine.post('/swarm/join', {
+    const joined = await engine.post<{ Warnings?: string[] } | undefined>('/swarm/join', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
       RemoteAddrs: [remote],
       JoinToken: token,
     });
+    for (const warning of joined?.Warnings ?? []) warn(warning);
     printLine('This node is part of the cluster now.');
   },
 });

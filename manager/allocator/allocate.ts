@@ -49,6 +49,8 @@ export class Refusal {
 export type Surroundings = Readonly<{
   cluster: Cluster | undefined;
   hostAddresses: readonly IpAddress[];
+  /** Routes and DNS servers of the nodes. They are avoided unless no other subnet is free. */
+  hostRoutes: readonly Cidr[];
 }>;
 
 function isLocalNetwork(target: string): boolean {
@@ -72,12 +74,14 @@ export function allocateNetwork(
   const vni = asked ?? nextVni(ledger);
   if (vni === undefined) return new Refusal('no VXLAN network number is free: remove a network');
   const wanted = wantedIpam(network, vni);
+  // The ingress network does not hide its subnet from containers.
+  const around = network.spec?.ingress ? { ...surroundings, hostRoutes: [] } : surroundings;
   const ipam: IpamConfig[] = [];
   const mine: Cidr[] = [];
   for (const config of wanted) {
     const filled =
       config.subnet === ''
-        ? fromDefaultPools(ledger, config, mine, surroundings)
+        ? fromDefaultPools(ledger, config, mine, around)
         : asGiven(ledger, config, mine);
     if (filled instanceof Refusal) return filled;
     ipam.push(filled.config);
@@ -116,18 +120,20 @@ function fromDefaultPools(
   ledger: Ledger,
   config: IpamConfig,
   mine: readonly Cidr[],
-  { cluster, hostAddresses }: Surroundings,
+  { cluster, hostAddresses, hostRoutes }: Surroundings,
 ): Filled | Refusal {
   const given = cluster?.defaultAddressPools ?? [];
   const texts = given.length > 0 ? given : DEFAULT_ADDRESS_POOLS;
   const prefix = cluster?.subnetSize || DEFAULT_SUBNET_SIZE;
-  const subnet = chooseSubnet({
-    pools: texts.flatMap((text) => parseCidr(text) ?? []),
-    prefix,
-    taken: [...ledger.subnets(), ...mine],
-    avoid: hostAddresses,
-    after: ledger.lastSubnet,
-  });
+  const choose = (routes: readonly Cidr[]) =>
+    chooseSubnet({
+      pools: texts.flatMap((text) => parseCidr(text) ?? []),
+      prefix,
+      taken: [...ledger.subnets(), ...mine, ...routes],
+      avoid: hostAddresses,
+      after: ledger.lastSubnet,
+    });
+  const subnet = choose(hostRoutes) ?? choose([]);
   if (subnet === undefined) {
     return new Refusal(
       `no free /${prefix} subnet in ${texts.join(', ')}: remove a network or give one a subnet`,

@@ -6,6 +6,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { type IpAddress, parseIp } from '../../shared/model/cidr.ts';
+import { destinationsOf } from '../../shared/model/host-routes.ts';
 import { isWanted } from '../../shared/model/task-state.ts';
 import {
   type LeaderDeps,
@@ -278,7 +279,15 @@ class Allocator implements LoopBody {
         if (ip !== undefined) hostAddresses.push(ip);
       }
     }
-    return { cluster: this.#deps.store.cluster(), hostAddresses };
+    const descriptions = [...this.#deps.store.all('node')].flatMap(
+      (node) => node.description ?? [],
+    );
+    // Most nodes have the same routes.
+    const hostRoutes = destinationsOf({
+      routes: [...new Set(descriptions.flatMap(({ routes }) => routes))],
+      dnsServers: [...new Set(descriptions.flatMap(({ dnsServers }) => dnsServers))],
+    }).map(({ cidr }) => cidr);
+    return { cluster: this.#deps.store.cluster(), hostAddresses, hostRoutes };
   }
 }
 

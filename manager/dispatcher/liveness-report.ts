@@ -3,6 +3,7 @@ import { messageOf } from '../../shared/errors.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
 import { ownTime } from '../../shared/own-time.ts';
+import { RoundTrip } from '../../shared/round-trip.ts';
 import { Bell } from '../model/bell.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { BusyAgents, type Connections } from './busy-agents.ts';
@@ -56,6 +57,7 @@ export class LivenessReport {
   readonly #news = new Set<DispatcherSession>();
   /** Descriptions the present leader has, by session. */
   readonly #described = new WeakMap<DispatcherSession, DescribedTo>();
+  readonly #toLeader = new RoundTrip();
   #allAtMs = 0;
   /** When the last digest of all sessions went out that the leader took. */
   #toldAtMs = 0;
@@ -131,6 +133,7 @@ export class LivenessReport {
       try {
         const toldAtMs = clock.monotonicMs();
         await leader.reportLiveness(digest, signal);
+        this.#toLeader.add(clock.monotonicMs() - toldAtMs);
         told();
         if (!isAll) continue;
         this.#toldAtMs = toldAtMs;
@@ -187,6 +190,7 @@ export class LivenessReport {
         vouched: false,
         networkFault: session.networkFault,
         load: session.load,
+        roundTripMs: Math.max(session.roundTripMs ?? 0, this.#toLeader.slowMs ?? 0) || undefined,
       });
     }
     if (this.#ownAgent && this.#isRestarting(this.#ownAgent.endedAtMs)) {

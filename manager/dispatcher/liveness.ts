@@ -8,6 +8,7 @@ import {
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { Rhythm } from '../../shared/rhythm.ts';
+import { retransmissionMs } from '../../shared/round-trip.ts';
 import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Overdue, Verdicts } from './verdicts.ts';
@@ -35,6 +36,8 @@ type Seen = {
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
   readonly rhythm: Rhythm;
+  /** The last report of a slow link. A new session has none until its first heartbeat, so it is kept for a while. */
+  slowLink: { roundTripMs: number; atMs: number } | undefined;
   /** Not heard since this leader did not run for a while. */
   isExcused: boolean;
 };
@@ -45,6 +48,9 @@ const DIGEST_LATE_MS = 650;
 const MANAGER_SILENT_MS = 1_250;
 /** Longer than a regular node is ever silent, and before it is down: who is lost at the same time is seen together. */
 const MISSING_PERIODS = 2;
+/** On a slow link, a heartbeat can be lost this many times in a row. The time also covers an agent that reconnects instead. */
+const TOLERATED_LOSSES = 4;
+const SLOW_LINK_KEPT_MS = 10_000;
 
 /**
  * Who is alive, as the leader concludes from the managers' digests.
@@ -53,6 +59,7 @@ const MISSING_PERIODS = 2;
  * - It is down when nothing was heard for three periods, or for up to six when its signs came late before. A node
  *   whose manager fell silent has time from that manager's last digest on, and one period more to find another. Not
  *   so the manager's own host: that one fell silent itself.
+ * - A node behind a slow link gets additional time for TCP retransmissions.
  * - A verdict that may be wrong waits for a second look (`verdicts.ts`).
  * - A leader that has just begun knows nothing, so every node has the full time from then on. Nodes that
  *   are down stay so until they are heard.
@@ -171,6 +178,9 @@ export class Liveness {
     if (atMs > seen.grantedAtMs) seen.isExcused = false;
     seen.heard = { atMs: Math.max(atMs, known?.atMs ?? atMs), managerId, session };
     seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
+    const { roundTripMs } = session;
+    if (roundTripMs !== undefined) seen.slowLink = { roundTripMs, atMs };
+    else if (atMs - (seen.slowLink?.atMs ?? atMs) > SLOW_LINK_KEPT_MS) seen.slowLink = undefined;
     seen.description = session.description ?? seen.description;
     if (node === undefined) return false;
     return (
@@ -181,7 +191,9 @@ export class Liveness {
   }
 
   #deadlineMs(nodeId: string, seen: Seen, periodMs: number, nowMs: number): number {
-    const windowMs = seen.rhythm.patienceMs(MISSED_HEARTBEATS * periodMs, periodMs);
+    const windowMs =
+      seen.rhythm.patienceMs(MISSED_HEARTBEATS * periodMs, periodMs) +
+      retransmissionMs(seen.slowLink?.roundTripMs, TOLERATED_LOSSES);
     const ownMs = lastSignMs(seen) + windowMs;
     if (seen.heard === undefined || seen.heard.managerId === nodeId) return ownMs;
     const digestAtMs = this.#digestAtMs.get(seen.heard.managerId) ?? nowMs;
@@ -201,6 +213,7 @@ export class Liveness {
       departedAtMs: undefined,
       description: undefined,
       rhythm: new Rhythm(),
+      slowLink: undefined,
       isExcused: false,
     };
     this.#nodes.set(nodeId, made);

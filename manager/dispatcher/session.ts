@@ -45,6 +45,8 @@ export class DispatcherSession {
   hello: { address: string; description: NodeDescription | undefined } | undefined;
   /** What the node uses, as it said last. */
   load: NodeLoad | undefined;
+  /** As the agent measures it. Undefined on a local link. */
+  roundTripMs: number | undefined;
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
   readonly #leaderSilentMs: () => number;
@@ -95,11 +97,12 @@ export class DispatcherSession {
    * Each beat is answered at once: that is how an agent knows that its manager lives. True when the agent has
    * applied more than before, or cannot any more.
    */
-  beat({ appliedRevision, networkFault, load }: Heartbeat): boolean {
+  beat({ appliedRevision, networkFault, load, roundTripMs }: Heartbeat): boolean {
     const isNews = appliedRevision > this.#appliedRevision || networkFault !== this.#networkFault;
     this.#appliedRevision = Math.max(appliedRevision, this.#appliedRevision);
     this.#networkFault = networkFault;
     this.load = load;
+    this.roundTripMs = roundTripMs;
     this.#owesAck = true;
     this.#bell.ring();
     return isNews;

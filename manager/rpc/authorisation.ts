@@ -42,6 +42,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/AttachNetwork': NODES, // for containers of their own
   '/shoal.v1.Dispatcher/DetachNetwork': NODES,
   '/shoal.v1.Dispatcher/LocateImage': NODES,
+  '/shoal.v1.Dispatcher/CheckInbound': NODES, // only reports whether the caller itself answers
   '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // for tasks of their own
 
   '/shoal.v1.Control/Get': ADMINISTRATORS,

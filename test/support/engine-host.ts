@@ -171,6 +171,7 @@ export class EngineHost {
   /** What is found when somebody looks for what is wrong with it. */
   /** What `GET /images/{name}/sbom` finds in every image. */
   inventory: Inventory = { distribution: undefined, packages: [], gaps: [] };
+  routes: string[] = [];
   check: HostCheck = {
     kernelVersion: '6.1.0',
     disk: { path: '/var/lib/shoal', freeBytes: 9e10, totalBytes: 1e11, freeFilesRatio: 0.9 },
@@ -319,6 +320,7 @@ export class EngineHost {
       cdiDevices: () => ['nvidia.com/gpu=0'],
       ownMetrics: () => processMetrics('shoald'),
       sessions: new Sessions(systemClock),
+      hostRoutes: async () => ({ hostname: 'here', routes: this.routes, dnsServers: [] }),
       examine: async () => this.check,
       sessionInputs: openSessionInputs({
         contexts,
@@ -451,7 +453,7 @@ export class EngineHost {
         refuse('init', request);
         return this.self.id;
       },
-      join: async (request) => refuse('join', request),
+      join: async (request) => void refuse('join', request),
       leave: async (force) => {
         if (!force) {
           throw new ShoalError(

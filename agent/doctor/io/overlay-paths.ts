@@ -1,8 +1,10 @@
-import { readdir } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isEncrypted } from '../../../shared/model/network-options.ts';
 import { run } from '../../network/io/run.ts';
 import {
   CONTAINER_LINK_PREFIX,
-  NETWORK_NAMESPACE_PREFIX,
+  networkNamespace,
   PROBE_PORT,
   TASK_NAMESPACE_PREFIX,
   VXLAN_LINK,
@@ -11,37 +13,56 @@ import type { OverlayPath } from '../types.ts';
 
 /** As `ip -json route` has them. */
 type Route = Readonly<{ dst: string; dev?: string; gateway?: string }>;
+type Probe = Readonly<{ host: string; isEncrypted: boolean; from: string; to: string }>;
 
-const MOST_HOSTS = 64;
-const CONNECT_SECONDS = 2;
+const MAX_PROBES = 64;
+/** Allows for two lost SYN packets. */
+const CONNECT_SECONDS = 4;
 /** curl's exit code when nothing came back; a port that refuses is as good as one that answers. */
 const TIMED_OUT = 28;
 
 /**
- * Tries the way from a container here to one on each other host, over a network that both are on. Hosts without such a pair
- * are left out.
+ * Connects from a container here to one on each other host, over a network that both are on. Plain and encrypted networks use
+ * different ports, so each kind is tried. Hosts without such a pair of containers are left out.
  */
-export async function overlayPaths(): Promise<OverlayPath[]> {
-  const names = await readdir('/run/netns').catch(() => []);
-  const paths = new Map<string, { from: string; to: string }>();
-  for (const name of names.filter((each) => each.startsWith(NETWORK_NAMESPACE_PREFIX))) {
-    const { stdout } = await run('ip', ['-json', '-netns', name, 'route', 'show']);
-    const routes = stdout === '' ? [] : (JSON.parse(stdout) as Route[]);
-    const links = routes.map(({ dev = '' }) => dev);
-    const own = links.find((dev) => dev.startsWith(CONTAINER_LINK_PREFIX));
+export async function overlayPaths(networks: readonly Network[]): Promise<OverlayPath[]> {
+  const probes = new Map<string, Probe>();
+  for (const network of networks) {
+    const routes = await listIn<Route>(network, 'route', 'show');
+    const own = routes.find(({ dev }) => dev?.startsWith(CONTAINER_LINK_PREFIX))?.dev;
     if (own === undefined) continue;
     const from = TASK_NAMESPACE_PREFIX + own.slice(CONTAINER_LINK_PREFIX.length);
-    for (const { dst, dev, gateway = '' } of routes) {
-      if (dev !== VXLAN_LINK || dst === 'default' || paths.size >= MOST_HOSTS) continue;
-      if (!paths.has(gateway)) paths.set(gateway, { from, to: dst });
+    const encrypted = isEncrypted(network.spec?.driverOptions ?? {});
+    for (const { dst, dev, gateway: host = '' } of routes) {
+      const key = `${host} ${encrypted}`;
+      if (dev !== VXLAN_LINK || dst === 'default' || probes.has(key)) continue;
+      if (probes.size < MAX_PROBES)
+        probes.set(key, { host, isEncrypted: encrypted, from, to: dst });
     }
   }
   return Promise.all(
-    [...paths].map(async ([host, { from, to }]) => {
+    [...probes.values()].map(async ({ from, to, ...path }) => {
       const url = `http://${to}:${PROBE_PORT}/`;
       const curl = ['curl', '-s', '--connect-timeout', String(CONNECT_SECONDS), url];
       const { status } = await run('ip', ['netns', 'exec', from, ...curl]);
-      return { host, isOpen: status !== TIMED_OUT };
+      return { ...path, isOpen: status !== TIMED_OUT };
     }),
   );
+}
+
+/** Returns the largest MTU of the overlay networks on this host, or 0 if it has none. */
+export async function overlayMtu(networks: readonly Network[]): Promise<number> {
+  let largest = 0;
+  for (const network of networks) {
+    const [link] = await listIn<{ mtu: number }>(network, 'link', 'show', VXLAN_LINK);
+    largest = Math.max(largest, link?.mtu ?? 0);
+  }
+  return largest;
+}
+
+async function listIn<Item>({ id }: Network, ...command: string[]): Promise<Item[]> {
+  const namespace = networkNamespace(id);
+  if (!existsSync(`/run/netns/${namespace}`)) return [];
+  const { stdout } = await run('ip', ['-json', '-netns', namespace, ...command]);
+  return stdout === '' ? [] : (JSON.parse(stdout) as Item[]);
 }

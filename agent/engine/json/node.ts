@@ -61,7 +61,10 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
   const manager = node.managerStatus;
   const description = node.description;
   const pressure = node.status?.state === NodeState.READY ? description?.diskPressure : undefined;
-  const message = node.status?.message || (pressure && `disk pressure: ${pressure}`);
+  const message =
+    node.status?.message ||
+    (pressure && `disk pressure: ${pressure}`) ||
+    description?.inboundProblem;
   return {
     ...metaFields(node),
     Spec: nodeSpec.encode(
@@ -76,6 +79,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
       ...(message && { Message: message }),
       // Not in Docker's API. The state stays `ready`, because clients compare it with fixed values.
       ...(pressure && { DiskPressure: true }),
+      ...(description?.inboundProblem && { OutwardOnly: true }),
       Addr: node.status?.address ?? '',
     },
     ...(manager && {

@@ -1,5 +1,6 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { Network, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { overlapWarnings } from '../../../shared/model/host-routes.ts';
 import { networkWarning } from '../../../shared/model/network-options.ts';
 import type { LocalDriver } from '../../../shared/model/node-local.ts';
 import { isPredefined, nameTaken } from '../../network/bridge/definitions.ts';
@@ -26,6 +27,7 @@ import { checkHostUse, usesHosts } from '../rights.ts';
 import type { Route } from '../router.ts';
 import type { ControlClient } from '../types.ts';
 import { clusterNetworks, findNetwork } from './find-network.ts';
+import { subnetWarnings } from './subnet-warnings.ts';
 
 const NETWORK_FILTERS = ['id', 'name', 'label', 'driver', 'scope', 'type', 'dangling'];
 
@@ -177,8 +179,12 @@ async function createHere(deps: EngineDeps, spec: HostNetworkSpec, call: Call): 
   const warning = spec.configOnly ? '' : optionsWarning(spec);
   const overlays = await clusterNetworks(deps, call);
   if (overlays.some((network) => network.spec?.name === spec.name)) throw nameTaken(spec.name);
+  // A macvlan or ipvlan network is meant to share the subnet of its parent.
+  const subnets =
+    spec.driver === 'bridge' && !spec.configOnly ? spec.pools.map(({ subnet }) => subnet) : [];
+  const overlaps = overlapWarnings(spec.name, subnets, [await deps.hostRoutes()]);
   const network = await deps.networks.create(spec);
-  return created(deps, network.id, spec.name, warning);
+  return created(deps, network.id, spec.name, [warning, ...overlaps]);
 }
 
 /** Throws now for options that each host would refuse later. */
@@ -223,10 +229,12 @@ async function createInCluster(
       }
       throw error;
     });
-  return created(deps, network.kind?.value.id ?? '', spec.name, warning);
+  const id = network.kind?.value.id ?? '';
+  return created(deps, id, spec.name, [warning, ...(await subnetWarnings(deps, id, spec, call))]);
 }
 
-function created(deps: EngineDeps, id: string, name: string, warning: string): Reply {
+function created(deps: EngineDeps, id: string, name: string, warnings: readonly string[]): Reply {
+  const warning = warnings.filter(Boolean).join('; ');
   // The docker CLI shows it to nobody.
   if (warning !== '') deps.log.warn('network created', { network: name, warning });
   return json({ Id: id, Warning: warning }, 201);

@@ -78,13 +78,14 @@ async function join(deps: EngineDeps, call: Call): Promise<Reply> {
   if (!/^SWMTKN-1-[0-9a-z]+-[0-9a-z]+$/.test(request.joinToken)) {
     throw new HttpError(400, 'invalid join token');
   }
-  await asSwarm(() =>
+  const warning = await asSwarm(() =>
     deps.membership.join(
       { ...request, listenAddress: request.listenAddress || DEFAULT_LISTEN_ADDRESS },
       call.signal,
     ),
   );
-  return empty();
+  // Docker's response is empty, and its clients ignore a body.
+  return warning === undefined ? empty() : json({ Warnings: [warning] });
 }
 
 async function leave(deps: EngineDeps, call: Call): Promise<Reply> {

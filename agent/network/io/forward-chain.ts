@@ -21,6 +21,19 @@ export async function readForwardChain(family: IptablesFamily): Promise<ForwardC
   return chain.policy === 'drop' ? 'drop' : 'accept';
 }
 
+/** Reports whether any firewall has a policy or rule that drops forwarded packets. */
+export async function isForwardingRestricted(family: IptablesFamily): Promise<boolean> {
+  if ((await readForwardChain(family)) === 'drop') return true;
+  const chains = foreignChains(await listChains()).filter(
+    (chain) => chain.hook === 'forward' && [family, 'inet'].includes(chain.family),
+  );
+  for (const { family: own, table, name } of chains) {
+    if (/\b(drop|reject|REJECT)\b/.test(await output('nft', ['list', 'chain', own, table, name])))
+      return true;
+  }
+  return false;
+}
+
 export async function setForwardPolicy(
   family: IptablesFamily,
   policy: ForwardPolicy,

@@ -13,6 +13,7 @@ import { createIdentity, isIssuedByAny, parseCertificate } from '../../../shared
 import { reportListeners } from '../../access/listener-report.ts';
 import type { PeerSignature } from '../../image/peers/types.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
+import { hostRoutes } from '../../network/io/host-routes.ts';
 import { cgroupMounts } from '../../runtime/io/cgroup-files.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
 import { ManagerDirectory } from '../../session/managers.ts';
@@ -20,9 +21,11 @@ import { AgentSession } from '../../session/session.ts';
 import { ContainerReader } from '../../signals/io/container-reader.ts';
 import { Signals } from '../../signals/signals.ts';
 import { splitHostPort } from '../address.ts';
+import { InboundMonitor } from '../inbound.ts';
 import { MemberSide } from '../member-side.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateKeeper } from '../renewal.ts';
+import { askInbound } from './ask-inbound.ts';
 import { secretFetcher } from './fetch-secret.ts';
 import { needFreePorts } from './free-ports.ts';
 import { hostLoad } from './host-load.ts';
@@ -32,7 +35,7 @@ import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
 import { renewCertificate } from './renew.ts';
 
-/** Plugins come and go with their sockets. */
+/** Interval at which volume plugins and routes are checked for changes. */
 const DRIVERS_MS = 10_000;
 
 type SideParts = HostParts &
@@ -116,11 +119,21 @@ export async function startSide(
   const host = describeBy(flags, record.dataPathAddress);
   let plugins = host.plugins;
   let listeners: string[] = [];
+  let routes = await hostRoutes();
+  const inbound = new InboundMonitor({
+    own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
+    ask: (own, signal) => askInbound(remotes(), identity, own, signal),
+    onChange: () => session.describe(description()),
+    clock,
+    log,
+  });
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
+      ...routes,
       plugins,
       listeningPorts: listeners,
+      inboundProblem: inbound.problem,
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       diskPressure: parts.disk.pressure,
@@ -132,8 +145,10 @@ export async function startSide(
     while (!signal.aborted) {
       const drivers = (await parts.volumes.drivers()).map((name) => `Volume/${name}`);
       const now = [...new Set([...host.plugins, ...drivers])];
-      if (!sameValue(now, plugins)) {
+      const routesNow = await hostRoutes();
+      if (!sameValue(now, plugins) || !sameValue(routesNow, routes)) {
         plugins = now;
+        routes = routesNow;
         session.describe(description());
       }
       await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // the loop's condition sees it
@@ -236,6 +251,7 @@ export async function startSide(
     followHost: async (signal) => {
       await Promise.all([followDrivers(signal), followDisk(signal), followListeners(signal)]);
     },
+    inbound,
     publishLogs: (change) => publisher.handle(change),
     signals,
     renew,

@@ -37,6 +37,7 @@ import { findVolumeHost } from '../../control/volume-host.ts';
 import { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
 import { imageSources } from '../../dispatcher/image-sources.ts';
+import { reachesNode } from '../../dispatcher/io/reach-node.ts';
 import { tcpConnections } from '../../dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
 import { LogBroker } from '../../logs/broker.ts';
@@ -504,6 +505,7 @@ const DISPATCHER_ON_SERVER = {
   detachNetwork: DispatcherService.detachNetwork,
   locateImage: DispatcherService.locateImage,
   getDriverSecret: DispatcherService.getDriverSecret,
+  checkInbound: DispatcherService.checkInbound,
 } as const;
 
 /** For a whole image over a slow line; asked for again with each task. */
@@ -518,8 +520,13 @@ function dispatcherHandlers(
   }: Readonly<{ control: Control; dispatcher: Dispatcher; logs: LogBroker }>,
   { store, identity, clock, random, callPlugin }: ManagerServicesDeps,
 ) {
-  const { session, publishLogs, locateImage, getDriverSecret } = DISPATCHER_ON_SERVER;
+  const { session, publishLogs, locateImage, getDriverSecret, checkInbound } = DISPATCHER_ON_SERVER;
   return {
+    checkInbound: handleUnary(
+      methods.here(checkInbound.path, async (request, _signal, { nodeId }) => ({
+        reachable: await reachesNode(nodeId, request, identity.current(), clock),
+      })),
+    ),
     getDriverSecret: handleUnary(
       methods.here(getDriverSecret.path, (request, _signal, { nodeId }) =>
         driverSecret(store, callPlugin, nodeId, request),

@@ -109,6 +109,15 @@ test('what cannot be is refused in words that clients know', async (t) => {
   }
 });
 
+test('a bridge network whose subnet overlaps a route is created with a warning', async (t) => {
+  const { host } = t.context;
+  host.routes = ['10.0.0.0/16'];
+  const spec = { Name: 'clash', IPAM: { Config: [{ Subnet: '10.0.2.0/24' }] } };
+  const { status, json } = await httpJson(host.socketPath, 'POST', '/networks/create', spec);
+  t.is(status, 201);
+  t.regex(JSON.stringify(json), /10.0.2.0\/24 of network clash overlaps route 10.0.0.0\/16/);
+});
+
 test('a container that does not run joins and leaves networks for its next start', async (t) => {
   const { host } = t.context;
   const network = { mode: 'netns', path: '', endpoints: [] } as const;

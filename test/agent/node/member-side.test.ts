@@ -55,6 +55,7 @@ function sideOf(written: Role, certificate: Role) {
       close: async () => 0,
     },
     followHost: async () => 0,
+    inbound: { run: async () => 0 },
     guests: { shown: () => undefined, leave: () => undefined },
     signals: { refresh: () => undefined, close: async () => 0 },
     certificates: { run: async () => 0 },

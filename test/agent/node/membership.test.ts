@@ -59,7 +59,12 @@ function newNode(side: Partial<ClusterSide> = {}) {
     enroll: does('enroll', { managers: [] }),
     endManager: does('end manager'),
     endTasks: does('end tasks'),
-    startSide: does('start', { demandMs: () => 0, tearDown: does('tear down'), ...side }),
+    startSide: does('start', {
+      demandMs: () => 0,
+      inboundProblem: async () => undefined,
+      tearDown: does('tear down'),
+      ...side,
+    }),
   } as unknown as MembershipDeps;
   return { node: new NodeMembership(deps), done, clock };
 }

@@ -145,6 +145,23 @@ test('a default subnet never hides an address of a host', async (t) => {
   await stop();
 });
 
+for (const [route, expected] of [
+  ['10.0.0.0/16', '10.1.1.0/24'],
+  ['10.0.0.0/8', '10.0.0.0/24'],
+] as const) {
+  test(`a default subnet avoids routes and DNS servers if it can: ${route}`, async (t) => {
+    const node = nodeFixture({
+      status: { address: '192.0.2.1' },
+      description: { dataPathAddress: '192.0.2.1', routes: [route], dnsServers: ['10.1.0.2'] },
+    });
+    const network = networkFixture({ spec: { name: 'app', ipam: [] } });
+    const { stop, rest, network: stored } = await allocating({ node: [node], network: [network] });
+    await rest();
+    t.is(stored(network.id).ipam[0]?.subnet, expected);
+    await stop();
+  });
+}
+
 test('a subnet that overlaps says with which, and is given when that network goes', async (t) => {
   const first = small();
   const second = networkFixture({ spec: { name: 'wide', ipam: [{ subnet: '10.5.0.0/16' }] } });

@@ -21,27 +21,38 @@ import { storeFixture } from '../../support/store.ts';
 const LATENCY_MOST_MS = 20;
 const LEADER = 'm2';
 
+/** One host behind a slow link. `delayMs` returns the time that a message takes in one direction. */
+type SlowLink = Readonly<{ nodeId: string; delayMs: (random: Random) => number }>;
+
+/** TCP and TLS send this many messages before the first byte of a session arrives. */
+const HANDSHAKE_MESSAGES = 5;
+
 /** A pipe with latency that keeps the order; a host that died neither sends nor gets. */
 class Pipe<T> {
   readonly #items: T[] = [];
   readonly #clock: ManualClock;
-  readonly #random: Random;
+  readonly #delayMs: () => number;
   readonly #reader: StallingClock;
   readonly #isAlive: () => boolean;
   #readyMs = 0;
   #wake: () => void = () => undefined;
   #isClosed = false;
 
-  constructor(clock: ManualClock, random: Random, reader: StallingClock, isAlive: () => boolean) {
+  constructor(
+    clock: ManualClock,
+    delayMs: () => number,
+    reader: StallingClock,
+    isAlive: () => boolean,
+  ) {
     this.#clock = clock;
-    this.#random = random;
+    this.#delayMs = delayMs;
     this.#reader = reader;
     this.#isAlive = isAlive;
   }
 
   send(item: T): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#readyMs = Math.max(this.#readyMs, nowMs + randomInt(this.#random, 1, LATENCY_MOST_MS));
+    this.#readyMs = Math.max(this.#readyMs, nowMs + this.#delayMs());
     this.#clock.after(this.#readyMs - nowMs, () =>
       this.#reader.read(() => {
         if (!this.#isAlive()) return;
@@ -49,6 +60,11 @@ class Pipe<T> {
         this.#wake();
       }),
     );
+  }
+
+  /** Delays all items, for the handshakes of a new connection. */
+  hold(durationMs: number): void {
+    this.#readyMs = this.#clock.monotonicMs() + durationMs;
   }
 
   close(): void {
@@ -77,6 +93,7 @@ export async function openHosts(
   seed: number,
   workers: readonly string[],
   startAt: (nodeId: string) => string,
+  slow?: SlowLink,
 ) {
   const ids = ['m1', 'm2', ...workers];
   const fixture = await storeFixture(
@@ -104,6 +121,11 @@ export async function openHosts(
     new Promise<void>((resolve) => {
       threadOf(nodeId).read(resolve);
     });
+  const isSlow = (a: string, b: string) => a !== b && [a, b].includes(slow?.nodeId ?? '');
+  const delayMs = (a: string, b: string) =>
+    slow !== undefined && isSlow(a, b)
+      ? slow.delayMs(random)
+      : randomInt(random, 1, LATENCY_MOST_MS);
   const dead = new Set<string>();
   const stop = new AbortController();
   const liveness = new LeaderLiveness({ ...fixture, clock: threadOf(LEADER), log: silentLog });
@@ -120,10 +142,11 @@ export async function openHosts(
         awaitApplied: async () => ({ behind: [], lagging: [] }),
         reportLiveness: async (digest, signal) => {
           if (nodeId !== LEADER) {
-            await sleep(clock, randomInt(random, 1, LATENCY_MOST_MS), signal);
+            await sleep(clock, delayMs(nodeId, LEADER), signal);
             await runs(LEADER);
           }
           if (!dead.has(nodeId)) liveness.report(digest);
+          if (isSlow(nodeId, LEADER)) await sleep(clock, delayMs(nodeId, LEADER), signal);
         },
       },
       log: silentLog,
@@ -135,8 +158,12 @@ export async function openHosts(
   const linkOf = (nodeId: string): ManagerLink => ({
     open(target) {
       const isAlive = () => !dead.has(target) && !dead.has(nodeId);
-      const up = new Pipe<AgentMessage>(clock, random, threadOf(target), isAlive);
-      const down = new Pipe<ManagerMessage>(clock, random, threadOf(nodeId), isAlive);
+      const delay = () => delayMs(nodeId, target);
+      const up = new Pipe<AgentMessage>(clock, delay, threadOf(target), isAlive);
+      const down = new Pipe<ManagerMessage>(clock, delay, threadOf(nodeId), isAlive);
+      if (isSlow(nodeId, target)) {
+        up.hold(Array.from({ length: HANDSHAKE_MESSAGES }, delay).reduce((a, b) => a + b));
+      }
       const cut = new AbortController();
       void (async () => {
         try {

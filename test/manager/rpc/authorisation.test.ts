@@ -33,6 +33,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/AttachNetwork': '                       no  yes yes yes',
   'Dispatcher/DetachNetwork': '                       no  yes yes yes',
   'Dispatcher/LocateImage': '                         no  yes yes yes',
+  'Dispatcher/CheckInbound': '                        no  yes yes yes',
   'Dispatcher/GetDriverSecret': '                     no  yes yes yes',
   'Control/Get': '                                    no  no  yes yes',
   'Control/List': '                                   no  no  yes yes',

@@ -24,6 +24,17 @@ import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
 import { Config, ImagePolicy, Network, Node, NodeDescription, PortConfig, Secret, Task } from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
 
+export interface InboundCheck {
+  /** The node's advertised IP address, and the port where it serves images. */
+  address: string;
+  port: number;
+}
+
+export interface InboundResult {
+  /** The calling node itself completed a TLS handshake there. */
+  reachable: boolean;
+}
+
 export interface DriverSecretRequest {
   taskId: string;
   secretId: string;
@@ -129,7 +140,11 @@ export interface Heartbeat {
   appliedRevision: number;
   /** Why the kernel is not brought further at the moment: the last round of the data plane failed. */
   networkFault?: string | undefined;
-  load?: NodeLoad | undefined;
+  load?:
+    | NodeLoad
+    | undefined;
+  /** Round trip to the manager. Set only on a slow link. */
+  roundTripMs?: number | undefined;
 }
 
 /** What a host uses, whoever uses it; shares from 0 to 1. */
@@ -346,6 +361,128 @@ export interface LogSubscriptionChange {
   /** Tasks of this node that match. */
   taskIds: string[];
 }
+
+function createBaseInboundCheck(): InboundCheck {
+  return { address: "", port: 0 };
+}
+
+export const InboundCheck: MessageFns<InboundCheck> = {
+  encode(message: InboundCheck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.port !== 0) {
+      writer.uint32(16).uint32(message.port);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InboundCheck {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInboundCheck();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InboundCheck>): InboundCheck {
+    return InboundCheck.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InboundCheck>): InboundCheck {
+    const message = createBaseInboundCheck();
+    message.address = object.address ?? "";
+    message.port = object.port ?? 0;
+    return message;
+  },
+};
+
+function createBaseInboundResult(): InboundResult {
+  return { reachable: false };
+}
+
+export const InboundResult: MessageFns<InboundResult> = {
+  encode(message: InboundResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.reachable !== false) {
+      writer.uint32(8).bool(message.reachable);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InboundResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInboundResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.reachable = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InboundResult>): InboundResult {
+    return InboundResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InboundResult>): InboundResult {
+    const message = createBaseInboundResult();
+    message.reachable = object.reachable ?? false;
+    return message;
+  },
+};
 
 function createBaseDriverSecretRequest(): DriverSecretRequest {
   return { taskId: "", secretId: "" };
@@ -1312,7 +1449,7 @@ export const Hello: MessageFns<Hello> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { appliedRevision: 0, networkFault: undefined, load: undefined };
+  return { appliedRevision: 0, networkFault: undefined, load: undefined, roundTripMs: undefined };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -1325,6 +1462,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.load !== undefined) {
       NodeLoad.encode(message.load, writer.uint32(26).fork()).join();
+    }
+    if (message.roundTripMs !== undefined) {
+      writer.uint32(32).uint32(message.roundTripMs);
     }
     return writer;
   },
@@ -1366,6 +1506,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.load = NodeLoad.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.roundTripMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1386,6 +1534,7 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     message.appliedRevision = object.appliedRevision ?? 0;
     message.networkFault = object.networkFault ?? undefined;
     message.load = (object.load !== undefined && object.load !== null) ? NodeLoad.fromPartial(object.load) : undefined;
+    message.roundTripMs = object.roundTripMs ?? undefined;
     return message;
   },
 };
@@ -3349,6 +3498,16 @@ export const DispatcherService = {
     responseSerialize: (value: DriverSecret): Buffer => Buffer.from(DriverSecret.encode(value).finish()),
     responseDeserialize: (value: Buffer): DriverSecret => DriverSecret.decode(value),
   },
+  /** The manager connects back to the calling node, to find out whether the node accepts inbound connections. */
+  checkInbound: {
+    path: "/shoal.v1.Dispatcher/CheckInbound" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: InboundCheck): Buffer => Buffer.from(InboundCheck.encode(value).finish()),
+    requestDeserialize: (value: Buffer): InboundCheck => InboundCheck.decode(value),
+    responseSerialize: (value: InboundResult): Buffer => Buffer.from(InboundResult.encode(value).finish()),
+    responseDeserialize: (value: Buffer): InboundResult => InboundResult.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -3365,6 +3524,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
   /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
   getDriverSecret: handleUnaryCall<DriverSecretRequest, DriverSecret>;
+  /** The manager connects back to the calling node, to find out whether the node accepts inbound connections. */
+  checkInbound: handleUnaryCall<InboundCheck, InboundResult>;
 }
 
 export interface DispatcherClient extends Client {
@@ -3453,6 +3614,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DriverSecret) => void,
+  ): ClientUnaryCall;
+  /** The manager connects back to the calling node, to find out whether the node accepts inbound connections. */
+  checkInbound(
+    request: InboundCheck,
+    callback: (error: ServiceError | null, response: InboundResult) => void,
+  ): ClientUnaryCall;
+  checkInbound(
+    request: InboundCheck,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: InboundResult) => void,
+  ): ClientUnaryCall;
+  checkInbound(
+    request: InboundCheck,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: InboundResult) => void,
   ): ClientUnaryCall;
 }
 

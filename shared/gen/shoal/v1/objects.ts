@@ -635,6 +635,13 @@ export interface NodeDescription {
   wireguardKey?:
     | string
     | undefined;
+  /** Destinations of the host's routes in CIDR notation, without default routes and those of Shoal. */
+  routes: string[];
+  dnsServers: string[];
+  /** Set while a manager cannot connect to the node at its advertised address. The value is a message for the administrator. */
+  inboundProblem?:
+    | string
+    | undefined;
   /** Why a state disk of the node is under pressure. While it is set, the node receives no new tasks. */
   diskPressure?:
     | string
@@ -6917,6 +6924,9 @@ function createBaseNodeDescription(): NodeDescription {
     features: [],
     networkFeatures: [],
     wireguardKey: undefined,
+    routes: [],
+    dnsServers: [],
+    inboundProblem: undefined,
     diskPressure: undefined,
     listeningPorts: [],
   };
@@ -6965,6 +6975,15 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.wireguardKey !== undefined) {
       writer.uint32(114).string(message.wireguardKey);
+    }
+    for (const v of message.routes) {
+      writer.uint32(122).string(v!);
+    }
+    for (const v of message.dnsServers) {
+      writer.uint32(130).string(v!);
+    }
+    if (message.inboundProblem !== undefined) {
+      writer.uint32(138).string(message.inboundProblem);
     }
     if (message.diskPressure !== undefined) {
       writer.uint32(162).string(message.diskPressure);
@@ -7103,6 +7122,30 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.wireguardKey = reader.string();
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.routes.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.dnsServers.push(reader.string());
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.inboundProblem = reader.string();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -7162,6 +7205,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.features = object.features?.map((e) => e) || [];
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
     message.wireguardKey = object.wireguardKey ?? undefined;
+    message.routes = object.routes?.map((e) => e) || [];
+    message.dnsServers = object.dnsServers?.map((e) => e) || [];
+    message.inboundProblem = object.inboundProblem ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     return message;

@@ -73,7 +73,11 @@ export interface NodeSession {
   /** No session: the manager's own host, whose agent has just ended one and is believed to be starting again. */
   vouched: boolean;
   networkFault?: string | undefined;
-  load?: NodeLoad | undefined;
+  load?:
+    | NodeLoad
+    | undefined;
+  /** The longer of the round trips from the node to this manager and from this manager to the leader. Set only on a slow link. */
+  roundTripMs?: number | undefined;
 }
 
 export interface LivenessDigest {
@@ -594,6 +598,7 @@ function createBaseNodeSession(): NodeSession {
     vouched: false,
     networkFault: undefined,
     load: undefined,
+    roundTripMs: undefined,
   };
 }
 
@@ -622,6 +627,9 @@ export const NodeSession: MessageFns<NodeSession> = {
     }
     if (message.load !== undefined) {
       NodeLoad.encode(message.load, writer.uint32(66).fork()).join();
+    }
+    if (message.roundTripMs !== undefined) {
+      writer.uint32(72).uint32(message.roundTripMs);
     }
     return writer;
   },
@@ -703,6 +711,14 @@ export const NodeSession: MessageFns<NodeSession> = {
             message.load = NodeLoad.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.roundTripMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -730,6 +746,7 @@ export const NodeSession: MessageFns<NodeSession> = {
     message.vouched = object.vouched ?? false;
     message.networkFault = object.networkFault ?? undefined;
     message.load = (object.load !== undefined && object.load !== null) ? NodeLoad.fromPartial(object.load) : undefined;
+    message.roundTripMs = object.roundTripMs ?? undefined;
     return message;
   },
 };

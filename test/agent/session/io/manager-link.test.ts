@@ -33,6 +33,7 @@ async function start(t: ExecutionContext) {
         yield ManagerMessage.create({ message: { $case: 'ack', value: { sequence } } });
       }
     }),
+    checkInbound: handleUnary(() => ({ reachable: true })),
     getDriverSecret: handleUnary(() => ({ value: Buffer.alloc(0), doNotReuse: false })),
     locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '' })),
     publishLogs: handleBidi(async function* () {
