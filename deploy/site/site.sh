@@ -149,7 +149,8 @@ table ip site {
   chain transit {
     type filter hook forward priority filter
     ct state established,related accept
-    iifname != "nat" oifname "nat" ct status dnat accept
+    ip saddr . ip daddr { $(seq 253 | sed 's/.*/10.0.3.& . 10.0.3.&,/' | xargs) } drop
+    oifname "nat" ct status dnat accept
     oifname { "nat", "outbound" } drop
   }
 }
