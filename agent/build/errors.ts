@@ -1,18 +1,18 @@
 import { type ErrorCode, isShoalError, ShoalError } from '../../shared/errors.ts';
 
-/** A build that failed at certain lines of its Dockerfile, for clients that draw them. */
+/** A build error with the Dockerfile lines that caused it, so that clients can display them. */
 export class BuildError extends ShoalError {
   readonly source: Readonly<{
-    /** Name of the file. */
+    /** Name of the Dockerfile. */
     name: string;
     content: string;
-    /** From 1, both included. */
+    /** The line range is 1-based and inclusive. */
     firstLine: number;
     lastLine: number;
   }>;
-  /** Of a command that failed. */
+  /** Exit code of the failed command, if any. */
   readonly exitCode: number | undefined;
-  /** That command, with its shell. */
+  /** The failed command, including its shell. */
   readonly command: string | undefined;
 
   constructor(
@@ -28,7 +28,7 @@ export class BuildError extends ShoalError {
   }
 }
 
-/** Undefined in place of the error `not-found`. */
+/** Awaits `answer` and converts a `not-found` error to undefined. */
 export async function orMissing<T>(answer: Promise<T | undefined>): Promise<T | undefined> {
   try {
     return await answer;

@@ -3,21 +3,21 @@ import type { RawImageConfig } from '../image/raw-config.ts';
 /** Where files come from. */
 export type FilesFrom =
   | Readonly<{ kind: 'scratch' }>
-  /** As that step of the plan left them. */
+  /** The result of a step of the plan. */
   | Readonly<{ kind: 'step'; step: number }>
-  /** By the name that the Dockerfile gives it. */
+  /** An image, with its reference as written in the Dockerfile. */
   | Readonly<{ kind: 'image'; reference: string; platform: string }>
-  /** A named context, or the main one: ''. */
+  /** A named context, or the main context if the name is ''. */
   | Readonly<{ kind: 'context'; name: string }>;
 
 export type RunMount =
   | Readonly<{
       kind: 'bind';
       from: FilesFrom;
-      /** Relative to the root of `from`, `.` for all of it; so for caches. */
+      /** Path relative to the root of `from`, or `.` for the root. Cache mounts use the same format. */
       source: string;
       target: string;
-      /** What is written is thrown away. */
+      /** Whether the command can write to the mount. Writes are discarded afterwards. */
       isWritable: boolean;
     }>
   | Readonly<{
@@ -26,7 +26,7 @@ export type RunMount =
       target: string;
       sharing: 'shared' | 'private' | 'locked';
       isReadOnly: boolean;
-      /** What it begins with. */
+      /** The initial content of the cache directory. */
       from?: FilesFrom;
       source: string;
       mode: number;
@@ -37,7 +37,7 @@ export type RunMount =
   | Readonly<{
       kind: 'secret';
       id: string;
-      /** File in the container; undefined when it only becomes a variable. */
+      /** Path in the container. Undefined if the secret is only exposed as an environment variable. */
       target?: string;
       env?: string;
       isRequired: boolean;
@@ -57,34 +57,37 @@ export type RunMount =
 
 export type RunStep = Readonly<{
   kind: 'run';
-  /** The whole command, with its shell. */
+  /** The full command line, including the shell. */
   args: readonly string[];
-  /** `KEY=VALUE`: the image's and the declared arguments. */
+  /** The image's environment and the declared build arguments, as `KEY=VALUE`. */
   env: readonly string[];
-  /** Proxy settings and the like: they reach the command and never count for the cache. */
+  /** Variables such as proxy settings that are passed to the command but excluded from the cache key. */
   uncountedEnv: readonly string[];
   workingDir: string;
   user: string;
-  /** '' for the build's own; else `none`, `host` or `default`. */
+  /** `none`, `host` or `default`, or '' for the network of the build. */
   network: string;
   isPrivileged: boolean;
   mounts: readonly RunMount[];
-  /** Files to be put in place for the time of the command, such as the script of a heredoc with `#!`. */
+  /** Files that are mounted while the command runs, such as a heredoc script with a shebang. */
   scripts: readonly Readonly<{ path: string; content: string }>[];
 }>;
 
-/** What one COPY or ADD brings. */
+/** One source of a COPY or ADD instruction. */
 export type CopySource =
   | Readonly<{
       kind: 'files';
       from: FilesFrom;
-      /** Relative to the root of `from`, `.` for all of it; `*`, `?` and `[..]` as in Go's filepath.Match. */
+      /**
+       * Path relative to the root of `from`, or `.` for the root. Supports `*`, `?` and `[..]` like Go's
+       * filepath.Match.
+       */
       pattern: string;
       unpack: boolean;
-      /** With `keepParents`: this folder and those above it are not kept (`a/./b/c`). */
+      /** With `keepParents`, the leading directories to strip. For `a/./b/c`, this is `a`. */
       parentsBelow?: string;
     }>
-  /** `name` is that of a file: it has no slash and is not `..`. */
+  /** A heredoc. `name` is a file name that contains no slash and is not `..`. */
   | Readonly<{ kind: 'text'; name: string; content: string }>
   | Readonly<{ kind: 'url'; url: string; checksum: string; unpack: boolean }>
   | Readonly<{ kind: 'git'; url: string; keepGitDir: boolean; checksum: string }>;
@@ -92,38 +95,38 @@ export type CopySource =
 export type CopyStep = Readonly<{
   kind: 'copy';
   sources: readonly CopySource[];
-  /** Absolute; ends in `/` where it is a folder for sure. */
+  /** Absolute path. It ends in `/` if it is known to be a directory. */
   target: string;
-  /** `--chown` as written, '' for none: names are looked up in the target's files. */
+  /** The `--chown` value as written, or ''. Names are resolved in the destination file system. */
   owner: string;
-  /** `--chmod`: octal or symbolic as written, '' for none. */
+  /** The octal or symbolic `--chmod` value as written, or ''. */
   mode: string;
-  /** Independent of the files below (`--link`). */
+  /** Whether the layer is independent of the layers below it (`--link`). */
   isLinked: boolean;
   keepParents: boolean;
   exclude: readonly string[];
 }>;
 
-/** WORKDIR: makes a folder where there is none. */
+/** Creates the directory of a WORKDIR instruction if it does not exist. */
 export type FolderStep = Readonly<{ kind: 'folder'; path: string; user: string }>;
 
 export type Step = Readonly<{
-  /** What it starts from. */
+  /** The files that the step starts from. */
   base: FilesFrom;
   work: RunStep | CopyStep | FolderStep;
-  /** Name of its stage, or its number. */
+  /** Name of the step's stage, or its index if it has no name. */
   stage: string;
-  /** `[build 2/5] RUN make`. */
+  /** Progress title, such as `[build 2/5] RUN make`. */
   title: string;
   firstLine: number;
   lastLine: number;
   ignoresCache: boolean;
 }>;
 
-/** An instruction as the history of the image has it, in order. */
+/** One entry of the image history. */
 export type HistoryStep = Readonly<{
   createdBy: string;
-  /** The step that made its layer; undefined for those that only changed the configuration. */
+  /** The step that created the entry's layer. Undefined if the instruction only changed the configuration. */
   step: number | undefined;
   /** The instruction as written, for `Step 2/5 : ...`. */
   text: string;
@@ -133,7 +136,7 @@ export type HistoryStep = Readonly<{
 /** An instruction of any stage of the plan, FROM included, for `Step 2/5 : ...`. */
 export type PlannedInstruction = Readonly<{
   text: string;
-  /** The step that carries it out; undefined for those that only change the configuration. */
+  /** The step that executes the instruction. Undefined if it only changes the configuration. */
   step: number | undefined;
 }>;
 
@@ -141,30 +144,30 @@ export type PlannedInstruction = Readonly<{
 export type PlannedImage = Readonly<{
   reference: string;
   platform: string;
-  /** `[build 1/5] FROM alpine`. */
+  /** Progress title, such as `[build 1/5] FROM alpine`. */
   title: string;
   firstLine: number;
   lastLine: number;
 }>;
 
-/** All that a build has to do: steps in an order in which each comes after what it needs. Those nobody needs are left out. */
+/** The work of a build. Each step comes after its dependencies, and steps that the target does not need are omitted. */
 export type Plan = Readonly<{
   steps: readonly Step[];
-  /** Each once. */
+  /** The images that the plan uses, without duplicates. */
   images?: readonly PlannedImage[];
-  /** In the order of the steps. */
+  /** The instructions in step order. */
   instructions?: readonly PlannedInstruction[];
   result: Readonly<{
     files: FilesFrom;
-    /** The image that the target's stages began with; undefined for scratch. */
+    /** The base image of the target. Undefined for scratch. */
     base: Readonly<{ reference: string; platform: string }> | undefined;
-    /** The named context, a finished build, that they began with instead. */
+    /** Set instead of `base` if the target is based on a named context that is a finished build. */
     baseContext?: string;
     config: RawImageConfig;
     author: string;
     history: readonly HistoryStep[];
     platform: string;
-    /** `SOURCE_DATE_EPOCH`: when the image and its history say they were made. */
+    /** Creation time for the image and its history entries, from `SOURCE_DATE_EPOCH`. */
     createdMs?: number;
   }>;
   args?: readonly DeclaredArg[];
@@ -181,9 +184,9 @@ export type DeclaredArg = Readonly<{
 }>;
 
 export type Warning = Readonly<{
-  /** `JSONArgsRecommended: JSON arguments recommended for CMD ... (line 3)`. */
+  /** The full message, such as `JSONArgsRecommended: JSON arguments recommended for CMD ... (line 3)`. */
   message: string;
   line?: number;
-  /** The parts of the message, where a rule of style was broken. */
+  /** The rule name and description, if the warning comes from a lint rule. */
   rule?: Readonly<{ name: string; text: string }>;
 }>;

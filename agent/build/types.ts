@@ -4,31 +4,43 @@ import type { ImageSource, LayersTarget } from '../image/source.ts';
 import type { RegistryAuth } from '../image/types.ts';
 import type { Plan } from './plan-types.ts';
 
-/** Files that a client offers, or that were fetched for it. Links and `..` never lead out of them. */
+/**
+ * The files of a build context, sent by the client or fetched on its behalf. Symlinks and `..` never escape the
+ * context.
+ */
 export interface ContextFiles {
   /**
-   * A folder of this host that has at least these paths (relative, `*`, `?` and `[..]` allowed) with all that lies below them and
-   * the links that they go through; `.` is everything. What `ignore` (a .dockerignore file) leaves out may be missing. It stays
-   * unchanged until `close`.
+   * Returns a local directory that contains at least these paths, their descendants, and any symlinks that they pass
+   * through. Paths are relative and can contain `*`, `?` and `[..]`, and `.` selects everything. Files excluded by
+   * .dockerignore may be missing. The directory does not change until `close`.
    */
   folder(paths: readonly string[], signal: AbortSignal): Promise<string>;
-  /** Known before any file is fetched, such as a git commit: the same identity has the same files. */
+  /**
+   * An identifier that is known before any file is fetched, such as a Git commit. Contexts with the same identity have
+   * the same files.
+   */
   readonly identity?: string;
-  /** Of what `folder` gave last: the same version has the same files, in all builds. Undefined where that is not known. */
+  /**
+   * Version of the files that `folder` last returned, or undefined if unknown. The same version means the same files,
+   * across all builds.
+   */
   readonly version?: string | undefined;
   close(): Promise<void>;
 }
 
-/** What `--build-context`, and bake's linked targets, put in the place of a name. */
+/** The source that `--build-context` or a linked bake target substitutes for a name. */
 export type NamedContext =
   | Readonly<{ kind: 'files'; files: ContextFiles }>
   | Readonly<{ kind: 'image'; reference: string }>
   | Readonly<{ kind: 'built'; built: Built }>;
 
-/** What only the client has. Each answers undefined, or throws `not-found`, where the client has none. */
+/**
+ * Secrets and credentials that the client provides. If the client lacks one, the method returns undefined or throws
+ * `not-found`.
+ */
 export interface ClientSecrets {
   secret(id: string, signal: AbortSignal): Promise<Uint8Array | undefined>;
-  /** Path of a socket on this host that reaches the client's agent, open until the build ends. */
+  /** Returns the path of a local socket that forwards to the client's SSH agent. It stays open until the build ends. */
   sshSocket(id: string, signal: AbortSignal): Promise<string | undefined>;
   credentials(registry: string, signal: AbortSignal): Promise<RegistryAuth | undefined>;
 }
@@ -47,12 +59,12 @@ export type BuildLimits = Readonly<{
 }>;
 
 export type AttestRequest = Readonly<{
-  /** How the image was made; `max`: with build arguments and the Dockerfile. */
+  /** The provenance mode. `max` includes the build arguments and the Dockerfile. */
   provenance: 'min' | 'max' | undefined;
-  /** Its packages. */
+  /** Whether to attach an SBOM that lists the image's packages. */
   sbom: boolean;
   builderId: string;
-  /** Where the sources are, as the client says: `source`, `revision`. */
+  /** Version control metadata reported by the client, such as `source` and `revision`. */
   vcs: Readonly<Record<string, string>> | undefined;
 }>;
 
@@ -65,29 +77,29 @@ export type Annotation = Readonly<{
   value: string;
 }>;
 
-/** One build, as either door of the API asks for it. */
+/** A build request from either the classic build API or the BuildKit API. */
 export type BuildRequest = Readonly<{
-  /** As read from the client, in any encoding that people save. `name` is for messages. */
+  /** The Dockerfile as the client sent it, in any common text encoding. `name` is used in messages. */
   dockerfile: Readonly<{ name: string; content: Uint8Array }>;
-  /** Of the ignore file that counts, empty without one. */
+  /** Content of the applicable .dockerignore file, or empty if there is none. */
   ignore: string;
-  /** The main context; undefined when there is none (`docker build - < Dockerfile`). */
+  /** The main context. Undefined if there is none, as with `docker build - < Dockerfile`. */
   context: ContextFiles | undefined;
-  /** By lower-case name. */
+  /** Named contexts, keyed by lowercase name. */
   namedContexts: ReadonlyMap<string, NamedContext>;
   target: string;
-  /** `linux/amd64`; empty for this host's. */
+  /** Target platform, such as `linux/amd64`. Empty for the host's platform. */
   platform: string;
-  /** `--build-arg`: a null takes the value from nowhere and still declares it. */
+  /** The `--build-arg` values. Null means that the argument was given without a value. */
   args: Readonly<Record<string, string | null>>;
   labels: Readonly<Record<string, string>>;
-  /** True for all, or the stages that are built anew. */
+  /** True to disable the cache for all stages, or the names of the stages to rebuild. */
   noCache: boolean | readonly string[];
-  /** Ask registries for base images even when they are here. */
+  /** Whether to pull base images even if they are present locally. */
   pull: boolean;
-  /** Images and caches of registries. */
+  /** References of images and registry caches to import steps from. */
   cacheFrom: readonly string[];
-  /** Caches that the client has. */
+  /** Caches that are stored on the client. */
   cacheStores?: readonly Readonly<{ name: string; source: ImageSource }>[];
   network: string;
   extraHosts: readonly Readonly<{ name: string; address: string }>[];
@@ -96,18 +108,24 @@ export type BuildRequest = Readonly<{
   squash: boolean;
   /** Whether `FROM` and `--from` accept the prefix of an image id. Only the classic builder does, as in Docker. */
   acceptsIdPrefixes?: boolean;
-  /** Only its warnings are wanted: none is an error, and without a target all stages count. */
+  /**
+   * Whether the request only collects lint warnings. Warnings never fail it, and all stages are checked unless a target
+   * is set.
+   */
   isCheck?: boolean;
-  /** Only files are wanted (`-o DIR`): layers are not made ahead. */
+  /** Whether only files are exported (`-o DIR`), so layers are not created in advance. */
   isForFiles?: boolean;
-  /** `rewrite-timestamp`: no file of the image's own layers is newer than `SOURCE_DATE_EPOCH`. */
+  /** Whether to clamp timestamps in the new layers to `SOURCE_DATE_EPOCH` (`rewrite-timestamp`). */
   rewritesTimes?: boolean;
-  /** Documents that are stored beside the image; undefined for none. */
+  /** The attestations to store with the image, or undefined for none. */
   attest?: AttestRequest | undefined;
   client: ClientSecrets;
 }>;
 
-/** Told in order. A vertex is one line of a client's display; the same id later changes it. */
+/**
+ * A progress event. Events are delivered in order. A vertex is one line of the client's display, and a later event with
+ * the same id updates it.
+ */
 export type BuildEvent =
   | Readonly<{ kind: 'vertex'; vertex: Vertex }>
   | Readonly<{
@@ -120,7 +138,7 @@ export type BuildEvent =
   | Readonly<{
       kind: 'transfer';
       vertex: string;
-      /** Such as a layer's digest. */
+      /** Identifies the transfer, for example by a layer digest. */
       id: string;
       name: string;
       current: number;
@@ -131,56 +149,63 @@ export type BuildEvent =
   | Readonly<{ kind: 'warning'; vertex: string; message: string; line?: number }>;
 
 export type Vertex = Readonly<{
-  /** `sha256:...`. */
+  /** A digest of the form `sha256:...`. */
   id: string;
   inputs: readonly string[];
-  /** `[build 2/5] RUN make`. */
+  /** Progress title, such as `[build 2/5] RUN make`. */
   name: string;
   startedMs?: number;
   completedMs?: number;
   isCached?: boolean;
   error?: string;
-  /** Set for an instruction of the target stage and those it is built from: what `Step 2/5 : ...` shows. */
+  /**
+   * Data for the `Step 2/5 : ...` output. Set for instructions of the target stage and the stages that it depends on.
+   */
   instruction?: Readonly<{
     number: number;
     count: number;
     text: string;
-    /** Digest that stands for all up to here, once completed. */
+    /** Digest of the build state after this instruction. Set when it has completed. */
     result?: string;
   }>;
 }>;
 
-/** How an image came to be, as SLSA describes it: without the values of build arguments. */
+/** The SLSA provenance of an image, without the values of build arguments. */
 export type Origin = Readonly<{ platform: string; type: string; predicate: object }>;
 
-/** A finished build. Its files stay until it is closed. */
+/** A finished build. Its files are kept until it is closed. */
 export interface Built {
   readonly config: RawImageConfig;
   readonly platform: string;
-  /** Puts it among this host's images, by these names, ready to run; without names by its id alone. */
+  /**
+   * Stores the build as a runnable local image under these names. Without names, the image is only addressable by id.
+   */
   store(
     names: readonly string[],
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
     annotations?: readonly Annotation[],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>>;
-  /** Sends the layers of its steps for builds elsewhere; `all`: also those that the image does not consist of. */
+  /**
+   * Exports the layers of the steps as a cache for other builds. With `all`, includes steps that are not part of the
+   * image.
+   */
   shareSteps(to: LayersTarget, all: boolean, signal: AbortSignal): Promise<Descriptor>;
-  /** One for each platform. */
+  /** Returns the provenance for each platform. */
   origins(signal: AbortSignal): Promise<readonly Origin[]>;
-  /** Its root file system, mounted read-only while `use` runs. */
+  /** Mounts the root file system read-only while `use` runs. */
   withRoot<T>(use: (folder: string) => Promise<T>): Promise<T>;
   close(): Promise<void>;
 }
 
-/** What the cache keeps, as `docker system df` and `docker buildx du` show it. */
+/** A build cache entry, as shown by `docker system df` and `docker buildx du`. */
 export type CacheRecord = Readonly<{
   id: string;
   parents: readonly string[];
   kind: 'regular' | 'source.local' | 'exec.cachemount';
   description: string;
   isInUse: boolean;
-  /** Files that an image has, too. */
+  /** Whether an image also uses these files. */
   isShared: boolean;
   sizeBytes: number;
   createdMs: number;
@@ -189,39 +214,42 @@ export type CacheRecord = Readonly<{
 }>;
 
 export type PruneRequest = Readonly<{
-  /** Also what images share. */
+  /** Whether to also remove entries that are shared with images. */
   all: boolean;
-  /** Keep this much. */
+  /** Amount of cache to keep. */
   keepBytes?: number;
-  /** Keep no more than this, but for `keepBytes`. */
+  /** Maximum amount of cache to keep. `keepBytes` takes precedence. */
   mostBytes?: number;
-  /** Remove until so much of the disk is free, but for `keepBytes`. */
+  /** Remove entries until this much disk space is free. `keepBytes` takes precedence. */
   freeBytes?: number;
-  /** Only what was not used since. */
+  /** Only remove entries that have not been used since this time. */
   unusedSinceMs?: number;
-  /** Further filters of Docker: `id`, `parent`, `type`, `description`, `inuse`, `shared`, `private`. */
+  /** Docker's other prune filters: `id`, `parent`, `type`, `description`, `inuse`, `shared` and `private`. */
   filters: Readonly<Record<string, readonly string[]>>;
   /** Additional condition, for BuildKit's filter expressions. */
   matches?: (record: CacheRecord) => boolean;
 }>;
 
-/** Makes images of Dockerfiles. Errors are ShoalError, a `BuildError` where a line of the Dockerfile is to blame. */
+/**
+ * Builds images from Dockerfiles. Methods throw ShoalError, or `BuildError` if the error has a location in the
+ * Dockerfile.
+ */
 export interface Builder {
-  /** Steps run as the plan allows, at the same time; aborting stops them and leaves nothing half done. */
+  /** Runs a build. Independent steps run concurrently. Aborting stops them and leaves no partial results. */
   build(
     request: BuildRequest,
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
   ): Promise<Built>;
-  /** Fetches the base images, and runs no step. */
+  /** Fetches the base images and returns the plan without running any step. */
   plan(
     request: BuildRequest,
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
   ): Promise<Plan>;
-  /** One image of several, each for another platform. Closing the parts is left to the caller. */
+  /** Combines builds for different platforms into one multi-platform image. The caller must still close the parts. */
   join(parts: readonly Built[]): Built;
   usage(): Promise<readonly CacheRecord[]>;
-  /** Answers what was removed. */
+  /** Prunes the cache and returns the removed entries. */
   prune(request: PruneRequest): Promise<readonly CacheRecord[]>;
 }

@@ -1,12 +1,14 @@
-/** As many as the kernel follows. */
+/** Maximum number of symlinks to follow. Matches the kernel's limit. */
 const MOST_LINKS = 40;
 
-/** Target of the link at a place, null for a file of another kind, undefined where there is nothing. */
+/**
+ * Returns the target of the symlink at a path, null if the file is not a symlink, or undefined if it does not exist.
+ */
 export type LinkAt = (place: readonly string[]) => Promise<string | null | undefined>;
 
 /**
- * Place of a path in a folder, with links followed as if the folder were `/`, so that none leads out. Undefined where there is
- * nothing.
+ * Resolves a path inside a directory and returns its components, or undefined if it does not exist. Symlinks are
+ * resolved as if the directory were `/`, so they cannot escape it.
  */
 export async function followLinks(
   path: string,

@@ -3,13 +3,16 @@ import { orMissing } from '../errors.ts';
 import type { ClientSecrets } from '../types.ts';
 
 export type GitAccess = Readonly<{
-  /** Socket of the client's ssh agent. */
+  /** Path of the client's SSH agent socket. */
   agent?: string | undefined;
-  /** `Authorization` for the repository's server, and not for those of its submodules. */
+  /** `Authorization` header for the repository's server. It is not sent to other servers that host submodules. */
   header?: Readonly<{ origin: string; value: string }>;
 }>;
 
-/** Credentials of the client for a repository: `--ssh default`, or secrets with the names that BuildKit reads. */
+/**
+ * Returns the client's credentials for a repository, taken from `--ssh default` or from the secrets that BuildKit uses
+ * for Git.
+ */
 export async function gitAccess(
   url: string,
   client: ClientSecrets,

@@ -1,22 +1,23 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** A state of a repository, or a folder of it. */
+/** A revision of a Git repository, optionally limited to a subdirectory. */
 export type GitSource = Readonly<{
   url: string;
-  /** Branch, tag or commit; empty for the one that the repository shows first. */
+  /** Branch, tag or commit. Empty for the default branch. */
   ref: string;
-  /** Relative; empty for all. */
+  /** Subdirectory relative to the repository root. Empty for the whole repository. */
   folder: string;
 }>;
 
 const HAS_SCHEME = /^[a-z][a-z0-9+.-]*:\/\//i;
 const SCHEMES = ['https:', 'http:', 'ssh:', 'git:'];
-/** `git@host:path`: ssh without a scheme. */
+/** Matches the scp-like SSH syntax `git@host:path`. */
 const SHORT_SSH = /^\w[\w.-]*@\w[\w.-]*:./;
 
 /**
- * Reads what Docker takes for a repository: `URL.git#ref:folder`, `git://`, `ssh://`, `git@host:path`, `github.com/owner/name`.
- * Undefined for all other texts, http(s) URLs without `.git` among them: these are files.
+ * Parses the repository URLs that Docker accepts: `URL.git#ref:folder`, `git://`, `ssh://`, `git@host:path` and
+ * `github.com/owner/name`. Returns undefined for anything else, including http(s) URLs without `.git`, which refer to
+ * files.
  */
 export function parseGitUrl(text: string): GitSource | undefined {
   const mark = text.indexOf('#');
@@ -27,7 +28,7 @@ export function parseGitUrl(text: string): GitSource | undefined {
   const colon = fragment.indexOf(':');
   const ref = colon < 0 ? fragment : fragment.slice(0, colon);
   const folder = (colon < 0 ? '' : fragment.slice(colon + 1)).replace(/^\/+|(?<!\/)\/+$/g, '');
-  // Git would take it for an option, or for several refs.
+  // Reject refs that Git would interpret as an option or as multiple refs.
   if (/^-|[\s:~^?*[\\]|\.\.|\p{Cc}/u.test(ref)) {
     throw new ShoalError('invalid-argument', `"${ref}" is not a valid git reference`);
   }

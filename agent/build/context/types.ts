@@ -1,27 +1,32 @@
 import type { ClientSecrets, ContextFiles } from '../types.ts';
 
-/** A context whose files are all here. */
+/** A build context whose files are all on local disk. */
 export interface FetchedContext extends ContextFiles {
   /**
-   * What a file has in it; undefined where there is none. Links are followed as far as they stay in the context. Throws
-   * ShoalError `invalid-argument` for a folder and for a file larger than any Dockerfile.
+   * Returns the content of a file, or undefined if it does not exist. Symlinks are resolved inside the context. Throws
+   * ShoalError `invalid-argument` for a directory or for a file too large to be a Dockerfile.
    */
   read(path: string): Promise<Uint8Array | undefined>;
 }
 
-/** What a URL stood for: a lone Dockerfile has no context. */
+/** The content of a remote URL, which is either a context or a single Dockerfile without a context. */
 export type RemoteContext =
   | Readonly<{ kind: 'files'; files: FetchedContext }>
   | Readonly<{ kind: 'dockerfile'; content: Uint8Array }>;
 
 /**
- * Fetches contexts into folders of this host. Each is removed when it is closed, and at the next start after a crash. Errors are
- * ShoalError: `invalid-argument` for a broken archive or a wrong URL, `unavailable` for what cannot be fetched,
- * `resource-exhausted` when the disk would run full.
+ * Fetches build contexts into local directories. A directory is removed when its context is closed, or at the next
+ * startup after a crash.
+ *
+ * Throws ShoalError `invalid-argument` for a corrupt archive or an invalid URL, `unavailable` if the fetch fails, and
+ * `resource-exhausted` if the disk is nearly full.
  */
 export interface Contexts {
-  /** Unpacks a tar stream, plain or compressed. */
+  /** Unpacks a tar stream, which may be compressed. */
   archive(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<FetchedContext>;
-  /** A git repository, or what an http(s) URL has: an archive or a Dockerfile. `client` opens private repositories. */
+  /**
+   * Fetches a Git repository, or an archive or Dockerfile from an http(s) URL. `client` supplies credentials for
+   * private repositories.
+   */
   remote(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<RemoteContext>;
 }

@@ -5,7 +5,7 @@ import type { BuildRequest } from '../types.ts';
 const STATEMENT = 'application/vnd.in-toto+json';
 const PROVENANCE = 'https://slsa.dev/provenance/v0.2';
 const SPDX = 'https://spdx.dev/Document';
-/** How BuildKit names what it is told to do, which is the same here. */
+/** BuildKit's SLSA build type. Shoal takes the same build parameters, so it uses the same type. */
 const BUILD_TYPE = 'https://mobyproject.org/buildkit@v1';
 
 export type ImageUsed = Readonly<{ reference: string; platform: string; digest: string }>;
@@ -16,11 +16,11 @@ export type BuildFacts = Readonly<{
   images: readonly ImageUsed[];
   startedMs: number;
   endedMs: number;
-  /** Also tell the build arguments and the Dockerfile. */
+  /** Whether to include the build arguments and the Dockerfile. */
   isWhole: boolean;
 }>;
 
-/** A document about an image, as it is stored beside it. */
+/** A statement about an image that is stored with it, such as provenance or an SBOM. */
 export type Attestation = Readonly<{ type: string; predicate: object }>;
 
 export type AttestationParts = Readonly<{
@@ -31,7 +31,7 @@ export type AttestationParts = Readonly<{
 
 export const spdxAttestation = (predicate: object): Attestation => ({ type: SPDX, predicate });
 
-/** How an image was made. */
+/** Returns the SLSA provenance attestation, which describes how an image was built. */
 export function provenance(facts: BuildFacts): Attestation {
   const { request, platform, images, startedMs, endedMs, isWhole } = facts;
   const { name, content } = request.dockerfile;
@@ -69,7 +69,7 @@ export function provenance(facts: BuildFacts): Attestation {
   return { type: PROVENANCE, predicate };
 }
 
-/** What is stored for the attestations of one image. */
+/** Returns the blobs and descriptors that make up the attestation manifest of one image. */
 export function attestationParts(
   image: Readonly<{ digest: string; names: readonly string[]; platform: string }>,
   attestations: readonly Attestation[],
@@ -100,7 +100,7 @@ export function attestationParts(
   return { blobs: [...statements, config], config: config.descriptor, layers };
 }
 
-/** By these clients find what belongs to which image of an index. */
+/** Adds the annotations that clients use to match an attestation manifest to an image in the index. */
 export function attestationOf(manifest: Descriptor, imageDigest: string): Descriptor {
   return {
     ...manifest,
@@ -121,7 +121,7 @@ function digestOf(digest: string): object {
   return { sha256: digest.slice('sha256:'.length) };
 }
 
-/** `pkg:docker/alpine@3?platform=linux%2Famd64`. */
+/** Returns the package URL of an image, such as `pkg:docker/alpine@3?platform=linux%2Famd64`. */
 function purl(reference: string, platform: string): string {
   const [, path = reference, tag = 'latest'] =
     /^(.+?)(?::([^/:@]+))?(?:@.*)?$/.exec(reference) ?? [];

@@ -26,19 +26,22 @@ import type { ImportedStep } from './types.ts';
 
 type Deps = Readonly<{
   images: ContainerdImages;
-  /** Also before the steps of a build: they run what their image has. */
+  /** The image policy also applies to builds, because build steps run code from their base image. */
   gate: ImageGate;
   content: ContentStore;
-  /** Configurations of images, by their ids. */
+  /** Cache of image configurations, keyed by image id. */
   configs: Recent<Buffer>;
   clock: Clock;
 }>;
 
 type Imported = readonly [string, ImportedStep][];
-/** Does without a cache that cannot be used. */
+/** Calls `use`, and returns undefined after a warning if the named cache is unusable. */
 type Tried = <T>(name: string, use: () => Promise<T>) => Promise<T | undefined>;
 
-/** Images that one build takes files from: those that are here, else pulled; the same ones to its end. */
+/**
+ * Resolves the images that one build uses, pulling those that are not present locally. A reference resolves to the same
+ * image for the whole build.
+ */
 export class BuildImages {
   readonly #deps: Deps;
   readonly #request: BuildRequest;
@@ -53,7 +56,10 @@ export class BuildImages {
     this.#onEvent = onEvent;
   }
 
-  /** For the plan. Throws BuildError with the lines that name it. */
+  /**
+   * Returns the base image data that the planner needs. Throws a BuildError that points to the lines that reference the
+   * image.
+   */
   async base(needed: NeededImage, signal: AbortSignal): Promise<BaseImage> {
     try {
       const image = await this.get(needed, signal);
@@ -71,7 +77,7 @@ export class BuildImages {
     }
   }
 
-  /** Steps of the caches of `--cache-from`. One that cannot be had is left out, with a warning. */
+  /** Returns the steps available from the `--cache-from` sources. An unavailable source is skipped with a warning. */
   async imported(signal: AbortSignal): Promise<ReadonlyMap<string, ImportedStep>> {
     const { cacheFrom, cacheStores = [] } = this.#request;
     const tried = async <T>(name: string, use: () => Promise<T>): Promise<T | undefined> => {
@@ -98,7 +104,9 @@ export class BuildImages {
     return new Map(all.flatMap((steps) => steps ?? []));
   }
 
-  /** An image that was built here or elsewhere, or a cache of its own. */
+  /**
+   * Imports steps from a reference, which can be a local image, a remote image or a cache exported with `--cache-to`.
+   */
   async #importedFrom(reference: string, tried: Tried, signal: AbortSignal): Promise<Imported> {
     const { images } = this.#deps;
     const { platform } = this.#request;
@@ -117,7 +125,7 @@ export class BuildImages {
     return importedSteps({ document: await this.document(image.id), chainIds, diffIds, layers });
   }
 
-  /** Undefined when it is something else than a cache. */
+  /** Returns the steps of an exported cache, or undefined if the manifest is not a cache manifest. */
   async #shared(
     name: string,
     source: ImageSource,
@@ -137,20 +145,23 @@ export class BuildImages {
     });
   }
 
-  /** They are needed to the end of the build, whatever becomes of their names. */
+  /**
+   * Calls `hold` for every resolved image. The build needs them until it finishes, even if their tags are removed or
+   * moved.
+   */
   async hold(hold: (manifestDigest: string) => Promise<void>): Promise<void> {
     const found = await Promise.all(this.#found.values());
     await Promise.all(found.map(({ targetDigest }) => hold(targetDigest)));
   }
 
-  /** What is stored of an image that this build has found. */
+  /** Returns the stored manifest and configuration of an image that this build has resolved. */
   content({ id }: Image): Promise<ImageContent> {
     const known = this.#contents.get(id) ?? this.#deps.images.content(id);
     this.#contents.set(id, known);
     return known;
   }
 
-  /** An image's configuration, as it is stored. Read once. */
+  /** Returns the raw configuration document of an image. It is read once per build. */
   document(id: string): Promise<object> {
     const known = this.#documents.get(id) ?? this.#read(id);
     this.#documents.set(id, known);
@@ -183,7 +194,7 @@ export class BuildImages {
     // A mistyped stage name such as "db" must not select the image whose id starts with it.
     const isName = !this.#request.acceptsIdPrefixes && /^[0-9a-f]{1,63}$/.test(given);
     const reference = isName ? `${given}:latest` : given;
-    // Notes that it is in use, too.
+    // get() also marks the image as recently used.
     const found = await images.get(reference).catch((error: unknown) => {
       if (isShoalError(error, 'not-found')) return undefined;
       throw error;
@@ -207,7 +218,7 @@ export class BuildImages {
       const wanted = { ...(auth && { auth }), ...(platform && { platform }) };
       const image = await images.pull(reference, { ...wanted, onProgress, signal });
       this.#onEvent({ kind: 'vertex', vertex: { ...vertex, startedMs, completedMs: clock.now() } });
-      // The name may have more than one, of which the host's own was given.
+      // For a multi-platform image, pull() returns the host's variant. Look up the requested platform.
       return (await this.#here({ reference, platform })) ?? image;
     } catch (error) {
       const failed = { startedMs, completedMs: clock.now(), error: messageOf(error) };

@@ -36,9 +36,9 @@ export type EngineBuilderDeps = BuiltDeps &
     mark: BuildMark;
     configs: Recent<Buffer>;
     remote: RemoteSources;
-    /** Steps that run at once, of all builds. */
+    /** Limits the number of concurrent steps across all builds. */
     limiter: Limiter;
-    /** The cache's, at most. */
+    /** Returns the maximum size of the cache. */
     mostBytes: () => number;
     /** Returns the free space of the disk that holds the cache. */
     diskFreeBytes: () => number;
@@ -47,17 +47,20 @@ export type EngineBuilderDeps = BuiltDeps &
   }>;
 
 const REST_MS = 10_000;
-/** Steps that change nothing take no room on the disk, but are read at the start. */
+/**
+ * Maximum number of cache entries. A step that changes no files uses no disk space, but its entry must still be read at
+ * startup.
+ */
 const MOST_RESULTS = 10_000;
 
-/** Builds images in this host's containerd. */
+/** Builds images in the local containerd. */
 export class EngineBuilder implements Builder {
   readonly #deps: EngineBuilderDeps;
   readonly #solver: Solver;
   #ready: Promise<void> | undefined;
-  /** Builds that are not closed yet. */
+  /** Builds that have not been closed yet. */
   readonly #open = new Set<object>();
-  /** Until the next look at what builds have left. */
+  /** Timer for the next cleanup after a build. */
   #resting: Timer | undefined;
   #tidying: Promise<void> | undefined;
 
@@ -128,7 +131,7 @@ export class EngineBuilder implements Builder {
     return planRequest(request, platform, (needed) => images.base(needed, signal));
   }
 
-  /** Also for some seconds after a build: they come in bursts. */
+  /** Reports whether a build is open. Stays true for a few seconds after a build, because builds come in bursts. */
   get isAtWork(): boolean {
     return this.#open.size > 0 || this.#resting !== undefined;
   }
@@ -139,13 +142,13 @@ export class EngineBuilder implements Builder {
     return new BuiltIndex(this.#deps, [first, ...others]);
   }
 
-  /** At start, once networks are there: takes away what a daemon that was killed left of its builds. */
+  /** Removes build leftovers of a daemon that was killed. Call it at startup, after the networks are ready. */
   async begin(): Promise<void> {
     const { runtime, mark } = this.#deps;
     if (runtime.hasLeftovers || mark.isSet) await this.#sweep();
   }
 
-  /** Ends what is still running of builds. */
+  /** Flushes the cache and stops any build steps that are still running. */
   async close(): Promise<void> {
     this.#resting?.cancel();
     await this.#tidying;
@@ -180,7 +183,7 @@ export class EngineBuilder implements Builder {
     return records;
   }
 
-  /** Once, before the first build at the latest: most hosts never build. */
+  /** Removes leftovers and loads the cache. Runs once and is deferred until needed, because most hosts never build. */
   #sweep(): Promise<void> {
     const { cache, runtime, mark } = this.#deps;
     this.#ready ??= runtime
@@ -204,7 +207,7 @@ export class EngineBuilder implements Builder {
     return result.kind === 'exec.cachemount' ? folders.isInUse(result) : cache.isNeeded(result);
   }
 
-  /** Snapshots that images have, too. */
+  /** Returns the names of the snapshots that images use. */
   async #shared(): Promise<ReadonlySet<string>> {
     const images = await this.#deps.images.list();
     const chains = await Promise.all(images.map(({ id }) => this.#deps.images.content(id)));
@@ -222,7 +225,10 @@ export class EngineBuilder implements Builder {
     await cache.remove(result);
   }
 
-  /** Behind the clients' backs, and once for all builds of some seconds: they come in bursts. */
+  /**
+   * Releases unneeded resources and shrinks the cache in the background. One run covers all builds of the last few
+   * seconds, because builds come in bursts.
+   */
   #tidy(): void {
     this.#tidying ??= (async () => {
       const { cache, mark, mostBytes, log } = this.#deps;
@@ -242,7 +248,7 @@ export class EngineBuilder implements Builder {
   }
 }
 
-/** Of a named context that is a finished build of ours. */
+/** Returns the files of a named context that is the result of another build, or undefined for any other context. */
 export function builtFiles(request: BuildRequest, name: string): Files | undefined {
   const context = request.namedContexts.get(name);
   if (context?.kind !== 'built') return undefined;

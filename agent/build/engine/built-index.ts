@@ -24,7 +24,7 @@ import { sendSteps } from './shared-cache.ts';
 
 export type BuiltIndexDeps = Readonly<{
   images: ContainerdImages;
-  /** Lists the packages of an image, as SPDX. */
+  /** Returns an SPDX document that lists the packages of an image. */
   packages: (
     image: Readonly<{ id: string; chainId: string }>,
     name: string,
@@ -34,7 +34,7 @@ export type BuiltIndexDeps = Readonly<{
   clock: Clock;
 }>;
 
-/** One image of several builds, each for another platform, or of one with documents beside it. */
+/** An image index that combines builds for several platforms, or a build and its attestations. */
 export class BuiltIndex implements Built {
   readonly #deps: BuiltIndexDeps;
   readonly #parts: readonly [BuiltImage, ...BuiltImage[]];
@@ -68,7 +68,8 @@ export class BuiltIndex implements Built {
           const made = await part.make(store, lease, show, annotations, signal);
           const { variant, ...platform } = parsePlatform(part.platform, part.platform);
           const isAttested = part.request.attest !== undefined;
-          // Documents name the manifest by its digest, which must then stay the same in a registry.
+          // Attestations reference the manifest by digest. Compress the layers now so that a push does not change that
+          // digest.
           const sent = isAttested ? await images.compressed(made, lease, signal) : made;
           manifests.push({
             ...sent,
@@ -130,7 +131,7 @@ export class BuiltIndex implements Built {
     return (await Promise.all(this.#parts.map((part) => part.origins(signal)))).flat();
   }
 
-  /** Of several a folder for each, such as `linux_arm64`. */
+  /** For a multi-platform build, the root contains one directory per platform, such as `linux_arm64`. */
   withRoot<T>(use: (folder: string) => Promise<T>): Promise<T> {
     const [first, ...others] = this.#parts;
     if (others.length === 0) return first.withRoot(use);
@@ -149,7 +150,7 @@ export class BuiltIndex implements Built {
     return show(this.#parts, []);
   }
 
-  /** Its parts are closed by themselves. */
+  /** Does nothing. The caller closes the individual builds. */
   close(): Promise<void> {
     return Promise.resolve();
   }

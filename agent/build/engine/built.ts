@@ -42,7 +42,7 @@ export type BuiltParts = Readonly<{
   plan: Plan;
   request: BuildRequest;
   images: BuildImages;
-  /** What each step left, and what they came to. */
+  /** The result of each step. `files` is the final result of the build. */
   steps: readonly Files[];
   files: Files;
   startedMs: number;
@@ -50,16 +50,16 @@ export type BuiltParts = Readonly<{
 }>;
 
 type ImageParts = Readonly<{
-  /** Its configuration. */
+  /** The image configuration. */
   document: object;
   layers: readonly Descriptor[];
   chainId: string;
 }>;
 
-/** Layers that are made at once. */
+/** Maximum number of layers that are created concurrently. */
 const PARALLEL = 2;
 
-/** What a build came to: files of its steps, which become an image when somebody wants one. */
+/** The result of a build. It holds the snapshots of the steps and creates an image from them on demand. */
 export class BuiltImage implements Built {
   readonly #deps: BuiltDeps;
   readonly #plan: Plan;
@@ -108,13 +108,13 @@ export class BuiltImage implements Built {
     });
   }
 
-  /** Its id, and the chain of its layers, once it was made. */
+  /** Returns the image id and chain ID. Call it after make(). */
   async unpacked(signal: AbortSignal): Promise<Readonly<{ id: string; chainId: string }>> {
     const { document, chainId } = await this.parts(signal);
     return { id: configOf(document).descriptor.digest, chainId };
   }
 
-  /** How it was made; `isWhole`: also with build arguments and the Dockerfile. */
+  /** Returns the provenance attestation. With `isWhole`, it includes the build arguments and the Dockerfile. */
   async provenance(isWhole: boolean, signal: AbortSignal): Promise<Attestation> {
     const { request, platform, startedMs } = this;
     const images = await this.#imagesUsed(signal);
@@ -139,11 +139,14 @@ export class BuiltImage implements Built {
     return sendSteps(this.#deps.images, await this.sharedSteps(all, signal), to, signal);
   }
 
-  /** Those that other hosts can find; `all`: also of stages that the image does not consist of. */
+  /**
+   * Returns the steps that other hosts can reuse as a cache. With `all`, includes stages that are not part of the
+   * image.
+   */
   async sharedSteps(all: boolean, signal: AbortSignal): Promise<readonly SharedLayer[]> {
     const { cache, layers } = this.#deps;
     const { steps } = this.#plan;
-    /** The chain of layers that each step ends. */
+    /** The chain ID after each step. */
     const chains = new Map<number, string>();
     const shared: SharedLayer[] = [];
     for (const index of all ? steps.keys() : chainOf(this.#plan)) {
@@ -158,7 +161,7 @@ export class BuiltImage implements Built {
     return shared;
   }
 
-  /** Undefined for files that no other host can know. */
+  /** Returns the chain ID that a step starts from, or undefined if other hosts cannot identify its base. */
   async #below(
     base: FilesFrom | undefined,
     chains: ReadonlyMap<number, string>,
@@ -181,7 +184,7 @@ export class BuiltImage implements Built {
     return this.#close();
   }
 
-  /** All that an image of it consists of. */
+  /** Returns the configuration, layers and chain ID of the image, creating any missing layers. */
   async parts(signal: AbortSignal): Promise<ImageParts> {
     const parent = await this.#parent(signal);
     if (this.request.squash && this.#steps.length > 0) return this.#squashed(parent, signal);
@@ -193,7 +196,7 @@ export class BuiltImage implements Built {
     };
   }
 
-  /** All own layers as one. Its snapshot is made with the image. */
+  /** Squashes the layers added by this build into one. Its snapshot is created when the image is stored. */
   async #squashed(parent: ImageParts | undefined, signal: AbortSignal): Promise<ImageParts> {
     const { layers, platform } = this.#deps;
     const steps = this.#results();
@@ -208,7 +211,7 @@ export class BuiltImage implements Built {
     };
   }
 
-  /** Of the steps that lie on each other in the image, the lowest first. */
+  /** Returns the cache entries of the steps that form the image's layers, lowest first. */
   #results(): readonly Readonly<{ step: number; result: KeptResult }>[] {
     return chainOf(this.#plan).map((step) => {
       const result = this.#deps.cache.byId(this.#steps[step]?.id ?? '');
@@ -229,7 +232,10 @@ export class BuiltImage implements Built {
     return { document, layers: manifest.layers, chainId: chainIds.at(-1) ?? '' };
   }
 
-  /** The image, if the same build was stored by these names before: nothing is asked of containerd then. */
+  /**
+   * Returns the existing image if an identical build is already stored under these names. This avoids calls to
+   * containerd.
+   */
   async #unchanged(names: readonly string[], signal: AbortSignal): Promise<Image | undefined> {
     const { images, platform } = this.#deps;
     const { baseContext } = this.#plan.result;
@@ -244,7 +250,7 @@ export class BuiltImage implements Built {
     return images.namedSo(names, configOf(document).descriptor.digest);
   }
 
-  /** Puts the image into the store, without a name. */
+  /** Writes the image to the store without tagging it. */
   async make(
     store: ImageStore,
     lease: string,
@@ -268,7 +274,7 @@ export class BuiltImage implements Built {
     });
   }
 
-  /** Blobs at the same time; their snapshots need those below them. */
+  /** Creates the layer blobs concurrently, then their snapshots in order, because each snapshot needs its parent. */
   async #layers(
     base: string,
     signal: AbortSignal,
@@ -295,13 +301,16 @@ export class BuiltImage implements Built {
     return this.request.rewritesTimes ? this.#plan.result.createdMs : undefined;
   }
 
-  /** Layers that are the same whenever their steps ran. Their snapshots are made with the image. */
+  /**
+   * Returns reproducible layers with timestamps clamped to `latestMs`. Their snapshots are created when the image is
+   * stored.
+   */
   async #dated(latestMs: number, signal: AbortSignal): Promise<readonly ImageLayer[]> {
     const dated: ImageLayer[] = [];
     for (const { step, result } of this.#results()) {
       const layer = await this.#deps.layers.dated(result, latestMs, signal);
       const planned = this.#plan.steps[step];
-      // A mounted stage counts by an id that differs from run to run.
+      // The inputs of a step that mounts a stage include an id that changes between runs, so they are not reproducible.
       const varies =
         planned?.work.kind === 'run' && needs(planned).some(({ kind }) => kind === 'step');
       dated.push({

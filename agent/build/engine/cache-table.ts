@@ -1,28 +1,31 @@
 import type { CacheRecord, PruneRequest } from '../types.ts';
 
-/** What a step left, or a folder that `RUN --mount=type=cache` keeps. */
+/** A cache entry, which is either the result of a step or the directory of a `RUN --mount=type=cache`. */
 export type KeptResult = Readonly<{
-  /** Of a step: its key. Of a folder: its name on the disk. */
+  /** The cache key of a step, or the directory name of a cache mount. */
   key: string;
-  /** Stands for exactly these files; `base` for those that they lie on, '' for none. */
+  /** Uniquely identifies these files. `base` is the id of the parent files, or '' if there are none. */
   id: string;
   base: string;
   kind: CacheRecord['kind'];
-  /** Of a step. */
+  /** Name of the step's snapshot. Empty for a cache mount. */
   snapshot: string;
-  /** `inputs` of its key. */
+  /** The `inputs` field of the step's `StepKey`. */
   inputs: string;
   description: string;
   createdMs: number;
   lastUsedMs: number;
   useCount: number;
-  /** Undefined: not measured yet. */
+  /** Undefined until the size has been measured. */
   sizeBytes?: number;
-  /** Once an image had it. `digest` is that of the uncompressed layer; `snapshot` is then its chain's. */
+  /**
+   * Set once the step has been part of an image. `digest` refers to the uncompressed layer, and `snapshot` is then the
+   * chain ID.
+   */
   layer?: Readonly<{ diffId: string; digest: string; sizeBytes: number; mediaType: string }>;
 }>;
 
-/** All that the cache has, and what of it goes first. */
+/** In-memory index of the build cache, with its eviction policy. */
 export class CacheTable {
   readonly #byKey = new Map<string, KeptResult>();
 
@@ -34,7 +37,7 @@ export class CacheTable {
     return this.#byKey.get(key);
   }
 
-  /** Gives what it replaces. */
+  /** Stores an entry and returns the one that it replaces. */
   set(result: KeptResult): KeptResult | undefined {
     const before = this.#byKey.get(result.key);
     this.#byKey.set(result.key, result);
@@ -46,8 +49,8 @@ export class CacheTable {
   }
 
   /**
-   * What has to go for the rest to take `keepBytes` at most, and to be `keepCount` at most: the least recently used first, and nothing that another result
-   * lies on before that has gone. `isKept`: what running builds need.
+   * Returns the entries to evict so that at most `keepBytes` and `keepCount` remain. The least recently used entries
+   * come first, but an entry is never evicted before its children. `isKept` protects entries that running builds need.
    */
   surplus(
     keepBytes: number,
@@ -61,7 +64,7 @@ export class CacheTable {
     let bytes = [...left.values()].reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
     const gone: KeptResult[] = [];
     const oldestFirst = [...left.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs);
-    // One that goes may free the one below it, which is at least as old but may have come earlier in the list.
+    // Evicting an entry can make its parent evictable. The parent may be earlier in the list, so repeat the pass.
     const isOver = () => bytes > keepBytes || left.size > keepCount;
     for (let found = true; found && isOver(); ) {
       found = false;
@@ -80,7 +83,7 @@ export class CacheTable {
   }
 }
 
-/** As `docker system df` and `docker buildx du` show it. */
+/** Converts an entry to the record that `docker system df` and `docker buildx du` show. */
 export function cacheRecord(
   result: KeptResult,
   state: Readonly<{ isInUse: boolean; isShared: boolean }>,
@@ -119,7 +122,7 @@ export function pruneTargetBytes(
   return Math.max(Math.min(...limits), keepBytes ?? 0);
 }
 
-/** Whether a prune may take it, by what its caller asks for. */
+/** Reports whether a prune request allows the record to be removed. */
 export function isPrunable(
   record: CacheRecord,
   { all, unusedSinceMs, filters, matches }: PruneRequest,

@@ -1,9 +1,9 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** A RUN that ended with another code than 0. */
+/** Thrown when a RUN command exits with a non-zero code. */
 export class CommandFailedError extends ShoalError {
   readonly exitCode: number;
-  /** With its shell. */
+  /** The full command line, including the shell. */
   readonly command: string;
 
   constructor(args: readonly string[], exitCode: number) {

@@ -2,7 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { BuildEvent } from '../types.ts';
 
-/** Shows a part of the work below the step. */
+/** Runs `work` and reports it as a sub-item of the export step in the progress output. */
 export type ShowPart = <T>(name: string, work: () => Promise<T>) => Promise<T>;
 
 /** Shows `exporting to image` while `work` runs. */

@@ -1,7 +1,7 @@
 import { sha256 } from '../../image/io/digest.ts';
 import type { FilesFrom, Plan, Step } from '../plan-types.ts';
 
-/** Where a step takes files from, besides what it starts from. */
+/** Returns the sources that a step reads files from, other than its base. */
 export function needs({ work }: Step): readonly FilesFrom[] {
   if (work.kind === 'copy') {
     return work.sources.flatMap((source) => (source.kind === 'files' ? [source.from] : []));
@@ -13,31 +13,34 @@ export function needs({ work }: Step): readonly FilesFrom[] {
   });
 }
 
-/** The steps whose files lie on each other in the result, the lowest first: its layers over the base image. */
+/** Returns the steps that form the result's layers on top of the base image, lowest first. */
 export function chainOf({ steps, result }: Plan): readonly number[] {
   const chain: number[] = [];
   for (let from = result.files; from.kind === 'step'; from = steps[from.step]?.base ?? from) {
-    // Steps come after what they start from.
+    // A step always comes after its base in the plan.
     if (chain.length > 0 && from.step >= (chain[0] ?? 0)) break;
     chain.unshift(from.step);
   }
   return chain;
 }
 
-/** The same step of the same Dockerfile has the same one; no two of a plan have. */
+/** Returns a vertex id for each step. Ids are unique within a plan and stable across builds of the same Dockerfile. */
 export function vertexIds(steps: readonly Step[]): readonly string[] {
   return steps.map(({ title, stage, work }, index) =>
     sha256(JSON.stringify([index, stage, title, work])),
   );
 }
 
-/** An instruction of the target, as `Step 2/5 : ...` shows it. */
+/** An instruction as shown in the classic builder's `Step 2/5 : ...` output. */
 export type Instruction = Readonly<{ number: number; count: number; text: string }>;
 
 export type Instructions = Readonly<{
-  /** By the step that does it. */
+  /** Instructions keyed by the step that executes them. */
   ofStep: ReadonlyMap<number, Instruction>;
-  /** Those that only change the configuration, by the step before them; at -1 those before the first, with FROM. */
+  /**
+   * Instructions that only change the configuration, keyed by the preceding step. Key -1 holds FROM and any others
+   * before the first step.
+   */
   after: ReadonlyMap<number, readonly Instruction[]>;
 }>;
 

@@ -2,20 +2,20 @@ import { type Platform, parsePlatform, record } from '../../image/manifest.ts';
 import type { Plan } from '../plan-types.ts';
 import { stepsField } from './imported-steps.ts';
 
-/** BuildKit's name for its own format of history, which tools look for. */
+/** The comment that BuildKit writes in history entries. Other tools look for it. */
 const COMMENT = 'buildkit.dockerfile.v0';
 
 export type MadeLayer = Readonly<{
   step: number;
   diffId: string;
   createdMs: number;
-  /** What went into the step. */
+  /** Digest of the step's inputs. */
   inputs: string;
 }>;
 
 /**
- * The configuration document of an image: the same for the same steps, whenever it is put together. `base` is that of the
- * image it began with; `layers` are its own, the lowest first.
+ * Returns the configuration document of an image. The same steps always produce the same document. `base` is the
+ * configuration of the base image, and `layers` are the new layers, lowest first.
  */
 export function imageConfig(
   { result }: Pick<Plan, 'result'>,
@@ -63,7 +63,10 @@ export function imageConfig(
   };
 }
 
-/** The same with one layer, `diffId`, for all that lie on `base`. Its steps cannot be found again one by one. */
+/**
+ * Returns the configuration with all layers above `base` replaced by the single layer `diffId`. The steps of a squashed
+ * image cannot be used as a cache.
+ */
 export function squashedConfig(document: object, base: object | undefined, diffId: string): object {
   const { created, history, ...rest } = record(document);
   const below = record(record(base).rootfs).diff_ids;

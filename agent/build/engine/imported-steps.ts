@@ -1,7 +1,10 @@
 import { record, text } from '../../image/manifest.ts';
 import type { ImportedStep } from './types.ts';
 
-/** Part of an image's configuration by which other hosts find its layers again; `from` is the number of layers below. */
+/**
+ * Field of the image configuration that lets other hosts use the image's layers as a cache. Its `from` is the number of
+ * base image layers.
+ */
 const FIELD = 'shoal.build.steps';
 
 export function importKey(base: string, inputs: string): string {
@@ -19,7 +22,9 @@ type Image = Readonly<{
   layers: readonly Readonly<{ digest: string; size: number; mediaType: string }>[];
 }>;
 
-/** What the steps of an image left, by what they did; nothing for one that was built elsewhere. */
+/**
+ * Returns the cacheable steps of an image, keyed by `importKey`. The list is empty if Shoal did not build the image.
+ */
 export function importedSteps({
   document,
   chainIds,

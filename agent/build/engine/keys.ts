@@ -1,19 +1,20 @@
 import { sha256 } from '../../image/io/digest.ts';
 import type { KeyInputs } from './types.ts';
 
-/** Changes when a step would leave other files for the same key: all that is kept is then done anew. */
+/** Increment this when a step would produce different files for the same key. Doing so invalidates the whole cache. */
 const FORMAT = 2;
 
-/** Two steps with the same `text` leave the same files, as far as their author cares. */
+/** The cache key of a step. Two steps with the same `text` are assumed to produce equivalent files. */
 export type StepKey = Readonly<{
   text: string;
-  /** Stands for all that goes into the step, but for what it starts from. */
+  /** Digest of all of the step's inputs except its base. */
   inputs: string;
 }>;
 
 /**
- * `base`: id of the files that the step starts from. They say what the step's programs are for: builds for several platforms do
- * the same step once.
+ * Returns the cache key of a step. `base` is the id of the files that the step starts from. The base determines the
+ * platform of the step's binaries, so the key omits the target platform and a multi-platform build runs a shared step
+ * only once.
  */
 export function stepKey(base: string, inputs: KeyInputs): StepKey {
   const own = sha256(JSON.stringify([FORMAT, '', counted(inputs)]));
@@ -24,7 +25,7 @@ function counted(inputs: KeyInputs): unknown {
   switch (inputs.kind) {
     case 'run': {
       const { args, env, workingDir, user, isPrivileged, scripts } = inputs.step;
-      // Neither `uncountedEnv`, nor what secrets and caches contain.
+      // The key excludes `uncountedEnv` and the contents of secrets and cache mounts.
       const mounts = inputs.mounts.map(({ mount, digest }) => ({
         ...mount,
         from: undefined,
@@ -35,7 +36,7 @@ function counted(inputs: KeyInputs): unknown {
     }
     case 'copy': {
       const { target, owner, mode, isLinked, keepParents } = inputs;
-      // Files count by their content alone, wherever they come from.
+      // Files are keyed by content alone, regardless of their source.
       const sources = inputs.inputs.map(({ source, digest }) => [
         source.kind === 'files' || source.kind === 'url' ? source.unpack : false,
         digest,

@@ -1,8 +1,11 @@
 import { PathPattern } from '../language/path-pattern.ts';
 
-/** Whether a file's name fits a pattern of Go's path.Match: `*`, `?`, `[a-z]`, and `\` before what stands for itself. */
+/**
+ * Reports whether a file name matches a pattern in the syntax of Go's path.Match, which supports `*`, `?`, `[a-z]` and
+ * `\` as an escape.
+ */
 export function fitsName(name: string, pattern: string): boolean {
-  // There `**` is no more than `*`.
+  // path.Match treats `**` like `*`.
   const plain = pattern.replace(/(\\.)|\*+/gs, (_, escaped?: string) => escaped ?? '*');
   return new PathPattern(plain).matches(name);
 }

@@ -1,6 +1,9 @@
 import { resolveUser, type UserFiles } from '../../runtime/user.ts';
 
-/** `--chown` and USER as `UID:GID`; '' stays so. A number without a group is that of the group, too. */
+/**
+ * Resolves a `--chown` or USER value to `UID:GID`, or returns '' for ''. A numeric user without a group is also used as
+ * the GID.
+ */
 export function ownerIds(owner: string, files: UserFiles): string {
   if (owner === '') return '';
   const asked = /^\d+$/.test(owner) ? `${owner}:${owner}` : owner;

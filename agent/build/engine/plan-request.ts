@@ -5,7 +5,9 @@ import { imagesNeeded, planBuild } from '../language/plan.ts';
 import type { Plan } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 
-/** Reads a request's Dockerfile. `image` is asked for each image that a stage begins with, all at the same time. */
+/**
+ * Parses the request's Dockerfile and returns its plan. Calls `image` concurrently for the base images of the stages.
+ */
 export async function planRequest(
   request: BuildRequest,
   hostPlatform: string,
@@ -24,7 +26,7 @@ export async function planRequest(
   }
 }
 
-/** What a plan has to know of an image, from its configuration document. */
+/** Extracts the fields that the planner needs from an image's configuration document. */
 export function baseImage(document: object): BaseImage {
   const { config, os, architecture, variant, author } = document as {
     config?: RawImageConfig | null;
@@ -33,7 +35,7 @@ export function baseImage(document: object): BaseImage {
     variant?: string;
     author?: string;
   };
-  // Docker writes null for what an image does not have.
+  // Docker writes null for unset fields.
   const set = Object.entries(config ?? {}).filter(([, value]) => value !== null);
   return {
     config: Object.fromEntries(set),

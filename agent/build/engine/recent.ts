@@ -1,4 +1,4 @@
-/** Values that never change and take long to get. The one that was used least recently is dropped first. */
+/** An LRU cache for immutable values that are expensive to compute. */
 export class Recent<T> {
   readonly #most: number;
   readonly #values = new Map<string, T>();
@@ -7,7 +7,7 @@ export class Recent<T> {
     this.#most = most;
   }
 
-  /** A failure of `make` is not remembered. */
+  /** Returns the cached value, or calls `make` to compute it. Failures are not cached. */
   async get(key: string, make: () => Promise<T>): Promise<T> {
     const value = this.#values.get(key) ?? (await make());
     this.#values.delete(key);

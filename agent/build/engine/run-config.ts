@@ -5,7 +5,7 @@ import type { BuildRequest } from '../types.ts';
 const HOSTNAME = 'buildkitsandbox';
 const DEFAULT = 'default';
 
-/** Name of the network that a RUN is on: `none`, `host`, or one of this host's. */
+/** Returns the network of a RUN step, which is `none`, `host` or the name of a local network. */
 export function networkOf(
   step: Pick<RunStep, 'network'>,
   request: Pick<BuildRequest, 'network'>,
@@ -18,7 +18,10 @@ export function hostnameOf({ hostname }: Pick<BuildRequest, 'hostname'>): string
   return hostname || HOSTNAME;
 }
 
-/** The container that a RUN is: as `docker run` makes one, with the build's limits. */
+/**
+ * Returns the container configuration for a RUN step. It uses the defaults of `docker run` and the build's resource
+ * limits.
+ */
 export function runConfig(
   id: string,
   step: RunStep,

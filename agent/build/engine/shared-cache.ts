@@ -13,14 +13,14 @@ import type { LayersTarget } from '../../image/source.ts';
 import { importKey } from './imported-steps.ts';
 import type { ImportedStep } from './types.ts';
 
-/** Media type of the document that says what the layers of a `--cache-to` are. */
+/** Media type of the document that describes the layers exported by `--cache-to`. */
 export const CACHE_CONFIG = 'application/vnd.shoal.build-cache.v1+json';
 
-/** A step's layer, for other hosts. */
+/** Describes the layer of a step so that other hosts can reuse it. */
 export type SharedStep = Readonly<{
-  /** The chain of layers that it lies on; '' for none. */
+  /** The parent chain ID, or '' if there is none. */
   below: string;
-  /** `inputs` of its key. */
+  /** The `inputs` field of the step's `StepKey`. */
   inputs: string;
   diffId: string;
   createdMs: number;
@@ -28,7 +28,7 @@ export type SharedStep = Readonly<{
 
 export type SharedLayer = SharedStep & Readonly<{ blob: Descriptor }>;
 
-/** Sends the layers of steps, each once, with what they are. */
+/** Exports the layers of the steps, without duplicates, together with the document that describes them. */
 export function sendSteps(
   images: Pick<ContainerdImages, 'sendLayers'>,
   steps: readonly SharedLayer[],
@@ -45,12 +45,15 @@ export function sendSteps(
   return images.sendLayers(loose, to, { onProgress: () => undefined, signal });
 }
 
-/** One step for each layer of the manifest, in its order. */
+/** Encodes the cache document. `steps` must have one entry for each layer of the manifest, in the same order. */
 export function cacheConfig(steps: readonly SharedStep[]): Uint8Array {
   return Buffer.from(JSON.stringify({ steps }));
 }
 
-/** Steps by what they did. `fetch` brings the layer of one when a build needs it. */
+/**
+ * Returns the steps of an exported cache, keyed by `importKey`. `fetch` creates the function that downloads a step's
+ * layer on demand.
+ */
 export function sharedSteps(
   { layers }: Pick<Manifest, 'layers'>,
   config: Uint8Array,

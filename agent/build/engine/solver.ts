@@ -13,12 +13,12 @@ import { chainOf, type Instructions, instructions, needs, vertexIds } from './gr
 import type { StepKey } from './keys.ts';
 import { type Files, NO_FILES, type Source, type StepOutput, type StepWork } from './types.ts';
 
-/** How steps are done, and where their results are found again. */
+/** Executes steps and looks up their cached results. */
 export interface Steps {
-  /** Stands for the step and all that goes into it. */
+  /** Returns the cache key, which covers the step and all of its inputs. */
   key(step: Step, work: Omit<StepWork, 'onOutput'>): Promise<StepKey>;
   find(step: Step, key: StepKey, work: StepWork): Promise<Files | undefined>;
-  /** Leaves nothing when it throws; settles only once nothing of it runs any more. */
+  /** Runs a step and cleans up on failure. Settles only after all of the step's processes have exited. */
   run(step: Step, key: StepKey, work: StepWork): Promise<Files>;
 }
 
@@ -29,25 +29,25 @@ export type Job = Readonly<{
   request: BuildRequest;
   image: (name: ImageName, signal: AbortSignal) => Promise<Files>;
   imported: StepWork['imported'];
-  /** Of a named context that is a finished build; undefined for others. */
+  /** Returns the files of a named context that is a finished build, or undefined for any other context. */
   context: (name: string) => Files | undefined;
   onEvent: (event: BuildEvent) => void;
-  /** Called before a step runs, and not for what is in the cache. */
+  /** Called before a step runs. Not called for cache hits. */
   beforeRun: () => Promise<void>;
-  /** Called at once for files that this build goes on with. */
+  /** Called as soon as the build obtains files that it will use. */
   onFiles: (files: Files) => void;
 }>;
 
 export type Solved = Readonly<{
-  /** What each step left. */
+  /** The result of each step. */
   steps: readonly Files[];
   result: Files;
 }>;
 
-/** Output of a running step that is kept for builds that join it later. */
+/** Number of output chunks of a running step that are kept for builds that join it later. */
 const KEPT_OUTPUTS = 2_000;
 
-/** Does the steps of builds, each as soon as what it needs is there. */
+/** Schedules build steps, starting each one as soon as its dependencies are ready. */
 export class Solver {
   readonly #deps: SolverDeps;
   readonly #running = new SharedWork<Files>();
@@ -58,8 +58,8 @@ export class Solver {
   }
 
   /**
-   * Does all steps of the plan. Settles once nothing that this build has begun runs any more: a step that another
-   * build wants, too, goes on with what this one has brought.
+   * Runs all steps of the plan. Settles only after every step that this build started has finished, because a step
+   * shared with another build keeps running with this build's inputs.
    */
   async solve(job: Job, signal: AbortSignal): Promise<Solved> {
     const failed = new AbortController();
@@ -86,7 +86,7 @@ export class Solver {
     try {
       await run.begin(all);
       const steps = job.plan.steps.map((_, index) => run.step(index, all));
-      // The first failure ends the others; all are waited for.
+      // The first failure cancels the other steps. Wait for all of them to settle.
       for (const step of steps) step.catch((error) => failed.abort(error));
       await Promise.allSettled(steps);
       signal.throwIfAborted();
@@ -101,7 +101,7 @@ export class Solver {
 
 type Do = (key: StepKey, step: Step, work: StepWork) => Promise<Files>;
 
-/** One build. */
+/** The execution state of one build. */
 class Run {
   readonly #job: Job;
   readonly #deps: SolverDeps;
@@ -124,7 +124,7 @@ class Run {
     for (const [index, step] of job.plan.steps.entries()) this.#tell(index, step, {});
   }
 
-  /** Before all steps. */
+  /** Resolves the base image and reports the instructions before the first step. Call it before any step. */
   async begin(signal: AbortSignal): Promise<void> {
     const { base, baseContext } = this.#job.plan.result;
     if (base !== undefined) {
@@ -245,7 +245,7 @@ class Run {
     this.#job.onEvent({ kind: 'vertex', vertex });
   }
 
-  /** Instructions that only change the configuration, once the step before them is done. */
+  /** Reports the configuration-only instructions that follow a completed step. */
   #tellPlain(after: number, files: Files): void {
     let result = files.id;
     for (const instruction of this.#instructions.after.get(after) ?? []) {
@@ -268,10 +268,10 @@ class Run {
 
 const imageVertex = (name: ImageName) => sha256(`image ${imageKey(name)}`);
 
-/** The same for all stages that begin alike. */
+/** Returns the id of a FROM instruction. The stage name is ignored, so stages with the same base get the same id. */
 const fromId = (text: string) => sha256(text.replace(/(?<!\s)\s+as\s+\S+\s*$/i, ''));
 
-/** For clients that show the lines of the Dockerfile. */
+/** Adds the step's Dockerfile lines to an error so that clients can display them. */
 function atStep(error: unknown, { firstLine, lastLine }: Step, request: BuildRequest): unknown {
   if (error instanceof BuildError || !isShoalError(error)) return error;
   const { name, content } = request.dockerfile;
@@ -285,7 +285,10 @@ function atStep(error: unknown, { firstLine, lastLine }: Step, request: BuildReq
   });
 }
 
-/** What a step prints, for all builds that wait for it; those that come late get what was before. */
+/**
+ * Broadcasts a step's output to all builds that are waiting for it. A build that joins late first receives the earlier
+ * output.
+ */
 class SharedOutput {
   readonly #readers = new Set<(output: StepOutput) => void>();
   readonly #kept: StepOutput[] = [];

@@ -3,7 +3,7 @@ import type { KeptResult } from './cache-table.ts';
 import { CacheTable } from './cache-table.ts';
 import type { Files } from './types.ts';
 
-/** Where records of the cache are kept. */
+/** Persistent storage for cache entries. */
 export interface ResultFiles {
   read(): readonly KeptResult[];
   write(result: KeptResult): void;
@@ -11,7 +11,7 @@ export interface ResultFiles {
   flush(): Promise<void>;
 }
 
-/** Snapshots and blobs that the cache holds. What it releases goes, unless an image needs it. */
+/** The snapshots and blobs that the cache holds. A released resource is garbage collected unless an image needs it. */
 export interface HeldSnapshots {
   sweep(used: ReadonlySet<string>): Promise<void>;
   release(snapshot: string): Promise<void>;
@@ -21,7 +21,7 @@ export interface HeldSnapshots {
   sizeBytes(snapshot: string): Promise<number>;
 }
 
-/** Last uses on disk are older than they are by this at most: each costs a write, and the disk may be slow. */
+/** Minimum interval between writes of last-used times. Each one costs a write, and the disk may be slow. */
 const USES_FRESH_MS = 600_000;
 
 export type NewResult = Pick<
@@ -30,20 +30,20 @@ export type NewResult = Pick<
 > &
   Partial<Pick<KeptResult, 'createdMs'>>;
 
-/** Results of steps, found again by their keys, also after a restart. */
+/** Caches the results of steps by key. The cache persists across restarts. */
 export class StepCache {
   readonly #files: ResultFiles;
   readonly #snapshots: HeldSnapshots;
   readonly #clock: Clock;
   readonly #table = new CacheTable();
-  /** Ids that builds need, by build. */
+  /** The ids of the files that each open build needs. */
   readonly #needed = new Map<object, Set<string>>();
-  /** Manifests of images that builds take files from, and layers that belong to no step. */
+  /** Blobs held for running builds, which are manifests of source images and layers that belong to no step. */
   readonly #blobs = new Set<string>();
-  /** Keys whose last use is not on disk yet. */
+  /** Keys whose last-used time has not been written to disk yet. */
   readonly #used = new Set<string>();
   #usesWrittenMs = 0;
-  /** Not found any more, or by another snapshot. Builds that go on may still need them. */
+  /** Entries that were replaced or moved to another snapshot. Running builds may still need them. */
   readonly #replaced: KeptResult[] = [];
   #releasing: Promise<void> | undefined;
 
@@ -57,7 +57,7 @@ export class StepCache {
     return this.#table;
   }
 
-  /** At start: forgets what is not there any more, and takes away what nothing refers to. */
+  /** Loads the cache. Drops entries whose snapshot is missing, and releases resources that no entry references. */
   async open(): Promise<void> {
     for (const result of this.#files.read()) {
       const isThere = result.snapshot === '' || (await this.#snapshots.exists(result.snapshot));
@@ -97,7 +97,7 @@ export class StepCache {
     this.#files.write(result);
   }
 
-  /** The same files are in another snapshot now, which is held, too. */
+  /** Records that an entry's files have been copied to another snapshot, which the lease also holds. */
   moved(result: KeptResult & Required<Pick<KeptResult, 'layer'>>, snapshot: string): void {
     const now = this.#table.get(result.key);
     const moved = { ...(now?.id === result.id ? now : result), snapshot, layer: result.layer };
@@ -108,7 +108,7 @@ export class StepCache {
     }
   }
 
-  /** A folder that commands keep things in was used. */
+  /** Records a use of a cache mount directory. */
   touchFolder(name: string, description: string): void {
     const nowMs = this.#clock.now();
     const before = this.#table.get(name);
@@ -126,15 +126,15 @@ export class StepCache {
     });
   }
 
-  /** Keeps a blob, and all that it refers to, for as long as builds go on. */
+  /** Holds a blob and everything that it references while builds are running. */
   async needBlob(digest: string): Promise<void> {
-    await this.#releasing?.catch(() => undefined); // it is told to whoever began it
+    await this.#releasing?.catch(() => undefined); // The caller of releaseUnneeded() gets the error.
     if (this.#blobs.has(digest)) return;
     this.#blobs.add(digest);
     await this.#snapshots.holdBlob(digest);
   }
 
-  /** Keeps files for as long as a build goes on. */
+  /** Protects files from eviction until the build ends. */
   need(build: object, id: string): void {
     const ids = this.#needed.get(build) ?? new Set();
     this.#needed.set(build, ids.add(id));
@@ -146,7 +146,7 @@ export class StepCache {
     if (this.#clock.now() - this.#usesWrittenMs >= USES_FRESH_MS) this.writeUses();
   }
 
-  /** Gives back what only builds have needed, unless one goes on. */
+  /** Releases the resources that were held only for builds. Does nothing while a build is running. */
   async releaseUnneeded(): Promise<void> {
     if (this.#needed.size > 0) return;
     const blobs = [...this.#blobs];
@@ -158,7 +158,7 @@ export class StepCache {
     await this.#releasing;
   }
 
-  /** For the next start. */
+  /** Persists the last-used times so that they survive a restart. */
   writeUses(): void {
     this.#usesWrittenMs = this.#clock.now();
     for (const key of this.#used) {
@@ -183,7 +183,7 @@ export class StepCache {
     await this.#release(result);
   }
 
-  /** Sizes are read late: nobody waits for them. */
+  /** Measures the entries that have no size yet. This is deferred so that builds do not wait for it. */
   async measure(): Promise<void> {
     for (const result of this.#table.all) {
       if (result.sizeBytes !== undefined || result.snapshot === '') continue;

@@ -1,43 +1,43 @@
 import type { CopySource, FilesFrom, FolderStep, RunMount, RunStep } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 
-/** A file system that is here: what a step left, or an image has. */
+/** A local file system tree, which is either the result of a step or the content of an image. */
 export type Files = Readonly<{
-  /** Stands for exactly these files: no two runs of a step have the same. */
+  /** Uniquely identifies these files. Every run of a step gets a new id. */
   id: string;
-  /** Name of its snapshot; '' for an empty one. */
+  /** Name of the snapshot, or '' for an empty file system. */
   snapshot: string;
 }>;
 
 export const NO_FILES: Files = { id: 'scratch', snapshot: '' };
 
-/** `FilesFrom`, looked up. */
+/** A resolved `FilesFrom`. */
 export type Source =
   | Readonly<{ kind: 'files'; files: Files }>
   | Readonly<{ kind: 'context'; name: string }>;
 
-/** Looks up what the plan refers to. Steps are waited for. */
+/** Resolves a reference in the plan. If it refers to a step, waits for that step. */
 export type Sources = (from: FilesFrom) => Promise<Source>;
 
 export type StepOutput = Readonly<{ stream: 'stdout' | 'stderr'; data: Uint8Array; atMs: number }>;
 
-/** A layer that a cache of `--cache-from` has. */
+/** A layer available from a `--cache-from` source. */
 export type ImportedStep = Readonly<{
   chainId: string;
   createdMs: number;
   layer: Readonly<{ diffId: string; digest: string; sizeBytes: number; mediaType: string }>;
-  /** Brings it under a lease; answers whether that worked. Undefined where it is here. */
+  /** Downloads the layer under a lease and reports whether that succeeded. Undefined if the layer is already local. */
   fetch?: ((lease: string, signal: AbortSignal) => Promise<boolean>) | undefined;
 }>;
 
-/** What a step is done with, for one build. */
+/** The inputs and callbacks for executing a step in one build. */
 export type StepWork = Readonly<{
   request: BuildRequest;
   base: Files;
   /** The step is expected to become a layer of an image. */
   isLayer: boolean;
   sources: Sources;
-  /** Steps of other images, by `importKey`. */
+  /** Steps available from `--cache-from`, keyed by `importKey`. */
   imported: ReadonlyMap<string, ImportedStep>;
   onOutput: (output: StepOutput) => void;
   signal: AbortSignal;
@@ -46,7 +46,7 @@ export type StepWork = Readonly<{
 export type CopyInput = Readonly<{ source: CopySource; digest: string }>;
 export type MountInput = Readonly<{ mount: RunMount; digest: string }>;
 
-/** Everything that counts for a step's key. */
+/** The inputs that determine a step's cache key. */
 export type KeyInputs =
   | Readonly<{ kind: 'run'; step: RunStep; mounts: readonly MountInput[]; network: string }>
   | Readonly<{

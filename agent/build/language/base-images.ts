@@ -1,25 +1,25 @@
 import type { RawImageConfig } from '../../image/raw-config.ts';
 import type { Lines } from './source.ts';
 
-/** What a plan has to know of an image that a stage begins with. */
+/** The properties of a base image that the planner needs. */
 export type BaseImage = Readonly<{
   config: RawImageConfig;
-  /** The image's own, which may be another than was asked for. */
+  /** The image's actual platform, which can differ from the requested one. */
   platform: string;
   author?: string;
 }>;
 
-/** An image by the name that the Dockerfile gives it. */
+/** An image reference as written in the Dockerfile, with the requested platform. */
 export type ImageName = Readonly<{ reference: string; platform: string }>;
 
-/** With the lines that need it. */
+/** An image and the Dockerfile lines that reference it. */
 export type NeededImage = ImageName & Lines;
 
-/** All that a plan depends on beside the request. */
+/** The planner's inputs other than the request. */
 export type Known = Readonly<{
-  /** `linux/amd64`: for requests that name no platform. */
+  /** Default platform for requests that specify none, such as `linux/amd64`. */
   hostPlatform: string;
-  /** By `imageKey`. */
+  /** Base images, keyed by `imageKey`. */
   images: ReadonlyMap<string, BaseImage>;
 }>;
 

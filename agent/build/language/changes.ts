@@ -9,8 +9,8 @@ import { splitInstruction } from './split.ts';
 import { configOf, stateOf, workingDirOf } from './stage-state.ts';
 
 /**
- * Instructions of `docker import --change` and `docker commit --change`, carried out on an image's configuration. Variables
- * stand for what `ENV` has set. Throws `invalid-argument`.
+ * Applies the instructions of `docker import --change` or `docker commit --change` to an image configuration. Variables
+ * expand to the values set by `ENV`. Throws `invalid-argument`.
  */
 export function applyChanges(
   changes: readonly string[],
@@ -32,7 +32,7 @@ export function applyChanges(
         state.config.WorkingDir = inFolder(workingDirOf(state), path);
         break;
       }
-      // They have files to work on, and are refused above.
+      // These instructions only apply to builds, and refuseOthers() has already rejected them.
       case 'from':
       case 'arg':
       case 'run':

@@ -21,7 +21,7 @@ export type ConfigInstruction = InstructionOf<
   | 'maintainer'
 >;
 
-/** Carries one out and answers what the history says of it. */
+/** Applies an instruction to the stage and returns the text of its history entry. */
 export function configure(
   state: StageState,
   instruction: ConfigInstruction,
@@ -32,7 +32,7 @@ export function configure(
   const filled = (text: string) => expand(text, lookup, options);
   switch (instruction.kind) {
     case 'env': {
-      // All of one instruction see the values from before it.
+      // All pairs in one ENV are expanded with the values from before the instruction.
       const pairs = filledPairs(instruction.pairs, filled);
       for (const [name, value] of pairs) {
         state.env.set(name, value);
@@ -51,7 +51,7 @@ export function configure(
       return `CMD ${quotedList(config.Cmd)}`;
     case 'entrypoint':
       config.Entrypoint = withShell(state, instruction.command);
-      // What came from the base was meant for another entrypoint.
+      // A CMD inherited from the base image was meant for a different entrypoint.
       if (!state.hasCmd) delete config.Cmd;
       return `ENTRYPOINT ${quotedList(config.Entrypoint)}`;
     case 'healthcheck': {

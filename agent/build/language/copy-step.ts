@@ -5,14 +5,14 @@ import type { InstructionOf } from './instructions.ts';
 import { copyTarget, insideRoot } from './paths.ts';
 import { refusal } from './source.ts';
 
-/** Puts variables in. */
+/** Functions that expand variables. */
 export type Filled = Readonly<{
   word: (text: string) => string;
-  /** For the text of a heredoc: quotes stay. */
+  /** Expands the body of a heredoc, where quotes are preserved. */
   content: (text: string) => string;
 }>;
 
-/** What a COPY or ADD does, and what the history says of it. */
+/** Returns the step for a COPY or ADD instruction and the text of its history entry. */
 export function copyStep(
   instruction: InstructionOf<'copy'>,
   from: FilesFrom,
@@ -48,7 +48,7 @@ export function copyStep(
     work: {
       kind: 'copy',
       sources,
-      // Several files can only go into a folder, whether or not it is there yet.
+      // With multiple sources the destination must be a directory, even if it does not exist yet.
       target: sources.length > 1 && !path.endsWith('/') ? `${path}/` : path,
       owner,
       mode,
@@ -70,7 +70,7 @@ function sourceOf(name: string, instruction: InstructionOf<'copy'>, from: FilesF
     if (!isAdd) throw refusal("source can't be a URL for COPY");
     return { kind: 'url', url: name, checksum, unpack: unpack === true };
   }
-  // `a/./b/c` keeps `b/c`.
+  // With `--parents`, `a/./b/c` is copied as `b/c`.
   const pivot = keepParents ? name.indexOf('/./') : -1;
   return {
     kind: 'files',
@@ -83,7 +83,7 @@ function sourceOf(name: string, instruction: InstructionOf<'copy'>, from: FilesF
 
 const isUrl = (name: string) => /^https?:\/\//i.test(name);
 
-/** In ADD `github.com/owner/name` is a path, unlike in `docker build`. */
+/** ADD treats `github.com/owner/name` as a path, although `docker build` treats it as a repository. */
 const isGit = (name: string) => !name.startsWith('github.com/') && parseGitUrl(name) !== undefined;
 
 function checkChecksum(names: readonly string[]): void {

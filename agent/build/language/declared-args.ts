@@ -4,7 +4,7 @@ import type { Instruction } from './instructions.ts';
 import { variablesOf } from './lint-args.ts';
 import type { Stages } from './stages.ts';
 
-/** The comment `# NAME text` above an instruction describes its stage or argument. */
+/** Returns the description of a stage or argument, taken from a `# NAME text` comment above its instruction. */
 export function descriptionOf({ comments }: Instruction, name: string): string {
   const comment = comments.findLast((each) => each.startsWith(`${name} `));
   return comment?.slice(name.length).trim() ?? '';
@@ -15,7 +15,10 @@ export function declaredArg(instruction: Instruction, name: string, value = ''):
   return { name, value, description: descriptionOf(instruction, name), firstLine, lastLine };
 }
 
-/** The arguments that can change a build, each once: `ofStages`, and those before the first FROM that these stages depend on. */
+/**
+ * Returns the arguments that can affect a build, without duplicates. These are `ofStages` and the global arguments that
+ * the stages depend on.
+ */
 export function declaredArgs(
   file: Dockerfile,
   { stages, args: values }: Stages,
@@ -27,7 +30,7 @@ export function declaredArgs(
   };
   for (const { text } of stages) use(`${text.from.image} ${text.from.platform ?? ''}`);
   const globals: DeclaredArg[] = [];
-  // From the last one up: a default uses only arguments above it.
+  // Iterate backwards, because a default value can only use earlier arguments.
   for (const instruction of file.args.toReversed()) {
     for (const { name, value = '' } of instruction.args.toReversed()) {
       if (!used.has(name)) continue;

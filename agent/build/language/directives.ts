@@ -1,24 +1,24 @@
 import { atLines, parseErrorAt, refusal, type SourceText } from './source.ts';
 
-/** What comments at the very top of a Dockerfile ask for. */
+/** The parser directives at the top of a Dockerfile. */
 export type Directives = Readonly<{
-  /** `docker/dockerfile:1`: the front end that is to read the file. */
+  /** The frontend that should parse the file, such as `docker/dockerfile:1`. */
   syntax: string;
   escapeChar: string;
-  /** `skip=all;error=true`, for the warnings. */
+  /** Lint settings, such as `skip=all;error=true`. */
   check: string;
-  /** How many lines they are. */
+  /** Number of lines that the directives occupy. */
   lineCount: number;
 }>;
 
 const DIRECTIVE = /^\s*#\s*([a-z][a-z0-9]*)\s*=\s*(\S.*)$/i;
 const KNOWN = new Set(['syntax', 'escape', 'check']);
 
-/** Reads them up to the first line that is none: from there on such a line is a mere comment. */
+/** Reads directives up to the first line that is not one. After that line, directive syntax is an ordinary comment. */
 export function readDirectives(source: SourceText, lines: readonly string[]): Directives {
   const found = new Map<string, string>();
   let at = 0;
-  // `#!/usr/bin/env ...` may come first.
+  // A shebang line can precede the directives.
   if (lines[0]?.startsWith('#!')) at++;
   for (; at < lines.length; at++) {
     const [, word = '', value = ''] = DIRECTIVE.exec(lines[at] ?? '') ?? [];

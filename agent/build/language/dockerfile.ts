@@ -3,7 +3,7 @@ import { readLines, readSource } from './lines.ts';
 import { parseInstruction } from './parse.ts';
 import { atLines, refusal, type SourceText, TOP } from './source.ts';
 
-/** FROM with all that follows it. */
+/** A FROM instruction and the other instructions of its stage. */
 export type StageText = Readonly<{
   from: InstructionOf<'from'>;
   instructions: readonly Instruction[];
@@ -13,18 +13,18 @@ export type StageText = Readonly<{
 export type Dockerfile = Readonly<{
   source: SourceText;
   escapeChar: string;
-  /** The front end that it asks for, '' for none. */
+  /** The frontend from the `syntax` directive, or '' if there is none. */
   syntax: string;
-  /** Settings for its warnings. */
+  /** Lint settings from the `check` directive. */
   check: string;
-  /** Before the first FROM: only ARG may stand there. */
+  /** The instructions before the first FROM, where only ARG is allowed. */
   args: readonly InstructionOf<'arg'>[];
   stages: readonly StageText[];
-  /** Lines of instructions that have an empty line in their middle. */
+  /** Line numbers of instructions that contain an empty continuation line. */
   emptyContinuations: readonly number[];
 }>;
 
-/** Throws BuildError, in Docker's words where clients look for them. */
+/** Parses a Dockerfile. Throws BuildError, with Docker's wording where clients match on it. */
 export function parseDockerfile(file: Readonly<{ name: string; content: Uint8Array }>): Dockerfile {
   const source = readSource(file);
   const { directives, instructions: texts } = readLines(source);

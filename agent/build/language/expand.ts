@@ -3,35 +3,38 @@ import { refusal } from './source.ts';
 import { isBlank } from './split.ts';
 import { parseTextPattern, replaced, withoutEnd, withoutStart } from './text-pattern.ts';
 
-/** The value of a variable; undefined when it is not set. */
+/** Returns the value of a variable, or undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined;
 
 export type ExpandOptions = Readonly<{
-  /** From the directive `escape`. */
+  /** The character set by the `escape` directive. */
   escapeChar: string;
-  /** Quotes stay as they are; variables in single quotes too. */
+  /** Keeps quotes in the output. Variables in single quotes are still not expanded. */
   keepsQuotes?: boolean;
-  /** Quotes are characters like any others, as in the text of a heredoc. */
+  /** Treats quotes as ordinary characters, as in the body of a heredoc. */
   ignoresQuotes?: boolean;
-  /** `$NAME` stays when it is not set. */
+  /** Leaves `$NAME` unchanged if the variable is not set. */
   keepsUnset?: boolean;
 }>;
 
-/** `${A:-${B:-...}}`: no person writes more. */
+/** Maximum nesting depth of `${A:-${B:-...}}`. Real Dockerfiles stay far below it. */
 const MOST_LEVELS = 50;
-/** Of all variables in one text. `ENV A=$A$A`, sixty times, would fill any memory. */
+/**
+ * Maximum total length of the variables in one string. Without it, sixty repetitions of `ENV A=$A$A` would exhaust
+ * memory.
+ */
 const MOST_CHARACTERS = 1024 ** 2;
 /** Matching a pattern takes up to its length times the value's length. */
 const MAX_COMPARISONS = 32_000_000;
-/** Of the text in a message. */
+/** Maximum number of input characters quoted in an error message. */
 const MOST_SHOWN = 200;
 
-/** Puts in variables, and takes quotes and escapes away, as a shell would do for one word. */
+/** Expands variables and removes quotes and escapes, as a shell does for a single word. */
 export function expand(text: string, lookup: Lookup, options: ExpandOptions): string {
   return new Expander(text, lookup, options).all().text;
 }
 
-/** The same, cut at blanks outside quotes, also those that come from variables. */
+/** Like expand(), but splits the result at unquoted whitespace, including whitespace in the values of variables. */
 export function expandWords(
   text: string,
   lookup: Lookup,
@@ -65,7 +68,7 @@ class Expander {
     }
   }
 
-  /** Up to `stop`, which is left behind, or to the end. */
+  /** Expands up to and including the character `stop`, or to the end of the input if `stop` is undefined. */
   #until(stop: string | undefined, keepsEscapes: boolean): Output {
     if (++this.#level > MOST_LEVELS) throw refusal('variables are nested too deeply');
     const output = new Output();
@@ -122,7 +125,7 @@ class Expander {
         continue;
       }
       const next = this.#text.charAt(this.#at + 1);
-      // An escape before any other character stands for itself.
+      // Before any other character, the escape character is literal.
       const isEscape = char === escapeChar && ['"', '$', escapeChar].includes(next);
       parts.push(isEscape && !keepsEscapes ? next : char + (isEscape ? next : ''));
       this.#at += isEscape ? 2 : 1;
@@ -152,7 +155,7 @@ class Expander {
     return value === undefined && this.#options.keepsUnset === true ? this.#unset(start) : change;
   }
 
-  /** What follows the name in braces. */
+  /** Parses and applies the modifier that follows the name in `${NAME...}`. */
   #change(value: string | undefined, name: string): string {
     const sign = this.#text.charAt(this.#at++);
     if (sign === '}') return value ?? '';
@@ -169,7 +172,7 @@ class Expander {
     if (kind === '+') return isSet ? word : '';
     if (isSet) return value;
     if (kind === '-') return word;
-    // Names that are to be kept are only shown to people.
+    // With `keepsUnset` the result is only displayed, so a missing value is not an error.
     if (this.#options.keepsUnset === true) return '';
     const problem = value === undefined ? 'unset' : 'empty';
     throw refusal(`${name}: ${word || `is not allowed to be ${problem}`}`);
@@ -212,13 +215,19 @@ class Expander {
     return name;
   }
 
-  /** As written, from `start` to here. */
+  /**
+   * Returns the expansion of an unset variable. With `keepsUnset`, this is the source text from `start` to the current
+   * position.
+   */
   #unset(start: number): string {
     return this.#options.keepsUnset === true ? this.#text.slice(start, this.#at) : '';
   }
 }
 
-/** Names, `$1`, and the shell's own such as `$?`: those are never set here. */
+/**
+ * Matches variable names, positional parameters such as `$1`, and special parameters such as `$?`. The last two are
+ * never set.
+ */
 const NAME = /\p{Nd}+|[\p{L}_][\p{L}\p{Nd}_]*|[@*#?\-$!]/uy;
 
 function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray | null {
@@ -231,7 +240,7 @@ class Output {
   readonly #words: string[] = [];
   #word = '';
 
-  /** Cut into words at its blanks. */
+  /** Appends text and splits it into words at whitespace. */
   add(text: string): void {
     this.text += text;
     for (const char of text) {
@@ -240,7 +249,7 @@ class Output {
     }
   }
 
-  /** Part of one word, whatever it has. */
+  /** Appends text to the current word without splitting it. */
   addWhole(text: string): void {
     this.text += text;
     this.#word += text;

@@ -1,7 +1,7 @@
 import { nearest } from '../../../shared/nearest.ts';
 import { refusal } from './source.ts';
 
-/** What a flag of an instruction takes: one value, yes or no, or a value each time it is given. */
+/** The kind of an instruction flag, which takes a single value, a boolean, or one value per occurrence. */
 type FlagKind = 'text' | 'switch' | 'list';
 
 export type FlagValues<Kinds extends Readonly<Record<string, FlagKind>>> = Readonly<{
@@ -12,7 +12,7 @@ export type FlagValues<Kinds extends Readonly<Record<string, FlagKind>>> = Reado
       : string | undefined;
 }>;
 
-/** Reads `--name=value` of an instruction. Errors are in Docker's words. */
+/** Parses the `--name=value` flags of an instruction. Errors use Docker's wording. */
 export function readFlags<const Kinds extends Readonly<Record<string, FlagKind>>>(
   flags: readonly string[],
   kinds: Kinds,
@@ -37,7 +37,7 @@ export function readFlags<const Kinds extends Readonly<Record<string, FlagKind>>
 
 const MOST_COMPARED = 200;
 
-/** ` (did you mean RUN?)`, or nothing when no word is near. */
+/** Returns a hint such as ` (did you mean RUN?)`, or '' if no known word is similar. */
 export function didYouMean(word: string, known: readonly string[]): string {
   const near = nearest(word, known.slice(0, MOST_COMPARED));
   return near === undefined || near === word ? '' : ` (did you mean ${near}?)`;

@@ -3,10 +3,10 @@ import type { Dockerfile } from './dockerfile.ts';
 import { givenArg } from './global-args.ts';
 import { atLines, refusal, TOP } from './source.ts';
 
-/** `docker/dockerfile:1`, also from a mirror. */
+/** Matches `docker/dockerfile:1` and its variants, including copies on a registry mirror. */
 const BUILT_IN = /(^|\/)docker\/dockerfile(-upstream)?([:@].*)?$/;
 
-/** Refuses a Dockerfile that another program is to read (`# syntax=`). Throws BuildError. */
+/** Throws BuildError if the Dockerfile requests a custom frontend with `# syntax=`. */
 export function checkFrontEnd(file: Dockerfile, request: BuildRequest): void {
   const [name = ''] = (givenArg(request, 'BUILDKIT_SYNTAX') || file.syntax).split(/\s/, 1);
   if (name === '' || BUILT_IN.test(name)) return;

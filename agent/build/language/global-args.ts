@@ -5,7 +5,7 @@ import { expand } from './expand.ts';
 import { type Platform, parsePlatform, platformArgs } from './platform.ts';
 import { atLines, TOP } from './source.ts';
 
-/** Arguments from before the first FROM, and those that every build has. Throws BuildError. */
+/** Returns the predefined arguments and the arguments declared before the first FROM. Throws BuildError. */
 export function globalArgs(
   file: Dockerfile,
   request: BuildRequest,
@@ -31,7 +31,7 @@ export function globalArgs(
   return args;
 }
 
-/** The platform that the build is for. Throws BuildError. */
+/** Returns the target platform of the build. Throws BuildError. */
 export function targetPlatform(
   { source }: Dockerfile,
   { platform }: BuildRequest,
@@ -40,7 +40,7 @@ export function targetPlatform(
   return atLines(source, TOP, () => parsePlatform(platform || hostPlatform, hostPlatform));
 }
 
-/** The value that a request has for an argument; undefined when it has none, or only names it. */
+/** Returns the request's value for a build argument, or undefined if the argument is absent or has no value. */
 export function givenArg({ args }: BuildRequest, name: string): string | undefined {
   return Object.hasOwn(args, name) ? (args[name] ?? undefined) : undefined;
 }

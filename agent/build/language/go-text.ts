@@ -1,16 +1,16 @@
-// Histories of images show values as Go prints them, and people and tools search them for it.
+// Formats values the way Go prints them. Docker's image history uses this format, and users and tools search for it.
 
 const NS_PER_MS = 1e6;
 const NS_PER_S = 1e9;
 
-/** `["nginx" "-g"]`. */
+/** Formats a list as `["nginx" "-g"]`. */
 export const quotedList = (words: readonly string[]) =>
   `[${words.map((word) => JSON.stringify(word)).join(' ')}]`;
 
-/** `[/data /logs]`. */
+/** Formats a list as `[/data /logs]`. */
 export const plainList = (words: readonly string[]) => `[${words.join(' ')}]`;
 
-/** `1m30s`, `500ms`. */
+/** Formats a duration as `1m30s` or `500ms`. */
 export function goDuration(ns: number): string {
   if (ns === 0) return '0s';
   if (ns < NS_PER_S) return `${ns / NS_PER_MS}ms`;

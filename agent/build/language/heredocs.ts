@@ -1,12 +1,12 @@
 import { refusal } from './source.ts';
 import { isBlank, jsonWords, splitInstruction } from './split.ts';
 
-/** The `<<-"EOF"` of a line, before its text is read. */
+/** A heredoc marker such as `<<-"EOF"`, without the body. */
 export type HeredocMark = Readonly<{
   name: string;
-  /** Its name is in quotes: the builder leaves variables in the text alone. */
+  /** Whether the delimiter is quoted, which disables variable expansion in the body. */
   isLiteral: boolean;
-  /** `<<-`: tabs at the beginning of lines are no part of the text. */
+  /** Whether the marker is `<<-`, which strips leading tabs from the body. */
   stripsTabs: boolean;
 }>;
 
@@ -14,7 +14,7 @@ export type Heredoc = HeredocMark & Readonly<{ content: string }>;
 
 const CAN_HAVE = new Set(['ADD', 'COPY', 'RUN']);
 
-/** The heredocs that an instruction asks for, in order. */
+/** Returns the heredoc markers of an instruction, in order. */
 export function heredocsOf(text: string, escapeChar: string): readonly HeredocMark[] {
   if (!text.includes('<<')) return [];
   let { word, rest } = splitInstruction(text, escapeChar);
@@ -23,13 +23,13 @@ export function heredocsOf(text: string, escapeChar: string): readonly HeredocMa
   return marksIn(rest);
 }
 
-/** Of a word that is nothing else. */
+/** Returns the marker if the whole word is a heredoc marker. */
 export function heredocWord(word: string): HeredocMark | undefined {
   const found = markAt(word, 0);
   return found?.end === word.length ? found.mark : undefined;
 }
 
-/** Its name as that of a file. Throws for one that leads elsewhere. */
+/** Returns the heredoc's delimiter for use as a file name. Throws if it would refer to another directory. */
 export function fileName({ name }: HeredocMark): string {
   if (name.includes('/') || name === '.' || name === '..') {
     throw refusal(`the heredoc "${name}" cannot become a file: use a name without slashes`);
@@ -52,7 +52,7 @@ function marksIn(text: string): HeredocMark[] {
     } else if (char === '\\') at++;
     else if (char === '"' || char === "'") {
       at = closingQuote(text, at);
-      // No text to wait for: the shell will complain of the quote.
+      // The quote is unterminated. Expect no heredoc body, and let the shell report the error.
       if (at < 0) return [];
     }
     isWordStart = isBlank(char) && found === undefined;
@@ -70,7 +70,7 @@ function closingQuote(text: string, from: number): number {
 }
 
 const MARK = /\d*<<(?!<)(-?)[ \t]*/y;
-/** These end a shell's word. */
+/** Characters that end a shell word. */
 const ENDS_WORD = /[\s;&|<>]/;
 
 type MarkAt = { mark: HeredocMark; end: number };
@@ -84,7 +84,7 @@ function markAt(text: string, from: number): MarkAt | undefined {
   let at = from + start[0].length;
   for (; at < text.length && !ENDS_WORD.test(text.charAt(at)); at++) {
     const char = text.charAt(at);
-    // `$((1 << 2))` shifts.
+    // In `$((1 << 2))`, `<<` is the shift operator.
     if (char === '(' || char === ')') return undefined;
     if (char === '"' || char === "'") {
       const end = closingQuote(text, at);

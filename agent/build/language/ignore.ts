@@ -4,35 +4,35 @@ import { refusal } from './source.ts';
 
 type Rule = Readonly<{ text: string; pattern: PathPattern; takesBack: boolean }>;
 
-/** Which rules match a folder or one above it. */
+/** Records which rules match a directory or one of its ancestors. */
 type FolderMatches = Readonly<{ folder: string; matches: readonly boolean[] }>;
 
 /**
- * The rules of a .dockerignore file. The last one that matches a path or a folder above it decides. Quick when paths are
- * asked for as a walk finds them: what holds for a folder is found once.
+ * The rules of a .dockerignore file. The last rule that matches a path or one of its ancestors wins. Lookups are
+ * fastest in directory walk order, because each directory is then evaluated only once.
  */
 export class IgnoreRules {
   readonly #rules: readonly Rule[];
-  /** The folders down to the one that was asked for last. */
+  /** Cached matches for the most recently queried directory and its ancestors. */
   readonly #above: FolderMatches[];
 
-  /** Lines without comments. Throws `invalid-argument` for a malformed one. */
+  /** `lines` must not include comments. Throws `invalid-argument` for a malformed pattern. */
   constructor(lines: readonly string[]) {
     this.#rules = lines.map(ruleOf).filter((rule) => rule !== undefined);
     this.#above = [{ folder: '', matches: this.#rules.map(() => false) }];
   }
 
-  /** Some rules begin with `!`: something below an ignored folder may be wanted. */
+  /** Reports whether any rule starts with `!`, which can re-include files in an ignored directory. */
   get haveExceptions(): boolean {
     return this.#rules.some(({ takesBack }) => takesBack);
   }
 
-  /** `path` is relative to the context, without `.`, `..` or a slash at its end. */
+  /** `path` must be relative to the context, with no `.` or `..` components and no trailing slash. */
   isIgnored(path: string): boolean {
     return this.#isIgnoredBy(this.#decider(path));
   }
 
-  /** Whether a folder is ignored with all that lies below it: no need to look inside. */
+  /** Reports whether a directory and all of its contents are ignored, so that a walk can skip it. */
   canSkip(folder: string): boolean {
     const decider = this.#decider(folder);
     const exceptions = this.#rules.slice(decider + 1).filter(({ takesBack }) => takesBack);
@@ -45,7 +45,7 @@ export class IgnoreRules {
     return this.#rules[decider]?.takesBack === false;
   }
 
-  /** Number of the last rule that matches, -1 for none. */
+  /** Returns the index of the last matching rule, or -1 if none matches. */
   #decider(path: string): number {
     const { matches } = this.#matchesOf(path.slice(0, Math.max(path.lastIndexOf('/'), 0)));
     return this.#rules.findLastIndex(
@@ -77,7 +77,10 @@ export class IgnoreRules {
   }
 }
 
-/** The lines that count, in their shortest form. Throws `invalid-argument` with the line of a malformed one. */
+/**
+ * Returns the normalized patterns of a .dockerignore file. Throws `invalid-argument` with the line number of a
+ * malformed pattern.
+ */
 export function ignorePatterns(text: string): readonly string[] {
   const lines = text.replace(/^\uFEFF/, '').split('\n');
   return lines.flatMap((line, at) => {
@@ -91,7 +94,7 @@ export function ignorePatterns(text: string): readonly string[] {
   });
 }
 
-/** Reads a .dockerignore file. Throws as `ignorePatterns`. */
+/** Parses a .dockerignore file. Throws the same errors as `ignorePatterns`. */
 export const parseIgnore = (text: string) => new IgnoreRules(ignorePatterns(text));
 
 function isSameOrBelow(path: string, folder: string): boolean {
@@ -104,12 +107,12 @@ function ruleOf(line: string): Rule | undefined {
   const takesBack = trimmed.startsWith('!');
   const path = cleaned(takesBack ? trimmed.slice(1).trim() : trimmed);
   if (path === '' && takesBack) throw refusal('illegal exclusion pattern: "!"');
-  // `.` leaves out nothing, and neither does what lies outside of the context.
+  // `.` and paths outside the context exclude nothing.
   if (path === '' || path.split('/', 1)[0] === '..') return undefined;
   return { text: `${takesBack ? '!' : ''}${path}`, pattern: new PathPattern(path), takesBack };
 }
 
-/** Without a slash at its ends, `.` and `a/..`. */
+/** Removes leading and trailing slashes and resolves `.` and `..` components. */
 function cleaned(pattern: string): string {
   const parts: string[] = [];
   for (const part of pattern.split('/')) {

@@ -1,7 +1,7 @@
 import type { Heredoc } from './heredocs.ts';
 import type { Lines } from './source.ts';
 
-/** A command of RUN, CMD, ENTRYPOINT or HEALTHCHECK: words as they are, or one text for the shell. */
+/** The command of RUN, CMD, ENTRYPOINT or HEALTHCHECK, in exec form (`words`) or shell form. */
 export type Command =
   | Readonly<{ kind: 'words'; words: readonly string[] }>
   | Readonly<{ kind: 'shell'; text: string }>;
@@ -10,11 +10,11 @@ export type Pair = Readonly<{ name: string; value: string }>;
 
 type Pairs = Readonly<{
   pairs: readonly Pair[];
-  /** `ENV NAME the rest`. */
+  /** Whether the instruction uses the legacy form `ENV NAME value`. */
   isOldForm: boolean;
 }>;
 
-/** Variables are not put in yet. */
+/** The flags of COPY and ADD, before variable expansion. */
 export type CopyFlags = Readonly<{
   owner: string;
   mode: string;
@@ -22,7 +22,7 @@ export type CopyFlags = Readonly<{
   exclude: readonly string[];
 }>;
 
-/** How long, how often; undefined for Docker's default. */
+/** Health check durations in nanoseconds, and the retry count. Undefined fields use Docker's defaults. */
 export type HealthTimes = Readonly<{
   Interval?: number;
   Timeout?: number;
@@ -54,7 +54,7 @@ export type InstructionBody =
       texts: readonly Heredoc[];
       target: string;
       flags: CopyFlags;
-      /** Stage, image or named context; '' for the build's own context. */
+      /** A stage, image or named context, or '' for the main build context. */
       from: string;
       keepParents: boolean;
       checksum: string;
@@ -76,9 +76,9 @@ export type InstructionBody =
 export type Instruction = InstructionBody &
   Lines &
   Readonly<{
-    /** Its first word, as written. */
+    /** The instruction keyword, as written. */
     word: string;
-    /** The whole, with continued lines joined, without the text of heredocs. */
+    /** The full instruction with continuation lines joined, excluding heredoc bodies. */
     text: string;
     comments: readonly string[];
   }>;

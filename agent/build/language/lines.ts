@@ -3,14 +3,14 @@ import { type Directives, readDirectives } from './directives.ts';
 import { type Heredoc, type HeredocMark, heredocsOf } from './heredocs.ts';
 import { atLines, type Lines, parseErrorAt, refusal, type SourceText, TOP } from './source.ts';
 
-/** An instruction as it stands in the file, its continued lines joined. */
+/** The unparsed text of an instruction, with continuation lines joined. */
 export type InstructionText = Lines &
   Readonly<{
     text: string;
     heredocs: readonly Heredoc[];
-    /** Comments since the instruction before it, without the `#`. */
+    /** The comments since the previous instruction, without the `#`. */
     comments: readonly string[];
-    /** Such lines in the middle will not be allowed for ever. */
+    /** Whether the instruction contains an empty continuation line, which Docker has deprecated. */
     hasEmptyLine: boolean;
   }>;
 
@@ -20,7 +20,7 @@ export type FileText = Readonly<{
   instructions: readonly InstructionText[];
 }>;
 
-/** Cuts a Dockerfile into its instructions. Throws BuildError. */
+/** Splits a Dockerfile into instructions. Throws BuildError. */
 export function readLines(source: SourceText): FileText {
   const lines = source.content.split('\n');
   if (lines.at(-1) === '') lines.pop();
@@ -46,7 +46,7 @@ export function readLines(source: SourceText): FileText {
     );
     const { heredocs, end } = readHeredocs(source, lines, joined.end, marks, at + 1);
     const { text, hasEmptyLine } = joined;
-    // A continuation that nothing follows.
+    // The text is empty if a lone continuation character has nothing after it.
     if (text !== '') {
       instructions.push({
         text,
@@ -63,7 +63,7 @@ export function readLines(source: SourceText): FileText {
   return { source, directives, instructions };
 }
 
-/** Text of the file as people save it. Throws BuildError for what is no text. */
+/** Decodes a Dockerfile from any common text encoding. Throws BuildError if it is not text. */
 export function readSource(file: Readonly<{ name: string; content: Uint8Array }>): SourceText {
   const source = { name: file.name, content: '' };
   return atLines(
@@ -83,8 +83,8 @@ export function readSource(file: Readonly<{ name: string; content: Uint8Array }>
 }
 
 /**
- * Other builders never look at the bytes: comments in an old code page, and control characters that colour an `echo`,
- * do no harm. Undefined when such bytes are part of an instruction.
+ * Decodes a file leniently, because other builders do not validate the encoding. Comments in a legacy code page and
+ * control characters that color an `echo` are harmless. Returns undefined if an instruction contains invalid UTF-8.
  */
 function withForeignComments(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;
@@ -100,7 +100,7 @@ function commentOf(line: string): string | undefined {
   return text.startsWith('#') ? text.slice(1).trim() : undefined;
 }
 
-/** Joins a line with those that continue it. Comments and empty lines between them vanish. */
+/** Joins a line with its continuation lines, dropping comments and empty lines between them. */
 function join(
   lines: readonly string[],
   from: number,
@@ -124,7 +124,10 @@ function join(
   return { text: parts.join('').trim(), end, hasEmptyLine };
 }
 
-/** Of `make \` the `make `; undefined for a line that ends here. Two escapes are one character, not a continuation. */
+/**
+ * Returns the line without its trailing continuation character, or undefined if it has none. A doubled escape character
+ * is not a continuation.
+ */
 function beforeContinuation(line: string, escapeChar: string): string | undefined {
   let end = line.length;
   while (end > 0 && (line[end - 1] === ' ' || line[end - 1] === '\t')) end--;

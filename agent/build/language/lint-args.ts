@@ -12,7 +12,7 @@ import { placeOf } from './lint.ts';
 import type { Stage } from './stages.ts';
 import type { Warnings } from './warnings.ts';
 
-/** Warns of FROM lines whose arguments nobody declared, or that need a `--build-arg`. */
+/** Warns about FROM instructions that use undeclared arguments or that are invalid without a `--build-arg`. */
 export function lintFrom(
   file: Dockerfile,
   args: ReadonlyMap<string, string>,
@@ -45,14 +45,14 @@ export function lintFrom(
 
 const IN_EVERY_BUILD = /^(BUILDKIT_.*|SOURCE_DATE_EPOCH|(https?|ftp|no|all)_proxy)$/i;
 
-/** Warns of `--build-arg` that no ARG names. */
+/** Warns about each `--build-arg` that no ARG declares. */
 export function unusedArgs(
   file: Dockerfile,
   stages: readonly Stage[],
   request: BuildRequest,
   args: ReadonlyMap<string, string>,
 ): readonly Warning[] {
-  // Those of stages that are not built have been thought of, too.
+  // An ARG in a stage that is not built also counts as a use.
   const all = [...file.args, ...[...file.stages, ...stages].flatMap((each) => each.instructions)];
   const used = new Set([...args.keys(), ...all.flatMap(argNames)]);
   const unused = Object.keys(request.args).filter(
@@ -70,7 +70,8 @@ function lintPlatform(from: InstructionOf<'from'>, platform: string, warnings: W
       placeOf(from),
     );
   }
-  // `FROM --platform=linux/arm64 alpine AS files-arm64` means it.
+  // A constant platform is intentional if the stage name mentions it, as in `FROM --platform=linux/arm64 alpine AS
+  // files-arm64`.
   const isMeant = platform.split('/').some((part) => part !== '' && from.name.includes(part));
   if (platform.includes('$') || isMeant) return;
   warnings.add(
@@ -98,7 +99,7 @@ export function variablesOf(text: string, file: Dockerfile): ReadonlySet<string>
   return names;
 }
 
-/** Undefined for what is refused: that is no matter of style. */
+/** Returns undefined if `action` throws a ShoalError. Reporting invalid input is not the linter's job. */
 function ifPossible<T>(action: () => T): T | undefined {
   try {
     return action();

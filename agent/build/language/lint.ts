@@ -5,7 +5,7 @@ import { isSecretName } from './secret-name.ts';
 import type { Stage } from './stages.ts';
 import type { Warnings } from './warnings.ts';
 
-/** Warns of what the whole file does, whichever stages are built. */
+/** Runs the checks that apply to the whole file, regardless of which stages are built. */
 export function lintFile(file: Dockerfile, warnings: Warnings): void {
   for (const line of file.emptyContinuations) {
     warnings.add('NoEmptyContinuation', 'Empty continuation line', { line, comments: [] });
@@ -54,7 +54,7 @@ export function lintFile(file: Dockerfile, warnings: Warnings): void {
   }
 }
 
-/** Warns of what a stage does. `ignore` is that of the main context. */
+/** Runs the checks for one stage. `ignore` holds the rules of the main context. */
 export function lintStage(stage: Stage, ignore: IgnoreRules, warnings: Warnings): void {
   lintBase(stage, warnings);
   const last = new Map<string, Instruction>();
@@ -174,7 +174,7 @@ function lintSources(
   ignore: IgnoreRules,
   warnings: Warnings,
 ): void {
-  // A folder may be ignored and a file in it wanted.
+  // With `!` rules, an ignored directory can still contain files to copy.
   if (ignore.haveExceptions) return;
   for (const source of instruction.sources) {
     const path = source.replace(/^(\.?\/)+|(?<!\/)\/+$/g, '');

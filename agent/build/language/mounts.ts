@@ -3,10 +3,13 @@ import { didYouMean } from './flags.ts';
 import { inFolder, insideRoot } from './paths.ts';
 import { refusal } from './source.ts';
 
-/** Puts variables into one value. */
+/** Expands the variables in one value. */
 export type ExpandValue = (text: string) => string;
 
-/** The stage, image or context that a mount names, '' for none. Variables are not allowed there. */
+/**
+ * Returns the stage, image or context in a mount's `from` field, or '' if there is none. The field cannot contain
+ * variables.
+ */
 export function mountSource(raw: string): string {
   const from = fieldsOf(raw).findLast(([key]) => key === 'from')?.[1] ?? '';
   if (/\$./.test(from)) {
@@ -15,7 +18,10 @@ export function mountSource(raw: string): string {
   return from;
 }
 
-/** `type=cache,target=/root/.cache` of a RUN. `from` is what `mountSource` stands for. */
+/**
+ * Parses a `RUN --mount` value such as `type=cache,target=/root/.cache`. `from` is the resolved result of
+ * `mountSource`.
+ */
 export function parseMount(
   raw: string,
   expand: ExpandValue,
@@ -78,7 +84,7 @@ const ALL: readonly Kind[] = ['bind', 'cache', 'tmpfs', 'secret', 'ssh'];
 const CLIENTS: readonly Kind[] = ['secret', 'ssh'];
 const OWNED: readonly Kind[] = ['cache', ...CLIENTS];
 
-/** Which kinds of mounts take a key. Those that others ignore are let through. */
+/** The mount types that accept each key. Keys that other builders ignore are accepted too. */
 const KEYS: Readonly<Record<string, readonly Kind[]>> = {
   type: ALL,
   from: ['bind', 'cache', 'tmpfs', 'ssh'],
@@ -95,7 +101,7 @@ const KEYS: Readonly<Record<string, readonly Kind[]>> = {
   env: ALL,
 };
 
-/** Other names of keys; `readwrite` is the opposite of `readonly`. */
+/** Aliases of keys. `readwrite` is the inverse of `readonly`. */
 const ALIASES: Readonly<Record<string, string>> = {
   src: 'source',
   dst: 'target',
@@ -146,7 +152,7 @@ function isTrue(key: string, text: string): boolean {
   throw refusal(`invalid value for ${key}: ${text}`);
 }
 
-/** Left out, it is the working directory. */
+/** Returns the absolute mount target, which defaults to the working directory. */
 function targetOf(fields: Fields, workingDir: string): string {
   const path = inFolder(workingDir, fields.get('target') ?? '');
   if (path === '/') throw refusal('invalid mount target "/"');

@@ -5,10 +5,10 @@ import type { BuildRequest } from '../types.ts';
 import { type Platform, platformName } from './platform.ts';
 import { refusal } from './source.ts';
 
-/** Files from outside the Dockerfile. */
+/** A source of files other than a step of this Dockerfile. */
 export type Outside = Exclude<FilesFrom, { kind: 'step' }>;
 
-/** What a name stands for that no stage has: `scratch`, a named context of the request, or an image. */
+/** Resolves a name that is not a stage to `scratch`, a named context or an image. */
 export function outside(name: string, platform: Platform, request: BuildRequest): Outside {
   if (name === 'scratch') return { kind: 'scratch' };
   return (
@@ -20,7 +20,7 @@ export function outside(name: string, platform: Platform, request: BuildRequest)
   );
 }
 
-/** What `--build-context` puts in the place of a stage or an image; undefined when it says nothing of this one. */
+/** Returns the source that `--build-context` substitutes for a stage or image name, or undefined if there is none. */
 export function namedContext(
   name: string,
   platform: Platform,
@@ -46,7 +46,7 @@ function checkedReference(name: string): string {
   }
 }
 
-/** As clients send it: `alpine` for `docker.io/library/alpine:latest`. */
+/** Returns the short form that clients send, such as `alpine` for `docker.io/library/alpine:latest`. */
 function familiarOf(name: string): string {
   let reference: Reference;
   try {

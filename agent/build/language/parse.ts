@@ -8,7 +8,7 @@ import { isBlank, jsonWords, type SplitInstruction, splitInstruction } from './s
 
 type Parts = SplitInstruction & Readonly<{ escapeChar: string; heredocs: readonly Heredoc[] }>;
 
-/** Each reads what follows its word; errors are in Docker's words. */
+/** The argument parser for each instruction keyword. Errors use Docker's wording. */
 const PARSERS: Readonly<Record<string, (parts: Parts) => InstructionBody>> = {
   ADD: add,
   ARG: arg,
@@ -30,7 +30,7 @@ const PARSERS: Readonly<Record<string, (parts: Parts) => InstructionBody>> = {
   WORKDIR: (parts) => ({ kind: 'workdir', value: exactlyOne(parts) }),
 };
 
-/** Throws BuildError. */
+/** Parses one instruction. Throws BuildError. */
 export function parseInstruction(
   source: SourceText,
   { text, heredocs, comments, firstLine, lastLine }: InstructionText,
@@ -304,7 +304,7 @@ function atLeastOne<Word>({ word, flags }: Parts, words: readonly Word[]): reado
 
 const blankSeparated = (text: string) => text.split(/\s+/).filter((word) => word !== '');
 
-/** Cut at blanks outside quotes. Quotes and escapes stay: they are taken away when variables are put in. */
+/** Splits text at unquoted whitespace. Quotes and escapes are kept, because variable expansion removes them later. */
 function quotedWords(text: string, escapeChar: string): string[] {
   const words: string[] = [];
   let word = '';
@@ -312,7 +312,7 @@ function quotedWords(text: string, escapeChar: string): string[] {
   for (let at = 0; at < text.length; at++) {
     const char = text.charAt(at);
     if (char === escapeChar && quote !== "'") {
-      // One at the very end stands for nothing.
+      // An escape character at the end of the text is dropped.
       if (at + 1 < text.length) word += char + text.charAt(++at);
     } else if (quote === '' && isBlank(char)) {
       if (word !== '') words.push(word);

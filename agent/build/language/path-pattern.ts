@@ -1,27 +1,30 @@
 import { refusal } from './source.ts';
 
-/** Part of a pattern. Positions in a path are followed through them, so that no pattern takes long. */
+/**
+ * One element of a pattern. Matching tracks the set of reachable positions in the path, which avoids exponential
+ * backtracking.
+ */
 type Piece =
   | Readonly<{ kind: 'text'; text: string }>
-  /** `?`, `[a-z]`: one character, never a slash. */
+  /** `?` or `[a-z]` matches one character other than a slash. */
   | Readonly<{ kind: 'one'; fits: (char: string) => boolean }>
-  /** `*`: any characters up to a slash. */
+  /** `*` matches any characters up to the next slash. */
   | Readonly<{ kind: 'some' }>
-  /** `**` and a slash: any number of folders. */
+  /** `**` followed by a slash matches any number of directories. */
   | Readonly<{ kind: 'folders' }>
-  /** `**` at the end: all that follows. */
+  /** A trailing `**` matches the rest of the path. */
   | Readonly<{ kind: 'rest' }>;
 
-/** A path with `*`, `?`, `[..]` and `**`, from the root of a tree on, as `.dockerignore` has it. */
+/** A .dockerignore pattern with `*`, `?`, `[..]` and `**`, anchored at the root of a tree. */
 export class PathPattern {
   readonly #pieces: readonly Piece[];
-  /** What a match begins and ends with: most paths fail here. */
+  /** The literal prefix and suffix of the pattern, which reject most paths quickly. */
   readonly #head: string;
   readonly #tail: string;
-  /** Somewhere in each match. */
+  /** The longest literal in the pattern. Every match contains it. */
   readonly #longest: string;
 
-  /** Throws `invalid-argument` for brackets that are not closed. */
+  /** Throws `invalid-argument` for an unclosed bracket. */
   constructor(pattern: string) {
     this.#pieces = piecesOf(pattern);
     const [first] = this.#pieces;
@@ -35,7 +38,7 @@ export class PathPattern {
     );
   }
 
-  /** `path` is relative, without `.`, `..` or a slash at its end. */
+  /** `path` must be relative, with no `.` or `..` components and no trailing slash. */
   matches(path: string): boolean {
     if (!path.startsWith(this.#head) || !path.endsWith(this.#tail)) return false;
     if (!path.includes(this.#longest)) return false;
@@ -47,7 +50,7 @@ export class PathPattern {
     return places.at(-1) === path.length;
   }
 
-  /** Whether it could match anything below this folder. */
+  /** Reports whether the pattern could match anything inside this directory. */
   mayMatchBelow(folder: string): boolean {
     const start = `${folder}/`;
     let places = [0];
@@ -63,7 +66,7 @@ export class PathPattern {
   }
 }
 
-/** The places, in order, to which `piece` leads from `places`. */
+/** Returns the sorted positions in `path` that are reachable by matching `piece` at any of `places`. */
 function advance(piece: Piece, path: string, places: readonly number[]): number[] {
   switch (piece.kind) {
     case 'text':
@@ -116,7 +119,7 @@ function piecesOf(pattern: string): readonly Piece[] {
       at += 2;
       const hasSlash = pattern.charAt(at) === '/';
       if (hasSlash) at++;
-      // `**.log`, with nothing special behind it, also matches inside of a name.
+      // A leading `**` followed only by a literal, as in `**.log`, also matches part of a name.
       const isSuffix = at === 2 && !/[*?[\\\]]/.test(pattern.slice(at));
       const isRest = at >= pattern.length || (isSuffix && !hasSlash);
       pieces.push({ kind: isRest ? 'rest' : 'folders' });
@@ -148,7 +151,7 @@ function classEnd(pattern: string, from: number): number {
   return at;
 }
 
-/** Of `a-z0-9` or `^a-z`. */
+/** Returns a predicate for a character class such as `a-z0-9` or `^a-z`. */
 function classOf(text: string, pattern: string): (char: string) => boolean {
   const isOpposite = text.startsWith('^');
   const characters = [...(isOpposite ? text.slice(1) : text)];

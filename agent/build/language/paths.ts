@@ -1,15 +1,17 @@
-/** `path` seen from `folder`: absolute, without `.` and `..`. */
+/** Resolves `path` against `folder` and returns a normalized absolute path. */
 export function inFolder(folder: string, path: string): string {
   return `/${partsOf(path.startsWith('/') ? path : `${folder}/${path}`).join('/')}`;
 }
 
-/** The same for what a COPY writes to: a slash at its end stays, as it says that this is a folder. */
+/** Like inFolder(), but for a COPY destination. Keeps a trailing slash, which marks a directory. */
 export function copyTarget(folder: string, path: string): string {
   const whole = inFolder(folder, path);
   return /(^|\/)\.{0,2}$/.test(path) && whole !== '/' ? `${whole}/` : whole;
 }
 
-/** From the root of a context or stage, and relative to it: `.` for all. `..` never leads out. */
+/**
+ * Normalizes a path relative to the root of a context or stage. Returns `.` for the root. `..` cannot escape the root.
+ */
 export function insideRoot(path: string): string {
   return partsOf(path).join('/') || '.';
 }

@@ -14,8 +14,8 @@ import { resolveStages } from './stages.ts';
 import { Warnings } from './warnings.ts';
 
 /**
- * Images whose configuration `planBuild` needs and `known` lacks. Ask again with those added until there are none: their
- * ONBUILD may bring more. Throws BuildError.
+ * Returns the images whose configuration `planBuild` needs and `known` lacks. Add them to `known` and call again until
+ * the result is empty, because ONBUILD triggers can require more images. Throws BuildError.
  */
 export function imagesNeeded(
   file: Dockerfile,
@@ -26,7 +26,7 @@ export function imagesNeeded(
   return resolveStages(file, request, known).missing;
 }
 
-/** Throws BuildError, also for an image that is not known. */
+/** Returns the build plan. Throws BuildError if the Dockerfile is invalid or `known` lacks a required image. */
 export function planBuild(file: Dockerfile, request: BuildRequest, known: Known): Plan {
   checkFrontEnd(file, request);
   const stages = resolveStages(file, request, known);
@@ -54,7 +54,7 @@ export function planBuild(file: Dockerfile, request: BuildRequest, known: Known)
   return { ...plan, result, warnings: [...unused, ...warnings.all()] };
 }
 
-/** `SOURCE_DATE_EPOCH`, in seconds, makes images that are the same each time. */
+/** Returns the creation time set by `SOURCE_DATE_EPOCH` (in seconds), which makes images reproducible. */
 function createdAt(
   { source }: Dockerfile,
   request: BuildRequest,

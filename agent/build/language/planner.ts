@@ -30,7 +30,7 @@ import type { Warnings } from './warnings.ts';
 
 type ContextSource = Extract<Source, { kind: 'context' }>;
 
-/** Goes through the stages that a target needs, one instruction after the other. */
+/** Builds the plan by evaluating the instructions of each stage that the target needs. */
 export class Planner {
   readonly #file: Dockerfile;
   readonly #request: BuildRequest;
@@ -119,7 +119,10 @@ export class Planner {
     });
   }
 
-  /** A named context whose files the stage builds on. What is only copied from there is taken without a step. */
+  /**
+   * Returns the named context that the stage builds on, if any. A stage that is only used as a copy source needs no
+   * step, so it returns undefined.
+   */
   #folderOf({ index, start, base, instructions }: Stage): ContextSource | undefined {
     if (start.kind !== 'context' || base !== undefined) return undefined;
     const isBase =
@@ -129,7 +132,7 @@ export class Planner {
     return isBase ? start : undefined;
   }
 
-  /** They become its first layer. */
+  /** Adds a step that copies a named context into the stage's first layer. */
   #copyFolder(state: StageState, stage: Stage, context: ContextSource, titles: Titles): number {
     const { from } = stage.text;
     state.files = { kind: 'scratch' };
@@ -241,7 +244,7 @@ export class Planner {
   }
 
   #warnUnset(name: string, { variables }: StageState, instruction: Instruction): void {
-    // `$?` and the like are the shell's.
+    // Special parameters such as `$?` belong to the shell.
     if (!/^[a-z_]/i.test(name)) return;
     const near = didYouMean(name, [...variables.keys()]).replace('mean ', 'mean $');
     const text = `Usage of undefined variable '$${name}'${near}`;
@@ -304,12 +307,12 @@ export class Planner {
   }
 }
 
-/** Who wrote an entry of a history: tools tell images of BuildKit by it. */
+/** The comment of history entries. Tools use it to recognize images built by BuildKit. */
 const COMMENT = 'buildkit.dockerfile.v0';
 
 const PROXIES = new Set(['http_proxy', 'https_proxy', 'ftp_proxy', 'no_proxy', 'all_proxy']);
 
-/** They reach every RUN, in both cases, without an ARG. */
+/** Returns the proxy arguments in lower and upper case. Every RUN receives them without an ARG declaration. */
 function proxiesOf(request: BuildRequest): (readonly [string, string])[] {
   return Object.entries(request.args).flatMap(([name, value]) => {
     const plain = name.toLowerCase();

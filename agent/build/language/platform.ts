@@ -1,6 +1,6 @@
 import { refusal } from './source.ts';
 
-/** `linux/arm64/v8` in its parts; the variant may be ''. */
+/** A parsed platform such as `linux/arm64/v8`. The variant can be ''. */
 export type Platform = Readonly<{ os: string; architecture: string; variant: string }>;
 
 const ALIASES: Readonly<Record<string, string>> = {
@@ -16,7 +16,10 @@ const ALIASES: Readonly<Record<string, string>> = {
 };
 const SYSTEMS = new Set(['linux', 'windows', 'darwin', 'freebsd']);
 
-/** Reads `linux/amd64`, `arm64`, `linux`: what is left out is the host's. In the form that images have it. */
+/**
+ * Parses `linux/amd64`, `arm64` or `linux` into the normalized form that images use. Omitted parts default to the
+ * host's.
+ */
 export function parsePlatform(text: string, host: string): Platform {
   const words = text.toLowerCase().split('/');
   if (words.length > 3 || !words.every((word) => /^[a-z0-9_.-]+$/.test(word))) {
@@ -35,14 +38,14 @@ export function platformName({ os, architecture, variant }: Platform): string {
 function partsOf([os = 'linux', architecture = '', variant]: readonly string[]): Platform {
   const [known = '', knownVariant = ''] = (ALIASES[architecture] ?? architecture).split('/');
   const chosen = variant ?? knownVariant;
-  // The only one there is.
+  // Omit the variant if it is the architecture's default.
   const isImplied =
     (known === 'arm64' && chosen === 'v8') || (known === 'amd64' && chosen === 'v1');
   const plain = known === 'arm' && chosen === '' ? 'v7' : chosen;
   return { os, architecture: known, variant: isImplied ? '' : plain };
 }
 
-/** Arguments that every build has. A stage sees them once it says `ARG TARGETARCH`. */
+/** Returns the predefined platform arguments. A stage must declare one to use it, for example with `ARG TARGETARCH`. */
 export function platformArgs(build: Platform, target: Platform): [string, string][] {
   const each = (prefix: string, platform: Platform): [string, string][] => [
     [`${prefix}PLATFORM`, platformName(platform)],

@@ -2,13 +2,13 @@ import { refusal } from './source.ts';
 
 const HIGHEST = 65_535;
 
-/** `80`, `53/udp` or `8000-8010` of EXPOSE as an image has them: `80/tcp`. */
+/** Converts an EXPOSE value such as `80`, `53/udp` or `8000-8010` to image configuration entries such as `80/tcp`. */
 export function exposedPorts(text: string): readonly string[] {
   const [ports = '', protocol = 'tcp', ...more] = text.split('/');
   if (more.length > 0 || !['tcp', 'udp', 'sctp'].includes(protocol.toLowerCase())) {
     throw refusal(`invalid port: "${text}": invalid proto: ${[protocol, ...more].join('/')}`);
   }
-  // What comes before a colon was meant for `docker run`.
+  // Ignore a host address or port before the colon. It only has a meaning for `docker run`.
   const container = ports.slice(ports.lastIndexOf(':') + 1);
   const [, first = '', last = first] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(container) ?? [];
   const [from, to] = [Number(first), Number(last)];

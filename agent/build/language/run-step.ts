@@ -4,12 +4,12 @@ import { fileName, type Heredoc, heredocWord, textOf } from './heredocs.ts';
 import type { InstructionOf } from './instructions.ts';
 import { type StageState, workingDirOf } from './stage-state.ts';
 
-/** Where the script of a heredoc with `#!` lies while it runs. */
+/** Directory in the container where a heredoc script with a shebang is mounted. */
 const SCRIPTS = '/dev/pipes';
-/** Arguments that are for the builder itself. */
+/** Matches arguments that configure the builder and are not passed to commands. */
 const NOT_FOR_COMMANDS = /^BUILDKIT_SBOM_SCAN_/;
 
-/** What a RUN does, and what the history says of it. */
+/** Returns the step for a RUN instruction and the text of its history entry. */
 export function runStep(
   state: StageState,
   instruction: InstructionOf<'run'>,
@@ -28,7 +28,7 @@ export function runStep(
       .map(([name, value]) => `${name}=${value}`),
     workingDir: workingDirOf(state),
     user: state.config.User ?? '',
-    // `default` is what the build has anyway.
+    // `default` means the network of the build.
     network: instruction.network === 'default' ? '' : instruction.network,
     isPrivileged: instruction.isPrivileged,
     mounts,
@@ -37,7 +37,7 @@ export function runStep(
   return { work, createdBy: `RUN ${[...argsText(state), ...args].join(' ')} # buildkit` };
 }
 
-/** `|2 A=1 B=2`. */
+/** Formats the build arguments for a history entry, as in `|2 A=1 B=2`. */
 function argsText({ args, variables }: StageState): string[] {
   const pairs = [...args].map(([name, value]) => `${name}=${variables.get(name) ?? value}`);
   return pairs.length === 0 ? [] : [`|${pairs.length}`, ...pairs];
@@ -49,7 +49,7 @@ function withHeredocs({ command, heredocs }: InstructionOf<'run'>): {
 } {
   const [first] = heredocs;
   if (command.kind === 'words' || first === undefined) return { command, scripts: [] };
-  // With more on the line it is the shell's own heredoc.
+  // If the line contains more than the marker, pass the heredoc to the shell unchanged.
   if (heredocWord(command.text) === undefined) {
     return {
       command: { kind: 'shell', text: command.text + heredocs.map(asWritten).join('') },

@@ -3,18 +3,18 @@ import { BuildError } from '../errors.ts';
 
 export type SourceText = Readonly<{ name: string; content: string }>;
 
-/** From 1, both included. */
+/** A 1-based, inclusive range of lines. */
 export type Lines = Readonly<{ firstLine: number; lastLine: number }>;
 
-/** For what concerns the file as a whole. */
+/** The location for errors that concern the whole file. */
 export const TOP: Lines = { firstLine: 1, lastLine: 1 };
 
-/** For the parts that know a word but not its place: `atLines` adds that. */
+/** Creates an error without a location. An enclosing `atLines` adds the lines. */
 export function refusal(message: string, code: ErrorCode = 'invalid-argument'): ShoalError {
   return new ShoalError(code, message);
 }
 
-/** Runs `action`. What it refuses becomes an error at these lines, unless it names lines itself. */
+/** Runs `action` and attaches `lines` to any ShoalError that it throws, unless the error already has a location. */
 export function atLines<T>(source: SourceText, lines: Lines, action: () => T, prefix = ''): T {
   try {
     return action();
@@ -24,7 +24,7 @@ export function atLines<T>(source: SourceText, lines: Lines, action: () => T, pr
   }
 }
 
-/** Docker's words for an error of form, which clients look for. */
+/** Returns Docker's prefix for syntax errors, which clients match on. */
 export const parseErrorAt = (line: number) => `dockerfile parse error on line ${line}: `;
 
 export function lineError(
@@ -39,7 +39,10 @@ export function lineError(
   });
 }
 
-/** For text that is not the file's: what it refuses gets the lines of whoever asked. */
+/**
+ * Runs `action` and strips the location from its errors, so that the caller's lines are used. This is for text that
+ * does not come from the Dockerfile.
+ */
 export function withoutLines<T>(action: () => T): T {
   try {
     return action();

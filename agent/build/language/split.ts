@@ -1,6 +1,6 @@
 import { refusal } from './source.ts';
 
-/** An instruction cut into its word, its flags (`--from=build`, without quotes) and all that follows. */
+/** An instruction split into its keyword, its unquoted flags (such as `--from=build`) and the remaining text. */
 export type SplitInstruction = Readonly<{ word: string; flags: readonly string[]; rest: string }>;
 
 export function splitInstruction(text: string, escapeChar: string): SplitInstruction {
@@ -14,21 +14,23 @@ export function splitInstruction(text: string, escapeChar: string): SplitInstruc
     if (!trimmed.startsWith('--', at)) break;
     const flag = readFlag(trimmed, at, escapeChar);
     at = flag.end;
-    // It only says that no more flags follow.
+    // `--` marks the end of the flags.
     if (flag.text === '--') break;
     flags.push(flag.text);
   }
   return { word, flags, rest: trimmed.slice(at).trim() };
 }
 
-/** `["a", "b"]`, or undefined for text of another form. Throws when it is a list of other things. */
+/**
+ * Parses a JSON array such as `["a", "b"]`, or returns undefined for other text. Throws if an element is not a string.
+ */
 export function jsonWords(text: string): readonly string[] | undefined {
   if (!text.startsWith('[')) return undefined;
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
   } catch {
-    return undefined; // `[ -f x ] && y` is a command
+    return undefined; // For example, `[ -f x ] && y` is a shell command.
   }
   if (!Array.isArray(parsed)) return undefined;
   const words = parsed.filter((word) => typeof word === 'string');

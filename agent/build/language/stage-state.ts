@@ -5,32 +5,32 @@ import type { BaseImage } from './base-images.ts';
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const SHELL = ['/bin/sh', '-c'];
 
-/** What a stage has come to after some of its instructions. */
+/** The state of a stage while its instructions are evaluated. */
 export type StageState = {
   files: FilesFrom;
-  /** All but what has a field of its own here. */
+  /** The image configuration, except for the parts that have their own fields below. */
   config: Omit<RawImageConfig, 'Env' | 'Labels' | 'ExposedPorts' | 'Volumes'>;
-  /** Part of the image. */
+  /** The environment that is stored in the image. */
   readonly env: Map<string, string>;
   readonly labels: Map<string, string>;
   readonly ports: Set<string>;
   readonly volumes: Set<string>;
   author: string;
-  /** `linux/amd64`: of the image that it began with, which may be another than was asked for. */
+  /** The platform of the base image, such as `linux/amd64`. It can differ from the requested platform. */
   readonly platform: string;
-  /** Set for RUN, and for what the builder puts in: by ENV and ARG, of which the later one wins. */
+  /** Variables from ENV and ARG, used for RUN and for expansion. The later definition wins. */
   readonly variables: Map<string, string>;
-  /** All that ARG has named, in order, for the history. */
+  /** All arguments declared with ARG, in order. Used for history entries. */
   readonly args: Map<string, string>;
   readonly history: HistoryStep[];
   readonly begin: Pick<Plan['result'], 'base' | 'baseContext'>;
-  /** CMD stands in this stage: ENTRYPOINT leaves it alone. */
+  /** Whether this stage has its own CMD, which ENTRYPOINT then does not reset. */
   hasCmd: boolean;
-  /** WORKDIR stands in this file: relative ones after it are certain. */
+  /** Whether this Dockerfile has set WORKDIR, so that later relative paths do not depend on the base image. */
   hasWorkingDir: boolean;
 };
 
-/** A stage that begins with an image, a context or `scratch`. */
+/** Returns the initial state of a stage that is based on an image, a context or `scratch`. */
 export function firstState(
   files: FilesFrom,
   image: BaseImage | undefined,
@@ -46,7 +46,7 @@ export function firstState(
   return { ...state, files, begin, author: image?.author ?? '' };
 }
 
-/** A configuration for instructions to change, without files. */
+/** Returns a state that has the given configuration and no files. */
 export function stateOf(all: RawImageConfig, platform = ''): StageState {
   const { Env = [], Labels = {}, ExposedPorts = {}, Volumes = {}, ...config } = all;
   const env = new Map(Env.map(pairOf));
@@ -68,7 +68,7 @@ export function stateOf(all: RawImageConfig, platform = ''): StageState {
   };
 }
 
-/** A stage that begins with another one. */
+/** Returns the initial state of a stage that is based on another stage. */
 export function nextState(state: StageState): StageState {
   const { OnBuild: _, ...config } = state.config;
   return {
@@ -78,7 +78,7 @@ export function nextState(state: StageState): StageState {
     labels: new Map(state.labels),
     ports: new Set(state.ports),
     volumes: new Set(state.volumes),
-    // ENV counts again: an ARG of the other stage no longer hides it.
+    // An ARG of the parent stage does not shadow ENV in this stage.
     variables: new Map([...state.variables, ...state.env]),
     args: new Map(state.args),
     history: [...state.history],
@@ -86,7 +86,7 @@ export function nextState(state: StageState): StageState {
   };
 }
 
-/** The configuration of an image that ends here. The request's labels come last. */
+/** Returns the image configuration for the current state. The request's labels take precedence. */
 export function configOf(
   state: StageState,
   labels: Readonly<Record<string, string>>,

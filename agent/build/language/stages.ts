@@ -12,36 +12,39 @@ import { parseInstruction } from './parse.ts';
 import { type Platform, parsePlatform } from './platform.ts';
 import { atLines, type Lines, refusal, TOP, withoutLines } from './source.ts';
 
-/** What FROM, `COPY --from` and mounts name. */
+/** The source that FROM, `COPY --from` or a mount refers to. */
 export type Source = Outside | Readonly<{ kind: 'stage'; stage: number }>;
 
 /** A stage that the target needs. */
 export type Stage = Readonly<{
-  /** Position in the file, from 0. */
+  /** Zero-based position of the stage in the file. */
   index: number;
   text: StageText;
   start: Source;
-  /** Of the image that it begins with, or of a finished build. */
+  /** The properties of the base, if it is an image or a finished build. */
   base: BaseImage | undefined;
   platform: Platform;
-  /** Those of ONBUILD in what it begins with come first. */
+  /** The stage's instructions, preceded by the ONBUILD triggers of its base. */
   instructions: readonly Instruction[];
   triggerCount: number;
-  /** By the names that its instructions give them. */
+  /** The sources that the instructions reference, keyed by name as written. */
   sources: ReadonlyMap<string, Source>;
 }>;
 
 export type Stages = Readonly<{
-  /** In the order of the file: each comes after those that it needs. */
+  /** The stages in file order, in which each stage comes after its dependencies. */
   stages: readonly Stage[];
   target: number;
-  /** Without these nothing can be planned. */
+  /** Images that must be resolved before the build can be planned. */
   missing: readonly NeededImage[];
-  /** Arguments from before the first FROM. */
+  /** Global arguments, which are declared before the first FROM. */
   args: ReadonlyMap<string, string>;
 }>;
 
-/** Finds what the target needs, as far as the known images tell: their ONBUILD may bring more. Throws BuildError. */
+/**
+ * Finds the stages and images that the target needs. The result is incomplete while images are missing, because their
+ * ONBUILD triggers can add dependencies. Throws BuildError.
+ */
 export function resolveStages(file: Dockerfile, request: BuildRequest, known: Known): Stages {
   const resolver = new Resolver(file, request, known);
   const target = resolver.target();
@@ -102,7 +105,7 @@ class Resolver {
       const replacement = from.name === '' ? undefined : this.#context(from.name, platform);
       const start = replacement ?? this.#start(from.image, index, platform);
       const base = this.#base(start);
-      // What takes the place of a stage is all there is of it.
+      // A named context replaces the whole stage, including its instructions.
       const triggers = replacement === undefined ? this.#triggers(start, base, from) : [];
       const own = replacement === undefined ? text.instructions : [];
       const instructions = [...triggers, ...own];
@@ -126,7 +129,10 @@ class Resolver {
     return stage === undefined ? outside(name, platform, this.#request) : { kind: 'stage', stage };
   }
 
-  /** Named contexts and finished builds come with the request, images are looked up by the caller. */
+  /**
+   * Returns the properties of a stage's base. Finished builds come with the request, and the caller supplies images in
+   * `known`.
+   */
   #base(start: Source): BaseImage | undefined {
     if (start.kind === 'image') return this.#known.images.get(imageKey(start));
     const context =
@@ -182,7 +188,7 @@ class Resolver {
     return namedContext(name, platform, this.#request);
   }
 
-  /** The nearest one before `index` that has this name. */
+  /** Returns the index of the last stage before `index` that has this name. */
   #earlier(name: string, index: number): number | undefined {
     const wanted = name.toLowerCase();
     const found = this.#file.stages.findLastIndex(

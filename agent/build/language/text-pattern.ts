@@ -1,9 +1,12 @@
 import { refusal } from './source.ts';
 
-/** `*`, `?` and plain characters, as shells have them in `${NAME#pattern}`. No brackets: Docker has none here. */
+/**
+ * A shell pattern as in `${NAME#pattern}`, with `*`, `?` and literal characters. Like Docker, Shoal does not support
+ * brackets here.
+ */
 export type TextPattern = readonly Piece[];
 
-/** Characters between two stars; undefined is `?`. */
+/** The characters between two `*` wildcards. Undefined represents `?`. */
 type Piece = readonly (string | undefined)[];
 
 export function parseTextPattern(raw: string, escapeChar: string): TextPattern {
@@ -26,7 +29,7 @@ export function parseTextPattern(raw: string, escapeChar: string): TextPattern {
   return pieces;
 }
 
-/** `text` without the part that matches at its beginning. */
+/** Returns `text` without the prefix that matches the pattern. */
 export function withoutStart(text: string, pattern: TextPattern, takesMost: boolean): string {
   const characters = [...text];
   const end = matchEnd(characters, 0, pattern, takesMost);
@@ -41,7 +44,7 @@ export function withoutEnd(text: string, pattern: TextPattern, takesMost: boolea
   return characters.slice(end).reverse().join('');
 }
 
-/** Puts `replacement` in the place of the first match, or of all. */
+/** Replaces the first match, or all matches if `isForAll` is set. */
 export function replaced(
   text: string,
   pattern: TextPattern,
@@ -68,8 +71,9 @@ export function replaced(
 }
 
 /**
- * Where a match that begins at `from` ends; `never` when none begins further on either. Each piece goes to its first
- * place, the last one to its last if most is wanted, so that the work is the text's length times the pattern's.
+ * Returns the end of the match that starts at `from`, undefined if there is none, or `never` if no later position can
+ * match either. Each piece is matched at its earliest position, except that `takesMost` matches the last piece at its
+ * latest. This bounds the work by the text length times the pattern length.
  */
 function matchEnd(
   text: readonly string[],

@@ -6,7 +6,7 @@ import type { Stage } from './stages.ts';
 
 const MAKE_FILES = new Set<Instruction['kind']>(['run', 'copy', 'workdir']);
 
-/** `[build 2/5] RUN make`: the lines of a client's display, for one stage. */
+/** Generates the progress titles for one stage, such as `[build 2/5] RUN make`. */
 export class Titles {
   readonly #prefix: string;
   readonly #count: number;
@@ -21,12 +21,12 @@ export class Titles {
     this.#escapeChar = escapeChar;
   }
 
-  /** Of the image that the stage begins with. */
+  /** Returns the title for the stage's base image. */
   image(reference: string): string {
     return this.#next(imageTitle(reference));
   }
 
-  /** Of the named context whose files it begins with. */
+  /** Returns the title for the named context that the stage is based on. */
   folder(createdBy: string): string {
     return this.#next(createdBy);
   }
@@ -43,13 +43,13 @@ export class Titles {
     return `[${this.#prefix}${number}/${count}] ${text}`;
   }
 
-  /** With the values of variables, as far as they are set here. */
+  /** Expands the variables that are set and leaves the others unchanged. */
   #filled(text: string, lookup: Lookup): string {
     try {
       const options = { escapeChar: this.#escapeChar, keepsQuotes: true, keepsUnset: true };
       return expand(text, lookup, options);
     } catch {
-      return text; // the shell that it is for may well understand it
+      return text; // The text may still be valid for the shell that runs it.
     }
   }
 }
@@ -57,7 +57,7 @@ export class Titles {
 export const imageTitle = (reference: string) =>
   `FROM ${normalisedName(parseReference(reference))}`;
 
-/** ` (make all...)` for a script; '' where the line itself says enough. */
+/** Returns a summary such as ` (make all...)` for a heredoc script, or '' for any other instruction. */
 function summary(instruction: Instruction): string {
   if (instruction.kind !== 'run' || instruction.command.kind === 'words') return '';
   const [heredoc] = instruction.heredocs;

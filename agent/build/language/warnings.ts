@@ -1,21 +1,23 @@
 import type { Warning } from '../plan-types.ts';
 import { refusal } from './source.ts';
 
-/** Which warnings are wanted: `skip=JSONArgsRecommended,StageNameCasing;error=true`. */
+/** Parsed lint settings, such as `skip=JSONArgsRecommended,StageNameCasing;error=true`. */
 type CheckSettings = Readonly<{ skips: ReadonlySet<string>; isError: boolean }>;
 
-/** Collects what a Dockerfile should do better, by the names that Docker gives these rules. */
+/** Collects lint warnings for a Dockerfile under Docker's rule names. */
 export class Warnings {
   readonly #settings: CheckSettings;
   readonly #found = new Map<string, Warning>();
   readonly #rules = new Set<string>();
 
-  /** From the directive `check`. Throws `invalid-argument` for settings that are unknown. */
+  /** `check` is the value of the `check` directive. Throws `invalid-argument` for unknown settings. */
   constructor(check: string) {
     this.#settings = readSettings(check);
   }
 
-  /** `place`: the instruction, with the comments above it, where `check=skip=...` may stand. */
+  /**
+   * Adds a warning unless its rule is skipped, either globally or by a `check=skip=...` comment above the instruction.
+   */
   add(
     rule: string,
     text: string,
@@ -29,14 +31,14 @@ export class Warnings {
     this.#rules.add(rule);
   }
 
-  /** Throws when there are warnings and the Dockerfile says that they are errors. */
+  /** Throws if there are warnings and the Dockerfile sets `error=true`. */
   enforce(): void {
     if (this.#settings.isError && this.#rules.size > 0) {
       throw refusal(`lint violation found for rules: ${[...this.#rules].join(', ')}`);
     }
   }
 
-  /** In the order of the file. */
+  /** Returns the warnings sorted by line. */
   all(): readonly Warning[] {
     return [...this.#found.values()].sort((a, b) => (a.line ?? 0) - (b.line ?? 0));
   }

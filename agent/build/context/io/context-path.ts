@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { followLinks } from '../follow-links.ts';
 
 /**
- * Where a path of a context lies on this host, with its links followed as if the context were `/`: none leads out, as long as
- * nobody changes the files meanwhile. Undefined where there is nothing.
+ * Returns the host path of a file in a build context, or undefined if it does not exist. Symlinks are resolved as if
+ * the context were `/`. They cannot escape the context as long as its files are not modified concurrently.
  */
 export async function contextPath(root: string, path: string): Promise<string | undefined> {
   const found = await followLinks(path, async (place) => {

@@ -11,26 +11,26 @@ import type { Contexts, FetchedContext, RemoteContext } from '../types.ts';
 import { contextPath } from './context-path.ts';
 import { fetchRepository } from './git.ts';
 
-/** Far more than any Dockerfile or list of ignored files has. */
+/** Maximum size of a Dockerfile or ignore file. Real files are far smaller. */
 const MOST_TEXT_BYTES = 8 * 1024 * 1024;
-/** So much of the disk, and of its files, is left to all else. */
+/** Fraction of the disk's space and inodes that must remain free. */
 const LEFT_SHARE = 0.02;
 const CHECK_ROOM_MS = 500;
 const TAR_HEADER_BYTES = 512;
-/** Everything in a context belongs to root, whoever sent it. */
+/** All files in a context are owned by root, regardless of their original owner. */
 const OWNER = '0:0';
 
 export type FetchedContextsOptions = Readonly<{
-  /** Nothing else may lie in it. */
+  /** Directory for the contexts. It must not contain anything else. */
   folder: string;
   tool: FileTool;
-  /** Files of the web. */
+  /** Downloads a file over HTTP. */
   download: (url: string, signal: AbortSignal) => AsyncIterable<Uint8Array>;
   proxies: ProxySettings;
   clock: Clock;
 }>;
 
-/** Contexts in folders of this host. */
+/** Stores build contexts in local directories. */
 export class FetchedContexts implements Contexts {
   readonly #options: FetchedContextsOptions;
   #ready: Promise<void> | undefined;
@@ -39,7 +39,7 @@ export class FetchedContexts implements Contexts {
     this.#options = options;
   }
 
-  /** Removes what builds left that a crash ended. Contexts wait for it. */
+  /** Removes contexts left by a crash. New contexts are created only after this has finished. */
   open(): Promise<void> {
     this.#ready ??= this.#sweep().catch((error: unknown) => {
       this.#ready = undefined;
@@ -94,7 +94,10 @@ export class FetchedContexts implements Contexts {
     });
   }
 
-  /** Has a new folder filled, and removes it when that fails. Ends the work when the disk gets full. */
+  /**
+   * Creates a directory and calls `fill` to populate it. Aborts if the disk is nearly full, and removes the directory
+   * on failure.
+   */
   async #fill(
     signal: AbortSignal,
     fill: (folder: string, signal: AbortSignal) => Promise<FetchedContext>,
@@ -146,7 +149,7 @@ class FolderContext implements FetchedContext {
   readonly #whole: string;
   readonly #folder: string;
 
-  /** `folder` is what counts of `whole`, which is removed at the end. */
+  /** `folder` is the root of the context inside `whole`. close() removes `whole`. */
   constructor(whole: string, folder: string, identity?: string) {
     this.#whole = whole;
     this.#folder = folder;
@@ -175,12 +178,15 @@ async function removeTree(folder: string): Promise<void> {
   await rm(folder, { recursive: true, force: true, maxRetries: 3 });
 }
 
-/** Whether it is an archive, by its first bytes: servers seldom know what they send. `bytes` is all of it. */
+/**
+ * Detects an archive by its first bytes, because servers often send the wrong content type. `bytes` is the complete
+ * stream.
+ */
 async function sniffed(
   source: AsyncIterable<Uint8Array>,
 ): Promise<{ isArchive: boolean; bytes: AsyncIterable<Uint8Array> }> {
   const { head, rest } = await beginningOf(source, TAR_HEADER_BYTES);
-  // No text has zeros, and each header of a tar does.
+  // Every tar header contains NUL bytes, and text never does.
   return { isArchive: compressionOf(head) !== 'none' || head.includes(0), bytes: rest };
 }
 

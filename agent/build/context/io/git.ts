@@ -9,7 +9,7 @@ import type { GitSource } from '../git-url.ts';
 
 const MOST_TEXT_CHARS = 4_000;
 
-/** Nothing that the repository, this host's settings or a prompt could bring in. */
+/** Disables hooks, helpers and prompts that the repository or the host's Git configuration could trigger. */
 const SETTINGS = [
   ...['-c', 'core.hooksPath=/dev/null'],
   ...['-c', 'core.fsmonitor=false'],
@@ -19,13 +19,13 @@ const SETTINGS = [
 
 export type GitOptions = Readonly<{
   proxies: ProxySettings;
-  /** Leaves `.git` in the folder. */
+  /** Keeps the `.git` directory. */
   keepGitDir?: boolean;
   client?: ClientSecrets | undefined;
   signal: AbortSignal;
 }>;
 
-/** Fetches one state of a repository, with its submodules, into an empty folder. Returns the commit. */
+/** Checks out one revision of a repository and its submodules into an empty directory. Returns the commit hash. */
 export async function fetchRepository(
   { url, ref }: GitSource,
   folder: string,
@@ -44,7 +44,7 @@ export async function fetchRepository(
   return commit;
 }
 
-/** Fetches no more than the server makes necessary. Returns what to check out. */
+/** Fetches as little history as the server allows. Returns the ref to check out. */
 async function fetchCommit(
   git: (...args: string[]) => Promise<string>,
   wanted: string,
@@ -52,13 +52,13 @@ async function fetchCommit(
   const fetch = (...args: string[]) => git('fetch', '--quiet', '--no-tags', ...args);
   try {
     await fetch('--depth=1', 'origin', '--', wanted).catch((error: unknown) => {
-      // Plain files on a web server.
+      // Git's dumb HTTP protocol does not support shallow fetches.
       if (!/shallow/.test(String(error))) throw error;
       return fetch('origin', '--', wanted);
     });
     return 'FETCH_HEAD';
   } catch (error) {
-    // Few servers give a commit that no branch ends with, and none by half of its name.
+    // Few servers serve a commit that is not a branch tip, and none accept an abbreviated hash. Fetch all refs instead.
     if (!/^[0-9a-f]{4,64}$/.test(wanted)) throw error;
     await fetch('origin', '--', '+refs/heads/*:refs/remotes/origin/*', '+refs/tags/*:refs/tags/*');
     return wanted;
@@ -75,7 +75,7 @@ function run(
     const child = spawn('git', [...SETTINGS, ...args], {
       cwd: folder,
       stdio: ['ignore', 'pipe', 'pipe'],
-      detached: true, // a process group of its own: git has others do the fetching
+      detached: true, // Git fetches through subprocesses, so it needs its own process group.
       env: {
         PATH: process.env.PATH,
         HOME: process.env.HOME,
@@ -88,14 +88,14 @@ function run(
         GIT_ALLOW_PROTOCOL: 'https:http:ssh:git',
         GIT_SSH_COMMAND: 'ssh -o BatchMode=yes',
         SSH_AUTH_SOCK: agent,
-        // Not as an argument: it may have a password in it.
+        // The URL can contain a password, so it must not appear on the command line.
         GIT_CONFIG_COUNT: header === undefined ? '1' : '3',
         GIT_CONFIG_KEY_0: 'remote.origin.url',
         GIT_CONFIG_VALUE_0: url,
         ...(header && {
           GIT_CONFIG_KEY_1: `http.${header.origin}/.extraHeader`,
           GIT_CONFIG_VALUE_1: `Authorization: ${header.value}`,
-          // Git would send the header on to wherever it is redirected.
+          // Git would forward the header to the target of a redirect.
           GIT_CONFIG_KEY_2: `http.${header.origin}/.followRedirects`,
           GIT_CONFIG_VALUE_2: 'false',
         }),

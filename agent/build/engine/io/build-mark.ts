@@ -1,6 +1,9 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 
-/** A file that is there while this host builds: a daemon that finds it at its start follows one that was killed. */
+/**
+ * A marker file that exists while builds are running. If it exists at startup, the previous daemon was killed during a
+ * build.
+ */
 export class BuildMark {
   readonly #path: string;
 

@@ -51,29 +51,29 @@ export type BuildStepsDeps = Readonly<{
   runtime: StepRuntime;
   mounts: StepMountMaker;
   remote: RemoteSources;
-  /** This object's own, on disk. */
+  /** On-disk directory for the exclusive use of this object. */
   folder: string;
   random: Random;
 }>;
 
 type Inputs = Omit<StepWork, 'onOutput'>;
-/** Makes the layer of a draft whose files are complete; once. */
+/** Creates the layer of a draft whose files are complete. Further calls do nothing. */
 type Seal = () => Promise<void>;
 type FileSource = Extract<CopySource, { kind: 'files' }>;
 
-/** Of what a context brings: nobody's numbers there mean anything here. */
+/** Owner of files copied from a context. The client's user ids have no meaning in the image. */
 const ROOT_OWNER = '0:0';
 const MOST_DIGESTS = 1_000;
 
-/** Does steps in snapshots, one for each. */
+/** Executes build steps, each in its own snapshot. */
 export class BuildSteps implements Steps {
   readonly #deps: BuildStepsDeps;
-  /** Of the files that COPY took. */
+  /** Cached digests of COPY sources. */
   readonly #digests = new Recent<string>(MOST_DIGESTS);
 
   constructor(deps: BuildStepsDeps) {
     this.#deps = deps;
-    // Of a process that was killed.
+    // Remove files left by a process that was killed.
     emptyDirectory(deps.folder);
   }
 
@@ -86,7 +86,7 @@ export class BuildSteps implements Steps {
     const { base, imported, signal } = work;
     const found = cache.find(key.text);
     if (found !== undefined || imported.size === 0) return found;
-    // Files of an own step are also known by their layers, once an image had them.
+    // A locally built base can also be matched by its chain ID, once it has been part of an image.
     const chain = cache.byId(base.id)?.snapshot ?? '';
     const other =
       imported.get(importKey(base.id, key.inputs)) ?? imported.get(importKey(chain, key.inputs));
@@ -116,7 +116,10 @@ export class BuildSteps implements Steps {
     return this.#make(step, key, work, (draft, seal) => this.#work(step, draft, work, seal));
   }
 
-  /** `--link`: the same layer whatever lies below, so it is made by itself and then put on top. */
+  /**
+   * Runs `COPY --link`. The layer does not depend on its base, so it is built separately and then copied on top of the
+   * base.
+   */
   async #runLinked(step: Step, key: StepKey, work: StepWork): Promise<Files> {
     const { snapshots, cache, files } = this.#deps;
     const alone = { ...work, base: NO_FILES, isLayer: false };
@@ -129,7 +132,10 @@ export class BuildSteps implements Steps {
     );
   }
 
-  /** A snapshot cannot be renamed: one that becomes a layer gets its final name at once, which saves a copy. */
+  /**
+   * Creates the snapshot of a step and adds it to the cache. Snapshots cannot be renamed, so one that will become a
+   * layer is committed under its chain ID immediately, which saves a copy.
+   */
   async #make(
     step: Step,
     { text, inputs }: StepKey,
@@ -188,7 +194,9 @@ export class BuildSteps implements Steps {
     }
   }
 
-  /** A context's files count by their content; those of a stage or an image are known by their id. */
+  /**
+   * Returns the cache input for a bind mount. A context is identified by its content, and a stage or image by its id.
+   */
   async #mounted(from: FilesFrom, path: string, work: Inputs): Promise<string> {
     const source = await work.sources(from);
     if (source.kind === 'files') return `${source.files.id} ${path}`;
@@ -307,7 +315,10 @@ export class BuildSteps implements Steps {
     }
   }
 
-  /** ADD: archives are extracted, all else is copied. Without an owner, only files of archives keep theirs. */
+  /**
+   * Implements ADD, which extracts archives and copies other files. Without `--chown`, only extracted files keep their
+   * owners.
+   */
   async #unpack(
     folder: string,
     choice: Choice,
@@ -335,7 +346,7 @@ export class BuildSteps implements Steps {
         await files
           .copy({ folder }, { ...choice, patterns: [literal(match)] }, draft, options, signal)
           .catch((error: unknown) => {
-            // A wildcard has found what the context leaves out.
+            // The wildcard matched a file that .dockerignore excludes.
             if (!isShoalError(error, 'not-found') || !ignored.isIgnored(match)) throw error;
           });
         continue;
@@ -347,7 +358,10 @@ export class BuildSteps implements Steps {
   }
 }
 
-/** Names of owners need the files below. With `--chmod` BuildKit does not link either: the target may then lead through links. */
+/**
+ * Reports whether a `COPY --link` can be built without its base. Resolving owner names requires the base. BuildKit does
+ * not link with `--chmod` either, and the destination can then contain symlinks.
+ */
 function standsAlone({ isLinked, owner, mode }: CopyStep): boolean {
   return isLinked && mode === '' && /^[\d:]*$/.test(owner);
 }
@@ -358,7 +372,7 @@ async function isArchive(folder: string, path: string): Promise<boolean> {
   return isTarFile(join(folder, place));
 }
 
-/** Links of the context are followed inside of it only. */
+/** Returns the paths in `folder` that match a wildcard pattern. Symlinks are resolved inside the context. */
 function namesBy(folder: string, pattern: string): readonly string[] {
   let found = [''];
   for (const part of pattern.split('/')) {
@@ -373,7 +387,7 @@ function namesBy(folder: string, pattern: string): readonly string[] {
   return found.filter((path) => placeIn([folder], path) !== undefined);
 }
 
-/** For a name that has `*` and the like in it. */
+/** Escapes wildcard characters such as `*` in a path. */
 function literal(path: string): string {
   return path.replace(/[*?[\\]/g, '\\$&');
 }

@@ -29,7 +29,7 @@ export class CacheFiles {
   readonly #folder: string;
   readonly #log: Log;
   readonly #writes = new Limiter(1);
-  /** The latest change of each key that is not written yet. Undefined stands for a removal. */
+  /** The latest unwritten change for each key. Undefined means a removal. */
   readonly #pending = new Map<string, KeptResult | undefined>();
 
   constructor(folder: string, log: Log) {
@@ -38,7 +38,7 @@ export class CacheFiles {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
-  /** Removes damaged records. Their steps run again. */
+  /** Returns all records. Corrupt records are deleted, so their steps run again. */
   read(): readonly KeptResult[] {
     return readdirSync(this.#folder).flatMap((name) => {
       const path = join(this.#folder, name);

@@ -10,11 +10,11 @@ import type { StepCache } from '../step-cache.ts';
 type CacheMount = Extract<RunMount, { kind: 'cache' }>;
 type Taken = Readonly<{ folder: string; release: () => Promise<void> }>;
 
-/** Folders of `RUN --mount=type=cache`, which outlive the commands that use them. */
+/** Manages the directories of `RUN --mount=type=cache`, which persist across commands. */
 export class CacheFolders {
   readonly #folder: string;
   readonly #cache: StepCache;
-  /** Commands that use one now, by its name. */
+  /** Number of commands currently using each directory, keyed by its name. */
   readonly #users = new Map<string, number>();
   readonly #turns = new Map<string, Limiter>();
 
@@ -24,7 +24,7 @@ export class CacheFolders {
     mkdirSync(folder, { recursive: true, mode: 0o711 });
   }
 
-  /** `fill`: called for a new one. */
+  /** Acquires a cache directory according to the mount's sharing mode. Calls `fill` to initialize a new directory. */
   async take(
     mount: CacheMount,
     fill: (folder: string) => Promise<void>,

@@ -14,10 +14,10 @@ import { type BuildSnapshots, type Draft, viewOf } from './snapshots.ts';
 type Layer = NonNullable<KeptResult['layer']>;
 type Layered = KeptResult & Required<Pick<KeptResult, 'layer'>>;
 
-/** Both file systems are read as a whole. */
+/** The deadline is long because a diff reads both file systems in full. */
 const DIFF_DEADLINE_MS = 1_800_000;
 
-/** Makes layers of steps, for those that become part of an image. */
+/** Creates layers for the steps that become part of an image. */
 export class ImageLayers {
   readonly #client: ContainerdClient;
   readonly #content: ContentStore;
@@ -41,7 +41,7 @@ export class ImageLayers {
     this.#cache = deps.cache;
   }
 
-  /** The step's layer: made where there is none yet. */
+  /** Returns the cache entry with its layer, creating the layer if necessary. */
   async blobOf(result: KeptResult, signal: AbortSignal): Promise<Layered> {
     const { layer } = result;
     if (layer !== undefined && (await this.#content.hasIntact(layer.digest))) {
@@ -51,7 +51,10 @@ export class ImageLayers {
     return { ...result, layer: await this.#layerOf(folder, signal) };
   }
 
-  /** The layer of a finished draft on the chain `below`, and the name to commit it by so that containers find it. */
+  /**
+   * Creates the layer of a finished draft on top of the chain `below`. Also returns the chain ID, under which the draft
+   * must be committed for containers to find it.
+   */
   async seal(
     draft: Draft,
     below: string,
@@ -59,14 +62,15 @@ export class ImageLayers {
   ): Promise<Readonly<{ layer: Layer; name: string }>> {
     const layer = await this.#layerOf(draft.folders[0] ?? '', signal);
     const name = chainId(below, layer);
-    // An image may have it already.
+    // The snapshot may already exist as part of an image.
     await this.#snapshots.hold(name);
     return { layer, name };
   }
 
   async #layerOf(folder: string, signal: AbortSignal): Promise<Layer> {
     if (!(await this.#files.deletes(folder, signal))) {
-      // containerd makes it where it keeps it: half the CPU that sending it there takes. It knows nothing of deletions.
+      // Letting containerd create the layer takes half the CPU time of uploading it. This method cannot represent
+      // deletions.
       const all = { type: 'bind', source: folder, target: '', options: ['ro', 'rbind'] };
       const { digest, size } = await this.#diff([], [all], signal);
       return plainLayer(digest, size);
@@ -74,7 +78,10 @@ export class ImageLayers {
     return this.#packed(folder, signal);
   }
 
-  /** The step's layer with no file newer than `latestMs`. It stays as long as builds go on, or an image has it. */
+  /**
+   * Creates the step's layer with timestamps clamped to `latestMs`. The blob is kept while builds are running or an
+   * image uses it.
+   */
   async dated({ snapshot }: KeptResult, latestMs: number, signal: AbortSignal): Promise<Layer> {
     const [folder = ''] = await this.#snapshots.folders(snapshot);
     const layer = await this.#packed(folder, signal, latestMs);
@@ -102,7 +109,7 @@ export class ImageLayers {
     }
   }
 
-  /** One layer with all that the snapshot `top` has changed of `below`. Both are read as a whole. */
+  /** Creates one layer with all differences between the snapshots `below` and `top`. Reads both in full. */
   async between(below: string, top: string, signal: AbortSignal): Promise<Descriptor> {
     const [left, right] = [
       await this.#snapshots.folders(below),
@@ -130,8 +137,9 @@ export class ImageLayers {
   }
 
   /**
-   * Makes the step's files findable by the id of its chain of layers, as containers look for them: a step that was
-   * not sealed is copied, and the cache keeps the copy. `below`: the chain that they lie on, '' for none. Gives the chain's id.
+   * Makes the step's snapshot available under its chain ID, which is how containers look it up, and returns that ID. A
+   * step that was not sealed is copied, and the cache keeps the copy. `below` is the parent chain ID, or '' if there is
+   * none.
    */
   async chain(result: Layered, below: string, signal: AbortSignal): Promise<string> {
     const name = chainId(below, result.layer);
@@ -157,7 +165,9 @@ export class ImageLayers {
   }
 }
 
-/** Uncompressed: its digest is then the layer's identity, and nobody waits for a compression. */
+/**
+ * Describes an uncompressed layer. Its digest equals its diff ID, and the build does not have to wait for compression.
+ */
 function plainLayer(digest: string, sizeBytes: number): Layer {
   return { diffId: digest, digest, sizeBytes, mediaType: OCI_LAYER };
 }

@@ -4,36 +4,36 @@ import { join } from 'node:path';
 import type { FileTool } from '../../../file-tool/io/file-tool.ts';
 import { type Draft, toolMount, viewOf } from './snapshots.ts';
 
-/** Files to copy from: a folder of this host, or the folders whose union a snapshot is. */
+/** The source of a copy, which is either a host directory or the overlay directories of a snapshot. */
 export type Root = Readonly<{ folder: string }> | Readonly<{ layers: readonly string[] }>;
 
-/** What is copied of them; patterns as the Dockerfile has them. */
+/** Selects the files to copy. The patterns use Dockerfile syntax. */
 export type Choice = Readonly<{
   patterns: readonly string[];
   keepParents: boolean;
-  /** Relative to the root: lines of a .dockerignore file. */
+  /** Patterns from a .dockerignore file, relative to the root. */
   ignore: readonly string[];
-  /** Relative to what is copied. */
+  /** `--exclude` patterns, relative to the copied path. */
   exclude: readonly string[];
 }>;
 
 export type CopyOptions = Readonly<{
   target: string;
-  /** `UID:GID`; '' for that of the files. */
+  /** `UID:GID`, or '' to keep the owners of the source files. */
   owner: string;
   mode: string;
 }>;
 
 /**
- * Files of snapshots, read and written by the file tool: it mounts them where nobody else sees them, so nothing stays
- * mounted however it ends.
+ * Reads and writes the files of snapshots through the file tool. The tool mounts them in a private mount namespace, so
+ * no mounts leak regardless of how it exits.
  */
 export class LayerFiles {
   readonly #tool: FileTool;
   readonly #source: string;
   readonly #target: string;
 
-  /** `folder`: for mount points. */
+  /** Mount points are created under `folder`. */
   constructor(tool: FileTool, folder: string) {
     this.#tool = tool;
     this.#source = join(folder, 'source');
@@ -41,7 +41,10 @@ export class LayerFiles {
     for (const path of [this.#source, this.#target]) mkdirSync(path, { recursive: true });
   }
 
-  /** Stands for the chosen files: their paths, modes and contents, and their owners unless `owner` replaces them. */
+  /**
+   * Returns a digest of the paths, modes and contents of the selected files. It also covers their owners unless `owner`
+   * overrides them.
+   */
   async digest(root: Root, choice: Choice, owner: string, signal: AbortSignal): Promise<string> {
     const { mounts, path } = this.#from(root);
     const args = [...within(mounts), 'copy', path, '', '/', owner, ''];
@@ -51,7 +54,10 @@ export class LayerFiles {
     return `sha256:${hash.digest('hex')}`;
   }
 
-  /** `meanwhile` may read the copied files while the end of the tool's mount writes them through to the disk. */
+  /**
+   * Copies the selected files into a draft. `meanwhile` can read the copied files while the tool's unmount flushes them
+   * to disk.
+   */
   async copy(
     root: Root,
     choice: Choice,
@@ -68,7 +74,7 @@ export class LayerFiles {
       await meanwhile?.();
   }
 
-  /** Made where it is missing, with all above it. `owner`: `UID:GID`. */
+  /** Creates a directory and any missing parents. `owner` is `UID:GID`. */
   async makeFolder(draft: Draft, path: string, owner: string, signal: AbortSignal): Promise<void> {
     await this.#tool.read(
       [...within(this.#into(draft)), 'folder', this.#target, path, owner],
@@ -76,7 +82,7 @@ export class LayerFiles {
     );
   }
 
-  /** Extracts an uncompressed archive. `owner`: `UID:GID`, or '' for that of the files. */
+  /** Extracts an uncompressed archive. `owner` is `UID:GID`, or '' to keep the owners in the archive. */
   async unpack(
     tar: AsyncIterable<Uint8Array>,
     draft: Draft,
@@ -87,12 +93,12 @@ export class LayerFiles {
     await this.#tool.feed([...within(this.#into(draft)), ...args], tar, signal);
   }
 
-  /** Whether a folder, as a layer of an overlay, deletes something of those below. */
+  /** Reports whether an overlay layer directory contains whiteouts, which delete files of lower layers. */
   async deletes(folder: string, signal: AbortSignal): Promise<boolean> {
     return (await this.#tool.read(['whiteouts', folder], signal)).length > 0;
   }
 
-  /** The layer that a folder is in an overlay, as images have it. Newer files than `latestMs` get that time. */
+  /** Streams an overlay layer directory as an image layer. Timestamps later than `latestMs` are clamped to it. */
   layer(
     folder: string,
     signal: AbortSignal,
@@ -102,7 +108,7 @@ export class LayerFiles {
     return inLargeParts(this.#tool.start(['layer', folder, ...latest], signal).output);
   }
 
-  /** Fills an empty layer with a copy of another. */
+  /** Copies a layer directory into an empty one. */
   async clone(from: string, to: string, signal: AbortSignal): Promise<void> {
     await this.#tool.read(['clone', from, to], signal);
   }
@@ -117,7 +123,10 @@ export class LayerFiles {
   }
 }
 
-/** Whoever takes it answers each part: pipes alone would give 16 times as many. Each part is valid until the next is asked for. */
+/**
+ * Coalesces the stream into large chunks. The receiver acknowledges every chunk, and a pipe would yield 16 times as
+ * many. Each chunk is valid only until the next one is requested.
+ */
 async function* inLargeParts(
   source: AsyncGenerator<Uint8Array, void, void>,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -140,7 +149,7 @@ async function* inLargeParts(
 const PART_BYTES = 1 << 20;
 const MOUNT_ARGS = 5;
 
-/** For the tool to work with these mounts. */
+/** Returns the arguments that make the file tool set up these mounts before it runs its command. */
 export function within(mounts: readonly string[]): readonly string[] {
   return ['in', `${mounts.length / MOUNT_ARGS}`, ...mounts];
 }

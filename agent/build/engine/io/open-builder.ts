@@ -36,9 +36,9 @@ export type BuilderOptions = Readonly<{
   packages: BuiltIndexDeps['packages'];
   gate: ImageGate;
   networks: Pick<HostNetworks, 'attach' | 'detach'>;
-  /** On disk; the builder's own. */
+  /** On-disk directory for the exclusive use of the builder. */
   stateDir: string;
-  /** On a tmpfs; the builder's own. */
+  /** Directory on a tmpfs for the exclusive use of the builder. */
   runDir: string;
   toolPath: string;
   loggerPath: string;
@@ -46,9 +46,9 @@ export type BuilderOptions = Readonly<{
   hostGateway: string;
   proxies: ProxySettings;
   defaults: StepRuntimeOptions['defaults'];
-  /** The same as the images'; default `overlayfs`. */
+  /** Must match the snapshotter of the image store. Defaults to `overlayfs`. */
   snapshotter?: string;
-  /** What the cache may take; default a tenth of the disk. */
+  /** Maximum size of the cache. Defaults to a tenth of the disk. */
   mostCacheBytes?: number;
   clock: Clock;
   random: Random;
@@ -59,7 +59,7 @@ const STEPS_PER_CORE = 2;
 const MOST_CONFIGS = 16;
 const CACHE_PART = 0.1;
 
-/** Puts a builder together. It touches nothing before its first use. */
+/** Assembles a builder. The builder does no work until it is first used. */
 export function openBuilder(options: BuilderOptions): EngineBuilder {
   const { client, stateDir, runDir, snapshotter = 'overlayfs', clock, random } = options;
   for (const folder of [stateDir, runDir]) mkdirSync(folder, { recursive: true, mode: 0o711 });

@@ -17,29 +17,35 @@ import { emptyDirectory } from './empty-directory.ts';
 
 export type RemoteSource = Extract<CopySource, { kind: 'url' | 'git' }>;
 
-/** What ADD has fetched: all of a folder, or one file in it. */
+/** Files that ADD has fetched. `pattern` selects a directory or a single file in `folder`. */
 export type RemoteFiles = Readonly<{ folder: string; pattern: string }>;
 
 type Build = Pick<BuildRequest, 'client'>;
 type Url = Extract<RemoteSource, { kind: 'url' }>;
 type Downloads = Pick<ContainerdImages, 'downloadChanged'>;
-/** `digest` stands for the files; these are missing when they are what an earlier build had. */
+/**
+ * `digest` identifies the content. `files` is absent if the download was skipped because the content has not changed
+ * since an earlier build.
+ */
 type Found = Readonly<{ digest: string; files?: RemoteFiles }>;
 
 const SHA256 = /^sha256:[0-9a-f]{64}$/;
 const NAMELESS = 'download';
 const MOST_KNOWN = 1_000;
 
-/** Fetches what ADD names by a URL, once for each build. What has not changed since an earlier one is fetched only if a step needs it. */
+/**
+ * Fetches the URL and Git sources of ADD, once per build. A file that has not changed since an earlier build is
+ * downloaded only if a step needs it.
+ */
 export class RemoteSources {
   readonly #folder: string;
   readonly #downloads: Downloads;
   readonly #proxies: ProxySettings;
   readonly #found = new WeakMap<object, Map<string, Promise<Found>>>();
-  /** What URLs led to. The last one used is last. */
+  /** The last known version and digest of each URL, with the most recently used entry last. */
   readonly #known = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
 
-  /** `folder`: this object's own, on disk. */
+  /** `folder` is an on-disk directory for the exclusive use of this object. */
   constructor(folder: string, downloads: Downloads, proxies: ProxySettings) {
     this.#folder = folder;
     this.#downloads = downloads;
@@ -47,7 +53,10 @@ export class RemoteSources {
     emptyDirectory(folder);
   }
 
-  /** `build`: by which `endOf` finds what is to go. Throws `invalid-argument` for another checksum than was promised. */
+  /**
+   * Returns the digest of a source. Fetched files are kept until `endOf(build)`. Throws `invalid-argument` on a
+   * checksum mismatch.
+   */
   async digest(source: RemoteSource, build: Build, signal: AbortSignal): Promise<string> {
     return (await this.#look(source, build, signal)).digest;
   }
@@ -120,7 +129,7 @@ export class RemoteSources {
     return { digest, files: { folder, pattern: source.folder || '.' } };
   }
 
-  /** `version`: of what is known already; then no files are given for the same. */
+  /** Downloads a URL. If the server's copy still matches the known `version`, returns only the digest. */
   async #file(
     { url, checksum }: Url,
     version: UrlVersion,
@@ -150,7 +159,7 @@ export class RemoteSources {
   }
 }
 
-/** Gives its digest. The file is as old as its server says. */
+/** Writes a download to `path` and returns its digest. The modification time comes from the Last-Modified header. */
 async function store(
   { version, data }: DownloadedUrl,
   path: string,

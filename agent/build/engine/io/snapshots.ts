@@ -7,23 +7,23 @@ import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../../containerd/io/containerd.ts';
 import { layerFolders, syncLayer } from '../../../containerd/io/snapshot-files.ts';
 
-/** Keeps everything of the builder from containerd's garbage collector; never expires. */
+/** The lease that protects all of the builder's resources from containerd's garbage collector. It never expires. */
 const LEASE = 'shoal-build-cache';
-/** Begins the names of leases of `ContainerdImages.add`. */
+/** Name prefix of the leases that `ContainerdImages.add` creates. */
 const STORING = 'shoal-build-';
 const WORK = 'shoal-build-work-';
 const DONE = 'shoal-build-step-';
 const MOST_KNOWN = 512;
 
-/** A snapshot that is being written to. */
+/** An active (writable) snapshot. */
 export type Draft = Readonly<{
   key: string;
   mounts: readonly Mount[];
-  /** Folders on this host whose union it is, the one that takes changes first. */
+  /** The snapshot's overlay directories on the host, with the writable upper directory first. */
   folders: readonly string[];
 }>;
 
-/** The builder's snapshots. What is made here stays until it is released, also over restarts. */
+/** Manages the builder's snapshots. A snapshot is kept until it is released, even across restarts. */
 export class BuildSnapshots {
   readonly snapshotter: string;
   readonly lease = LEASE;
@@ -37,8 +37,8 @@ export class BuildSnapshots {
   }
 
   /**
-   * A snapshot on `parent` with what `fill` puts there; nothing stays when that fails. Gives its name, which `fill` may choose by
-   * returning one.
+   * Creates a snapshot on top of `parent`, calls `fill` to populate it, and returns its name. `fill` can choose the
+   * name by returning one. If `fill` fails, the snapshot is removed.
    */
   async make(parent: string, fill: (draft: Draft) => Promise<string | undefined>): Promise<string> {
     const draft = await this.#prepare(parent);
@@ -65,7 +65,10 @@ export class BuildSnapshots {
     return { key, mounts, folders: layerFolders(mounts) };
   }
 
-  /** Default: a name that no other has. One that is there already stays, and the draft goes. */
+  /**
+   * Commits a draft, by default under a unique name. If the name already exists, keeps the existing snapshot and
+   * discards the draft.
+   */
   async #commit(draft: Draft, name = `${DONE}${randomUUID()}`): Promise<string> {
     const { snapshotter } = this;
     const request = { snapshotter, name, key: draft.key, labels: {} };
@@ -87,27 +90,27 @@ export class BuildSnapshots {
     }
   }
 
-  /** Also for one that images have. */
+  /** Adds a snapshot to the builder's lease. This also works for snapshots that belong to images. */
   async hold(name: string): Promise<void> {
     await this.#ensureLease();
     const resource = { type: this.#type, id: name };
     await this.#client.call(LeasesService.addResource, { id: LEASE, resource });
   }
 
-  /** An image's manifest, and with it all that it refers to. */
+  /** Adds a blob to the builder's lease. Holding a manifest also protects everything that it references. */
   async holdBlob(digest: string): Promise<void> {
     await this.#ensureLease();
     const resource = { type: 'content', id: digest };
     await this.#client.call(LeasesService.addResource, { id: LEASE, resource });
   }
 
-  /** It goes unless an image, a container or another snapshot needs it. */
+  /** Releases a snapshot. It is garbage collected unless an image, a container or another snapshot needs it. */
   async release(name: string): Promise<void> {
     this.#folders.delete(name);
     await this.#drop({ type: this.#type, id: name });
   }
 
-  /** The same for a blob. */
+  /** Releases a blob. It is garbage collected unless something else references it. */
   releaseBlob(digest: string): Promise<void> {
     return this.#drop({ type: 'content', id: digest });
   }
@@ -121,7 +124,7 @@ export class BuildSnapshots {
     }
   }
 
-  /** Waits until what was released is gone from the disk. */
+  /** Runs garbage collection and waits until released resources have been removed from disk. */
   async collect(): Promise<void> {
     const id = `shoal-build-collect-${randomUUID()}`;
     await this.#client.call(LeasesService.create, { id, labels: {} });
@@ -138,13 +141,13 @@ export class BuildSnapshots {
     }
   }
 
-  /** Of what it changes, not of what is below. */
+  /** Returns the size of the snapshot's own changes, excluding its parents. */
   async sizeBytes(key: string): Promise<number> {
     const request = { snapshotter: this.snapshotter, key };
     return (await this.#client.call(SnapshotsService.usage, request)).size;
   }
 
-  /** Folders on this host whose union a snapshot is, the topmost first. Empty for ''. */
+  /** Returns the overlay directories of a snapshot, topmost first. Returns an empty list for ''. */
   async folders(name: string): Promise<readonly string[]> {
     if (name === '') return [];
     const known = this.#folders.get(name);
@@ -155,12 +158,15 @@ export class BuildSnapshots {
     const { mounts } = await this.#client.call(SnapshotsService.view, view, { lease: LEASE });
     await this.#discard(key);
     const folders = layerFolders(mounts);
-    // That of an image may be removed, and come back in other folders.
+    // Do not cache an image's snapshot, because it can be removed and recreated in different directories.
     if (!isChain(name)) this.#know(name, folders);
     return folders;
   }
 
-  /** At start: what a crash left, and what is held for nothing. `used` has names of snapshots and digests of blobs. */
+  /**
+   * Removes crash leftovers and releases unused resources at startup. `used` contains the snapshot names and blob
+   * digests to keep.
+   */
   async sweep(used: ReadonlySet<string>): Promise<void> {
     await this.#ensureLease();
     const { resources } = await this.#client.call(LeasesService.listResources, { id: LEASE });
@@ -169,7 +175,7 @@ export class BuildSnapshots {
       if (resource.id.startsWith(WORK)) await this.#discard(resource.id);
       await this.#drop(resource);
     }
-    // Images that were being stored. Their leases would keep them for a day.
+    // Delete the leases of images that were being stored. They would otherwise last for a day.
     const { leases } = await this.#client.call(LeasesService.list, { filters: [] });
     for (const { id } of leases) {
       if (id === LEASE || !id.startsWith(STORING)) continue;
@@ -214,12 +220,18 @@ export class BuildSnapshots {
   }
 }
 
-/** Whether a snapshot is named by its chain of layers, as those of images are. The empty one is. */
+/**
+ * Reports whether a snapshot is named by its chain ID, like the snapshots of images. Returns true for the empty
+ * snapshot.
+ */
 export function isChain(name: string): boolean {
   return !name.startsWith(DONE);
 }
 
-/** One mount as the file tool takes it: by paths relative to the snapshots' common folder, for the kernel takes 4 KiB of options. */
+/**
+ * Converts a mount to file tool arguments. Paths are relative to the snapshots' common directory, because the kernel
+ * limits mount options to 4 KiB.
+ */
 export function toolMount({ type, source, options }: Mount, target: string): readonly string[] {
   if (type === 'bind') {
     return ['/', 'bind', source, options.includes('ro') ? 'ro' : 'rw', target];
@@ -237,7 +249,7 @@ export function toolMount({ type, source, options }: Mount, target: string): rea
   return [base, type, source, short.join(','), target];
 }
 
-/** A view of a snapshot's folders; of none: an empty one. */
+/** Returns a mount for reading a snapshot's directories, or an empty tmpfs if there are none. */
 export function viewOf(folders: readonly string[]): Mount {
   const [only = '', ...others] = folders;
   if (only === '')

@@ -16,16 +16,16 @@ import type { StepMounts } from './step-runtime.ts';
 type RootOf = (from: FilesFrom, path: string) => Promise<Root>;
 type OfKind<Kind extends RunMount['kind']> = Extract<RunMount, { kind: Kind }>;
 
-/** What is put together for one command. */
+/** The mounts and environment variables collected for one command. */
 type Made = { outside: string[]; inside: OciMount[]; env: string[] };
 
-/** `RUN --mount`: makes what a command asks for, and takes it away afterwards. */
+/** Sets up the mounts of `RUN --mount` and cleans them up after the command. */
 export class StepMountMaker {
   readonly #caches: CacheFolders;
   readonly #files: LayerFiles;
   readonly #folder: string;
 
-  /** `folder`: on disk, for what commands write into mounts that are thrown away. */
+  /** `folder` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
   constructor(caches: CacheFolders, files: LayerFiles, folder: string) {
     this.#caches = caches;
     this.#files = files;

@@ -40,15 +40,15 @@ import { within } from './layer-files.ts';
 import { type Draft, toolMount } from './snapshots.ts';
 
 export type StepRuntimeOptions = Readonly<{
-  /** On a tmpfs; this object's own. */
+  /** Directory on a tmpfs for the exclusive use of this object. */
   runDir: string;
   stateDir: string;
-  /** Of the file tool. */
+  /** Path of the file tool binary. */
   toolPath: string;
   loggerPath: string;
   cgroupParent: () => string;
   networks: Pick<HostNetworks, 'attach' | 'detach'>;
-  /** What `host-gateway` means; empty: the address that containers reach this host by. */
+  /** The address for `host-gateway`. If empty, the gateway address of the container's network is used. */
   hostGateway: string;
   defaults: ContainerDefaults &
     Partial<Pick<TaskDefaults, 'nameservers' | 'dnsSearch' | 'dnsOptions'>>;
@@ -56,21 +56,21 @@ export type StepRuntimeOptions = Readonly<{
   log: Log;
 }>;
 
-/** What is mounted for one command. */
+/** The mounts for one command. */
 export type StepMounts = Readonly<{
-  /** For the file tool, made before the command starts. */
+  /** File tool arguments for the mounts that are created before the container starts. */
   outside: readonly string[];
   inside: readonly OciMount[];
   env: readonly string[];
 }>;
 
-/** More of what a step prints is left out. */
+/** A step's output is truncated at this size. */
 const MOST_OUTPUT_BYTES = 16 << 20;
 const CLIPPED = `\n[output clipped, log limit ${MOST_OUTPUT_BYTES >> 20}MiB reached]\n`;
 const KILLED = 137;
 /** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
 const EXIT_MS = 60_000;
-/** The output of a step whose program the kernel cannot run. */
+/** Matches the output of a step whose binary the kernel cannot execute. */
 const FOREIGN = /^exec \S+: exec format error\s*$/;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
@@ -82,8 +82,8 @@ type Host = Readonly<{
 }>;
 
 /**
- * Runs commands of a build by the OCI runtime itself: containers that nobody lists, confined as those of `docker run`. All
- * mounts are in a view of the runtime's own and go with it.
+ * Runs build commands directly with the OCI runtime. The containers are confined like those of `docker run`, but do not
+ * appear in container lists. All mounts are in the runtime's private mount namespace and disappear when it exits.
  */
 export class StepRuntime {
   readonly #options: StepRuntimeOptions;
@@ -104,20 +104,21 @@ export class StepRuntime {
     return readdirSync(this.#bundles).length > 0;
   }
 
-  /** Ends what an earlier process left running, and removes the rest of it. */
+  /** Kills steps that an earlier process left running and removes their resources. */
   async sweep(): Promise<void> {
     for (const id of readdirSync(this.#bundles)) await this.#remove(id);
   }
 
-  /** Also ends what still runs. */
+  /** Kills any running steps and releases all resources. */
   async close(): Promise<void> {
     await this.sweep();
     this.#cgroups.close();
   }
 
   /**
-   * Runs the step's command in the draft's files. Gives its exit code once nothing of it runs any more; throws
-   * `invalid-argument` when it cannot be started. `mounts` gets a folder of its own on a tmpfs.
+   * Runs the step's command with the draft as its root file system. Returns the exit code after all of its processes
+   * have exited. Throws `invalid-argument` if the command cannot be started. `mounts` is called with a private
+   * directory on a tmpfs.
    */
   async run(
     step: RunStep,
@@ -271,7 +272,7 @@ export class StepRuntime {
     return { config, spec: buildSpec(config, facts, paths, readUserFiles(draft.folders)) };
   }
 
-  /** Its exit code. When the signal aborts, everything in it is killed first. */
+  /** Waits for the step and returns its exit code. If the signal aborts, kills all of the step's processes first. */
   #end(
     child: ChildProcess,
     id: string,
@@ -322,13 +323,13 @@ export class StepRuntime {
     rmSync(join(this.#bundles, id), { recursive: true, force: true });
   }
 
-  /** '' before the step was specified. */
+  /** Returns the cgroup of a step, or '' if its OCI spec has not been written yet. */
   #cgroupOf(id: string): string {
     const text = readOr(join(this.#bundles, id, 'config.json'));
     return text === '' ? '' : cgroupPath((JSON.parse(text) as OciSpec).linux.cgroupsPath);
   }
 
-  /** Looked up at the first step: most daemons never build. */
+  /** Detects the host's features on first use, because most daemons never build. */
   #readHost(): Host {
     if (this.#host !== undefined) return this.#host;
     const { log, loggerPath, stateDir } = this.#options;
@@ -351,7 +352,7 @@ function foreignProgram(program: string): ShoalError {
   );
 }
 
-/** Where the runtime makes files and folders to mount something on. The deepest first. */
+/** Returns the mount points that the runtime will have to create, deepest first. */
 function missingPlaces({ folders }: Draft, mounts: readonly OciMount[]): readonly string[] {
   const missing = new Set<string>();
   for (const { destination } of mounts) {
@@ -365,7 +366,10 @@ function missingPlaces({ folders }: Draft, mounts: readonly OciMount[]): readonl
   return [...missing].sort((a, b) => b.length - a.length);
 }
 
-/** They are no part of what the command did, unless it used them. */
+/**
+ * Removes the mount points that the runtime created so that they do not end up in the layer. Keeps those that the
+ * command wrote to.
+ */
 function removeStubs({ folders: [own = ''] }: Draft, places: readonly string[]): void {
   for (const place of places) {
     const inside = placeIn([own], place);
@@ -381,6 +385,6 @@ function readOr(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // not written yet
+    return ''; // The file has not been written yet.
   }
 }

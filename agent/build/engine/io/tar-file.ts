@@ -6,7 +6,10 @@ const HEADER_BYTES = 512;
 const SUM_FROM = 148;
 const SUM_TO = 156;
 
-/** Whether a file begins with a tar header, compressed or not. The checksum decides: old archives have no other mark. */
+/**
+ * Reports whether a file, which may be compressed, starts with a tar header. Checks the header checksum, because old
+ * archives have no magic number.
+ */
 export async function isTarFile(path: string): Promise<boolean> {
   const file = createReadStream(path);
   const plain = decompressed(file);
@@ -17,7 +20,7 @@ export async function isTarFile(path: string): Promise<boolean> {
     const stated = Number.parseInt(header.toString('latin1', SUM_FROM, SUM_TO), 8);
     return stated === header.fill(' ', SUM_FROM, SUM_TO).reduce((sum, byte) => sum + byte, 0);
   } catch (error) {
-    // It only begins as a compressed file does.
+    // The file starts with a compression magic number but is not a valid compressed stream.
     if (isShoalError(error, 'invalid-argument')) return false;
     throw error;
   } finally {
