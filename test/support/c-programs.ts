@@ -3,6 +3,8 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
+/** Not the working directory: a process that enters a mount namespace starts in `/`. */
+const ROOT = resolve(import.meta.dirname, '../..');
 const SOURCES = {
   'shoal-files': 'agent/file-tool',
   'shoal-logger': 'agent/runtime/logger',
@@ -21,12 +23,12 @@ export const SANITIZER_EXIT_CODE = 97;
  * `define` names a preprocessor macro that selects a variant.
  */
 export async function sanitized(name: keyof typeof SOURCES, define = ''): Promise<string> {
-  const directory = resolve('node_modules/.cache/shoal-sanitized', define);
+  const directory = resolve(ROOT, 'node_modules/.cache/shoal-sanitized', define);
   await mkdir(directory, { recursive: true });
   const env = { ...process.env, SHOAL_C_BUILD: 'sanitized', SHOAL_CFLAGS: define && `-D${define}` };
   // The lock keeps test files that start together from compiling the same program.
   const command = [join(directory, `${name}.lock`), 'sh', `${SOURCES[name]}/build.sh`, directory];
-  await promisify(execFile)('flock', command, { env });
+  await promisify(execFile)('flock', command, { env, cwd: ROOT });
   return join(directory, name);
 }
 
