@@ -161,10 +161,11 @@ test.after.always(() => (underlay.hosts.length > 0 ? underlay.down() : undefined
 
     // UDP flows from before the conversion leave a backend that is removed.
     const legacyFlows = () => host.run('conntrack', '-L', '-p', 'udp', '--orig-port-dst', '8080');
-    t.regex(await legacyFlows(), /src=10\.84\.0\.12 dst=\S+ sport=8000/);
-    await underlay.setView(view([1]));
-    t.notRegex(await legacyFlows(), /src=10\.84\.0\.12 dst=\S+ sport=8000/);
-    t.deepEqual(names(await ask(underlay.client, 'udp', one, 8080, 10)), ['web1']);
+    const used = Number(/src=10\.84\.0\.1(\d) dst=\S+ sport=8000/.exec(await legacyFlows())?.[1]);
+    t.true([1, 2].includes(used));
+    await underlay.setView(view([3 - used]));
+    t.notRegex(await legacyFlows(), new RegExp(`src=10.84.0.1${used} dst=\\S+ sport=8000`));
+    t.deepEqual(names(await ask(underlay.client, 'udp', one, 8080, 10)), [`web${3 - used}`]);
 
     await host.call('removeAll');
     t.notRegex(await sh('ip', '-n', host.netns, 'route', 'show', 'table', 'all'), /21335/);
