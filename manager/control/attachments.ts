@@ -20,7 +20,7 @@ import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** Of one node: more than its kernel would carry. */
+/** Maximum number of attachments per node. The limit is higher than a node's kernel can support in practice. */
 const MAX_ATTACHMENTS = 4096;
 const MAX_ALIASES = 128;
 const MAX_NAME_LENGTH = 255;
@@ -28,8 +28,9 @@ const MAX_NAME_LENGTH = 255;
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock'>;
 
 /**
- * Writes down that a container of this node is on a network; the allocator gives it an address. What the same container
- * had there before goes: its host was without power, or never got the answer.
+ * Records that a standalone container on this node is attached to a network, so that the allocator assigns it an
+ * address. Removes any earlier attachment of the same container to that network, which remains if the node lost power
+ * or never received the response.
  */
 export async function createAttachment(
   { store, writer, clock }: Deps,
@@ -74,8 +75,8 @@ export async function createAttachment(
 }
 
 /**
- * Its address, once the allocator has given it one. What cannot have one is taken back, and the reason thrown. Throws
- * `unavailable` when it goes meanwhile.
+ * Waits for the allocator and returns the addresses of the attachment. If allocation fails, removes the attachment and
+ * throws the reason. Throws ShoalError `unavailable` if the attachment is removed during the wait.
  */
 export async function attachmentReady(
   { store, writer }: Deps,
@@ -94,7 +95,7 @@ export async function attachmentReady(
     : precondition(task.status?.err ?? '');
 }
 
-/** Those of them that the node has; others are gone, or not its own. */
+/** Removes the given attachments. Ignores ids that no longer exist or belong to another node. */
 export async function removeAttachments(
   { store, writer }: Pick<Deps, 'store' | 'writer'>,
   nodeId: string,
@@ -112,14 +113,14 @@ export async function removeAttachments(
       signal,
     );
   } catch (error) {
-    // Taken away by somebody else meanwhile: the rest still is to go.
+    // Some attachments were removed concurrently. Retry with the remaining ones.
     if (!isShoalError(error, 'not-found')) throw error;
     const left = own.filter((id) => store.get('task', id) !== undefined);
     if (left.length < own.length) await removeAttachments({ store, writer }, nodeId, left, signal);
   }
 }
 
-/** Resolves once the task has an address, a reason why not, or is gone. */
+/** Resolves when the task has an address, has an allocation error, or has been removed. */
 function settled(
   store: ControlDeps['store'],
   id: string,
@@ -151,7 +152,10 @@ function checkRequest({ id, containerId, containerName, aliases }: AttachNetwork
   }
 }
 
-/** Throws in Docker's words. */
+/**
+ * Returns the network if standalone containers can attach to it. Otherwise throws, with Docker's message where one
+ * exists.
+ */
 function attachable(view: ReadView, reference: string): Network {
   const network = find(view, 'network', reference);
   if (network.spec?.attachable && isNodeLocal(network.spec)) {

@@ -14,8 +14,8 @@ import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * What the cluster's record of its backups is after an update. A schedule that changes is judged, with the secrets that
- * it names, and counts from now on: times that are past are not made up for.
+ * Returns the cluster's backup status after a spec update. A changed schedule is validated, including the secrets that
+ * it refers to. It takes effect from now, so scheduled times in the past do not trigger a backup.
  */
 export function backupStatusOf(
   { spec: before, backupStatus }: Cluster,

@@ -13,8 +13,9 @@ export type BackupDeps = Readonly<{
 }>;
 
 /**
- * The whole state as of one index, at or after all that was committed when the call came, with the
- * key that signs certificates: whoever has it is the cluster. Changes meanwhile are not seen.
+ * Streams a consistent snapshot of the state, which includes everything that was committed before the call. Changes
+ * made during the stream are not included. The backup contains the CA's signing key, so anyone who has it has full
+ * control of the cluster.
  */
 export async function* backup(
   { store, consensus, clock }: BackupDeps,
@@ -36,7 +37,7 @@ export async function* backup(
     rootKeyPem: keyPem,
     dataPathPort: cluster.dataPathPort,
   };
-  const chunks = store.snapshot(); // of now: nothing was awaited since the header
+  const chunks = store.snapshot(); // Matches the header's index, because there is no await in between.
   yield { message: { $case: 'header', value: header } };
   for (const chunk of chunks) yield { message: { $case: 'chunk', value: Buffer.from(chunk) } };
 }

@@ -13,16 +13,18 @@ const NO_KEY = new Uint8Array(0);
 export type BootstrapOptions = Readonly<{
   start: Pick<ManagerStart, 'nodeId' | 'clusterId' | 'advertiseAddress' | 'raftAdvertiseAddress'>;
   bootstrap: ClusterBootstrap;
-  /** The first member's identity in the Raft group. */
+  /** Raft id of the first manager. */
   raftId: string;
   random: Random;
 }>;
 
 /**
- * The first transaction of a new cluster: the cluster object with fresh join secrets, its first node
- * (a manager; what runs on it is told by its agent when it connects), and the ingress network (its
- * subnet is cut from the pools by the allocator, which knows the addresses to keep clear of). What
- * `swarm init` asked for was judged before: this process has nobody to tell.
+ * Returns the first transaction of a new cluster, which creates:
+ * - the cluster object, with new join secrets
+ * - the first manager node, whose agent reports the full description when it connects
+ * - the ingress network, without a subnet, because the allocator picks one that avoids the hosts' addresses
+ *
+ * The `swarm init` request must already be validated, because this process cannot report errors to the client.
  */
 export function bootstrapObjects(options: BootstrapOptions): StoreAction[] {
   const { start, bootstrap, raftId, random } = options;

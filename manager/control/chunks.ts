@@ -6,20 +6,20 @@ import {
 } from '../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** A whole list, its objects encoded already. `serviceStatus` is empty or as long as `entries`. */
+/** A complete list of encoded objects. `serviceStatus` is either empty or has one element per entry. */
 export type EncodedList = Readonly<{
-  /** See encoded-objects.ts. */
+  /** Encoded by encoded-objects.ts. */
   entries: readonly Uint8Array[];
   serviceStatus: readonly ServiceStatusCount[];
   index: number;
 }>;
 
-/** Of one message: far below the transport's limit, and a client sees the first objects early. */
+/** Target size of a message. It is far below the transport's limit, so that clients receive the first objects early. */
 const CHUNK_BYTES = 512 * 1024;
 
 /**
- * Cuts a list into messages, encoded; at least one comes, so that the index is told also of an empty
- * list. An object larger than a chunk has one of its own.
+ * Splits a list into encoded messages. Yields at least one message, so that an empty list still reports its index. An
+ * object that is larger than `maxBytes` gets its own message.
  */
 export function* listChunks(list: EncodedList, maxBytes = CHUNK_BYTES): Generator<Buffer> {
   const { entries, serviceStatus, index } = list;
@@ -31,7 +31,10 @@ export function* listChunks(list: EncodedList, maxBytes = CHUNK_BYTES): Generato
   }
 }
 
-/** Who resumes after the index of any of them gets all that is in the others, maybe twice, never not. */
+/**
+ * Splits the events of one transaction into messages. Only the last message carries the transaction's index, so a
+ * client that resumes after any message may receive an event twice but never misses one.
+ */
 export function* watchChunks(
   index: number,
   events: readonly WatchEvent[],
@@ -48,7 +51,7 @@ export function* watchChunks(
   }
 }
 
-/** Where chunks end; one end, maybe 0, for an empty list. */
+/** Yields the exclusive end position of each chunk. Yields a single 0 for an empty list. */
 function* cuts<T>(
   items: readonly T[],
   size: (item: T) => number,
@@ -66,7 +69,7 @@ function* cuts<T>(
   yield items.length;
 }
 
-/** Objects never change, so each is measured once however often it is listed. */
+/** Cache of encoded sizes. Stored objects are immutable, so each is measured only once. */
 const sizes = new WeakMap<object, number>();
 
 function sizeOf(object: StoreObject): number {

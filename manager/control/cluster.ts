@@ -24,7 +24,7 @@ import type { ControlDeps } from './deps.ts';
 import { redactCluster } from './redact.ts';
 import { nextSigning } from './signing.ts';
 
-/** The cluster without its secrets, and the tokens: for administrators only. */
+/** Returns the redacted cluster and its join tokens. Only administrators may receive the tokens. */
 export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): ClusterInfo {
   const cluster = requireCluster(store);
   const { certificatePem, workerSecret, managerSecret } = rootOf(cluster);
@@ -45,7 +45,10 @@ export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): Clus
   };
 }
 
-/** Without a spec only the tokens asked for are rotated. Nodes that joined before stay. */
+/**
+ * Updates the cluster. A request without a spec keeps the stored spec and only performs the requested rotations.
+ * Rotating a join token does not affect nodes that have already joined.
+ */
 export async function updateCluster(
   deps: ControlDeps,
   request: UpdateClusterRequest,
@@ -74,7 +77,7 @@ export async function updateCluster(
   await writer.write([...features.map(requireAction), updateAction('cluster', cluster)], signal);
 }
 
-/** Managers that lock themselves have one key in common, and those that do not have none. */
+/** Returns the unlock key that all managers share, or an empty buffer if autolock is disabled. */
 export function unlockKeyOf(
   spec: ClusterSpec,
   before: Uint8Array,

@@ -50,7 +50,7 @@ import { claimsPorts, createService, removeService, updateService } from './serv
 import { Turns } from './turns.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
 
-/** Errors that another state of the cluster would not give. */
+/** Errors that depend on the cluster state, and can therefore be caused by a lagging replica. */
 const REFUSALS = [
   'not-found',
   'already-exists',
@@ -58,15 +58,18 @@ const REFUSALS = [
   'out-of-sequence',
 ] as const satisfies readonly ErrorCode[];
 
-/** Told only to those who name the kind. */
+/** Kinds that a watch reports only if the request lists them explicitly. */
 const UNASKED: ReadonlySet<string> = new Set(['cluster', 'sink', 'alert', 'user', 'credential']);
-/** Of kinds that a watch does not tell: a sixteenth of what the store keeps, so that it can be resumed. */
+/**
+ * Number of filtered-out changes after which a watch sends an empty message with the current index. This is 1/16 of the
+ * store's history, so the client always has an index from which it can resume.
+ */
 const MARK_EACH_CHANGES = 256;
 
-/** Whether a caller may see an object, as it is stored. */
+/** Reports whether the caller is allowed to read a stored object. */
 export type Sees = (object: StoreObject) => boolean;
 
-/** A whole list. `serviceStatus` is empty or as long as `objects`. */
+/** A complete list. `serviceStatus` is either empty or has one element per object. */
 export type ListResult = Readonly<{
   objects: readonly StoreObject[];
   serviceStatus: readonly ServiceStatusCount[];
@@ -74,15 +77,16 @@ export type ListResult = Readonly<{
 }>;
 
 /**
- * What an operator may do to the cluster, without a transport. Reads are answered by any manager
- * (after a read barrier, unless stale ones are asked for); writes work on the leader and throw
- * NotLeaderError elsewhere. Everything here is an administrator's: for others there is
- * `JudgedControl`. Errors are ShoalErrors whose text says what to change.
+ * Implements the control API, independently of the transport. Any manager serves reads, after a read barrier unless the
+ * request allows stale data. Writes run on the leader and throw NotLeaderError on other managers. Errors are
+ * ShoalErrors whose message says what to change.
+ *
+ * This class performs no authorization. Calls on behalf of a user go through `JudgedControl`.
  */
 export class Control {
   readonly #deps: ControlDeps;
   readonly #turns = new Turns();
-  /** They take a while in a large cluster. */
+  /** Runs plans one at a time, with a short queue, because planning is slow in a large cluster. */
   readonly #plans = new Turns(16);
   readonly #recent: RecentChanges;
   readonly #nodeVersions: NodeVersions;
@@ -105,7 +109,7 @@ export class Control {
     return { objects: found.map((object) => this.#shown(toStoreObject(kind, object))), ...rest };
   }
 
-  /** The same, encoded as messages of the stream that answers it. */
+  /** Like `list`, but returns the encoded messages of the response stream. */
   async listChunks(
     request: ListRequest,
     signal?: AbortSignal,
@@ -114,7 +118,7 @@ export class Control {
     const { kind, found, ...rest } = await this.#find(request, signal, sees);
     const entries = found.map((object) => {
       const shown = () => this.#shown(toStoreObject(kind, object));
-      // What is shown of a node is not stored as a whole: who leads, who can be reached.
+      // Nodes are not cached, because their leader and reachability fields do not come from the store.
       return kind === 'node' ? encodeEntry(shown()) : this.#encoded.entryOf(object, shown);
     });
     return listChunks({ entries, ...rest });
@@ -156,7 +160,7 @@ export class Control {
       }
       case 'secret':
       case 'config': {
-        // No turn: nothing else is looked at but the name, and that one is checked at apply.
+        // No lock is needed. The only check against other objects is the name, which the store repeats on apply.
         const spec = required(kind.value.spec, kind.$case);
         return this.#answer(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
       }
@@ -189,7 +193,7 @@ export class Control {
         }
         const options = { version, rollback, registryAuthFrom, removeAutoscale, confinesLogin };
         const update = () => updateService(this.#deps, id, kind.value.spec, options, signal);
-        // What a rollback leads to is known only once it is its turn.
+        // A rollback locks exclusively, because its target spec and ports are known only once it holds the lock.
         const updated =
           rollback || claimsPorts(kind.value.spec)
             ? await this.#turns.alone(update, signal)
@@ -264,13 +268,13 @@ export class Control {
     return await this.#plans.alone(() => planService(this.#deps, request, signal), signal);
   }
 
-  /** For a container of this node that no service made. */
+  /** Attaches a standalone container on the given node to a cluster network. */
   async attachNetwork(
     nodeId: string,
     request: AttachNetworkRequest,
     signal: AbortSignal,
   ): Promise<AttachNetworkResponse> {
-    // Together with all but the removal of networks.
+    // A shared lock is enough to exclude the concurrent removal of the network.
     const create = () => createAttachment(this.#deps, nodeId, request, signal);
     await this.#surely(() => this.#turns.together(create, signal), signal);
     return await attachmentReady(this.#deps, request.id, signal);
@@ -292,7 +296,7 @@ export class Control {
     return clusterInfo(this.#deps);
   }
 
-  /** Empty: managers do not lock themselves. */
+  /** Returns the unlock key, which is empty if autolock is disabled. */
   async getUnlockKey(signal?: AbortSignal): Promise<UnlockKey> {
     await this.#barrier(false, signal);
     return { key: Buffer.from(this.#deps.store.cluster()?.unlockKey ?? []) };
@@ -304,8 +308,8 @@ export class Control {
   }
 
   /**
-   * A refusal tells of the state as a read does, and the leader's replica may be the last to apply what
-   * clients have seen at others: it stands only when a replica that caught up gives it, too.
+   * Runs a write, and retries it once after a read barrier if it was rejected on outdated state. A rejection reveals
+   * state just as a read does, and the leader can apply an entry later than the manager that the client last read from.
    */
   async #surely<T>(write: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const { store } = this.#deps;
@@ -321,8 +325,8 @@ export class Control {
   }
 
   /**
-   * Changes from the call on, in order; with `sinceMs` those before that are still kept come first, with
-   * `afterIndex` all that followed it. Ends when the signal aborts; a reader too slow is cut with an error.
+   * Streams changes in order until the signal aborts. With `sinceMs`, starts with the retained changes since that time.
+   * With `afterIndex`, starts with all changes after that index. The stream fails if the reader falls too far behind.
    */
   watch(request: WatchRequest, signal: AbortSignal, sees?: Sees): AsyncIterable<WatchChunk> {
     const { sinceMs, afterIndex } = request;
@@ -344,7 +348,7 @@ export class Control {
     wanted: (change: Change) => boolean,
   ): AsyncGenerator<WatchChunk> {
     for (const { index, atMs, change } of past) {
-      // One of several, maybe: the index before it is where all was told for sure.
+      // The transaction can have more changes, so only the previous index is safe to resume from.
       if (wanted(change)) {
         yield { index: index - 1, atMs, events: [this.#event(change)] };
       }
@@ -359,7 +363,7 @@ export class Control {
     signal: AbortSignal,
   ): AsyncGenerator<WatchChunk> {
     const { store, consensus } = this.#deps;
-    // The index may be another manager's, which was ahead of this replica.
+    // The index can come from another manager that is ahead of this replica.
     if (from > store.index) await consensus.readBarrier(signal);
     if (from > store.index) throw invalid(`after_index: ${from} lies in the future`);
     yield* this.#events(store.watch({ from, signal }), wanted);
@@ -389,7 +393,7 @@ export class Control {
     };
   }
 
-  /** The object as it is stored now, in the form that may be shown. */
+  /** Returns the current version of an object, redacted for clients. */
   #answer(kind: Kind, reference: string): StoreObject {
     return this.#shown(toStoreObject(kind, find(this.#deps.store, kind, reference)));
   }

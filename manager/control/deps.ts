@@ -13,17 +13,17 @@ export type ControlDeps = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
-  /** The digest part of join tokens, of a root certificate in PEM (`shared/pki/io/x509.ts`). */
+  /** Returns the digest of a PEM root certificate, as used in join tokens. See `shared/pki/io/x509.ts`. */
   rootDigest(certificatePem: string): string;
   roots: RootMaker;
 }> &
   ExternalDeps;
 
-/** What a rotation of the root needs done with keys (`shared/pki/io`). */
+/** Key operations for root CA rotation. Implemented in `shared/pki/io`. */
 export interface RootMaker {
   create(nowMs: number): SigningRoot;
-  /** The key of `nextPem` in a certificate by `root`. */
+  /** Returns a certificate for the public key of `nextPem`, signed by `root`. */
   crossSign(nextPem: string, root: SigningRoot, nowMs: number): string;
-  /** Throws ShoalError `invalid-argument` for what cannot be a root. */
+  /** Throws ShoalError `invalid-argument` if the certificate and key cannot serve as a root CA. */
   check(certificatePem: string, keyPem: string, nowMs: number): void;
 }

@@ -1,15 +1,14 @@
 import { ListChunk } from '../../shared/gen/shoal/v1/control.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** Five thousand services of middling size, with what holding each costs. */
+/** Size of the cache. It holds about 5,000 services of average size. */
 const KEPT_BYTES = 2 * 1024 * 1024;
-/** Larger ones (configs) would push out many that are asked for more often. */
+/** Larger objects, such as configs, are not cached because they would evict many frequently listed ones. */
 const LARGEST_KEPT_BYTES = 16 * 1024;
 
 /**
- * Stored objects as entries of a `ListChunk`. They never change, so each is encoded once for as long
- * as it is stored and there is room: lists of the same services, again and again, cost a look-up each
- * (a thousand: 5 ms of CPU less).
+ * Caches stored objects in their encoding as `ListChunk` entries. Stored objects are immutable, so an entry stays valid
+ * until its object is replaced. The cache saves 5 ms of CPU time on each repeated list of 1,000 services.
  */
 export class EncodedObjects {
   readonly #keptBytes: number;
@@ -20,7 +19,7 @@ export class EncodedObjects {
     this.#keptBytes = keptBytes;
   }
 
-  /** `shown`: what of it leaves the manager; must depend on `stored` alone. */
+  /** Returns the encoded entry for an object. `shown` returns the redacted object and must depend only on `stored`. */
   entryOf(stored: { readonly id: string }, shown: () => StoreObject): Uint8Array {
     const known = this.#entries.get(stored.id);
     if (known?.stored === stored) return known.bytes;
@@ -42,7 +41,10 @@ export class EncodedObjects {
   }
 }
 
-/** Messages laid end to end decode as one: a chunk is its entries and what it says beside them. */
+/**
+ * Encodes a `ListChunk` that contains one object. Concatenated protobuf messages decode as one merged message, so a
+ * chunk can be built by concatenating entries and the remaining fields.
+ */
 export function encodeEntry(object: StoreObject): Uint8Array {
   return ListChunk.encode({ objects: [object], serviceStatus: [], index: 0 }).finish();
 }

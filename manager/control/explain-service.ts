@@ -21,10 +21,13 @@ import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 
 const MOST_TASKS = 200;
-/** Looks at a node, for tasks that run: a large cluster has the answer for the first of them only. */
+/**
+ * Maximum number of node evaluations for tasks that are already placed. In a large cluster, only the first tasks get an
+ * explanation.
+ */
 const MOST_LOOKS = 100_000;
 
-/** Why the tasks of a service wait, or are where they are, by the rules that the scheduler goes by. */
+/** Explains, using the scheduler's rules, why each task of a service is pending or was placed on its node. */
 export function explainService(
   { store, clock, random }: Pick<ControlDeps, 'store' | 'clock' | 'random'>,
   reference: string,
@@ -82,7 +85,7 @@ function explainTasks(
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `its host is down: ${PARTITION_LABEL} ${awaited} says when another one takes its place`;
     }
-    // Tasks of one version on one node have the same reason.
+    // Tasks with the same spec version on the same node have the same explanation.
     const key = `${task.specVersion}/${task.nodeId}`;
     const reason = known.get(key);
     if (reason !== undefined || looks <= 0) return reason ?? '';

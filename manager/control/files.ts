@@ -18,7 +18,7 @@ import type { ControlDeps } from './deps.ts';
 import { sourceSecrets } from './references.ts';
 import { checkFileName } from './validation/names.ts';
 
-/** Secrets and configs: named bytes that never change. */
+/** A "file" is a secret or a config. Both hold named, immutable data. */
 export type FileKind = 'secret' | 'config';
 type FileSpec = ConfigSpec & Pick<SecretSpec, 'driver'>;
 
@@ -41,7 +41,10 @@ export async function createFile(
   return id;
 }
 
-/** Labels only: what a running task has mounted must not differ from what the name means now. */
+/**
+ * Updates the labels. The data is immutable, so that a name always refers to the content that running tasks have
+ * mounted.
+ */
 export async function updateFile(
   { store, writer }: ControlDeps,
   kind: FileKind,
@@ -103,7 +106,10 @@ function checkFileSpec(kind: FileKind, spec: FileSpec): void {
   }
 }
 
-/** Their first mistake would else be seen in the leader's log, or by who signs in. */
+/**
+ * Validates configs that define an event sink or an identity provider. Otherwise a mistake would only appear in the
+ * leader's log or when a user signs in.
+ */
 function checkSettings(kind: FileKind, { labels, data }: Pick<FileSpec, 'labels' | 'data'>): void {
   if (kind !== 'config') return;
   if (labels[SINK_LABEL] !== undefined) parseSink(data);

@@ -47,8 +47,9 @@ export type JudgedControlDeps = Readonly<{
 const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
 
 /**
- * `Control` as one caller may use it. What is refused throws ShoalError `permission-denied` with the missing right, and has no
- * effect. Changes are written down, refused ones too.
+ * Wraps `Control` and authorizes each call for one caller. A denied call has no effect and throws ShoalError
+ * `permission-denied`, which names the missing permission. Changes are recorded in the audit log, including denied
+ * ones.
  */
 export class JudgedControl {
   readonly #deps: JudgedControlDeps;
@@ -65,7 +66,7 @@ export class JudgedControl {
     return found;
   }
 
-  /** What the caller may not see is left out. */
+  /** Omits objects that the caller is not allowed to read. */
   listChunks(request: ListRequest, signal?: AbortSignal): Promise<Iterable<Buffer>> {
     return this.#deps.control.listChunks(request, signal, this.#sees());
   }
@@ -109,7 +110,7 @@ export class JudgedControl {
     );
   }
 
-  /** Join tokens make managers, which may do everything: only administrators see them. */
+  /** Returns the join tokens only to administrators, because a token can add a manager, which has full control. */
   async getCluster(request?: GetClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
     const info = await this.#deps.control.getCluster(request, signal);
     if (can(this.#caller, 'change', nameless('cluster'))) return info;
@@ -123,7 +124,7 @@ export class JudgedControl {
     );
   }
 
-  /** Nodes that the caller may not see are left out. */
+  /** Omits nodes that the caller is not allowed to read. */
   async explainService(
     request: ExplainServiceRequest,
     signal?: AbortSignal,
@@ -139,7 +140,10 @@ export class JudgedControl {
     return { ...explained, nodes };
   }
 
-  /** Whoever may make the change may try it. Tasks that would make room stay nameless where the caller may not see them. */
+  /**
+   * Requires the same permissions as the change itself. Hides the names of preempted tasks that the caller is not
+   * allowed to read.
+   */
   async planService(
     request: PlanServiceRequest,
     signal?: AbortSignal,
@@ -221,7 +225,7 @@ export class JudgedControl {
     }
   }
 
-  /** Undefined: everything, which needs no look at each object. */
+  /** Returns the read filter for the caller's scope, or undefined if the caller can read every object. */
   #sees(): ((object: StoreObject) => boolean) | undefined {
     if (this.#caller.scope.length === 0) return undefined;
     return (object) => can(this.#caller, 'read', subjectOf(this.#deps.store, object));
@@ -284,7 +288,10 @@ export class JudgedControl {
     authorizeFields({ view: this.#deps.store, caller: this.#caller, listeners }, before, after);
   }
 
-  /** A refusal stands once this replica has caught up: it may not know yet what the caller has just made. */
+  /**
+   * Authorizes, performs and audits a change. A denial is rechecked after a read barrier, because this replica may not
+   * yet have an object that the caller has just created.
+   */
   async #change<T>(
     action: string,
     about: StoreObject | undefined | (() => StoreObject),
@@ -293,7 +300,7 @@ export class JudgedControl {
     carryOut: () => Promise<T>,
   ): Promise<T> {
     const { store, consensus, audit } = this.#deps;
-    // Of a removed object nothing is known afterwards.
+    // Read the subject first, because a removed object cannot be looked up afterwards.
     let subject = this.#subject(about);
     return await audit.follow(
       this.#caller,

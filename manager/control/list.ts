@@ -21,7 +21,7 @@ const MODE_WORDS: Readonly<Record<string, string>> = {
   globalJob: 'global-job',
 };
 
-/** The objects that pass all filters of the request, sorted by id. */
+/** Returns the objects that match all filters of the request, sorted by id. */
 export function listObjects<K extends Kind>(
   view: ReadView,
   kind: K,
@@ -37,15 +37,15 @@ export function listObjects<K extends Kind>(
 }
 
 /**
- * How many tasks run and how many shall. A task on a host that is down is not known to run; one that
- * was told to stop no longer counts.
+ * Counts the running, desired and completed tasks of a service. A task does not count as running if its node is down or
+ * if it has been asked to stop.
  */
 export function countTasks(view: ReadView, service: Service): ServiceStatusCount {
   let [runningTasks, wantedTasks, completedTasks] = [0, 0, 0];
   const iteration = jobIterationOf(service);
   for (const task of view.tasksOfService(service.id)) {
     const state = task.status?.state ?? TaskState.NEW;
-    // Only the present run of a job counts.
+    // Only the current iteration of a job counts.
     if (task.jobIteration !== iteration) continue;
     if (state === TaskState.COMPLETE) completedTasks += 1;
     if (!isWanted(task.desiredState)) continue;
@@ -54,14 +54,15 @@ export function countTasks(view: ReadView, service: Service): ServiceStatusCount
     const down = view.get('node', task.nodeId)?.status?.state === NodeState.DOWN;
     if (state === TaskState.RUNNING && !down) runningTasks += 1;
   }
-  // A global service wants what its orchestrator made: one on each node that may have it.
+  // For a global service, the desired count is the number of tasks that the orchestrator created, one per eligible
+  // node.
   const mode = service.spec?.mode;
   const atOnce = mode?.$case === 'replicatedJob' ? mode.value.maxConcurrent : undefined;
   const desiredTasks = replicasOf(service.spec) ?? atOnce ?? wantedTasks;
   return { runningTasks, desiredTasks, completedTasks };
 }
 
-/** Filters by index where there is one, so that `service ps` does not cost the whole cluster. */
+/** Returns the objects to filter. Uses an index where possible, so that `service ps` does not scan all tasks. */
 function candidates<K extends Kind>(
   view: ReadView,
   kind: K,
@@ -75,7 +76,7 @@ function candidates<K extends Kind>(
   return servicesTasks(view.all('task')) as Iterable<unknown> as Iterable<Tables[K]>;
 }
 
-/** As in Docker, attachments of containers to networks are not shown as tasks. */
+/** Omits the network attachments of standalone containers, which Docker does not list as tasks either. */
 function* servicesTasks(tasks: Iterable<Task>): Generator<Task> {
   for (const task of tasks) if (!isAttachment(task)) yield task;
 }
@@ -105,7 +106,7 @@ function ownTests<K extends Kind>(view: ReadView, kind: K, request: ListRequest)
     secret: () => [],
     config: () => [],
   } satisfies { [T in Kind]: () => Test<T>[] };
-  // The compiler cannot follow that tests[kind] takes objects of `kind`.
+  // The compiler cannot infer that tests[kind] accepts objects of `kind`.
   return tests[kind]() as unknown as Test<K>[];
 }
 
@@ -127,8 +128,9 @@ function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
 }
 
 /**
- * An ended task of a removed service, which the reaper deletes next. `docker stack rm --detach=false` counts each list that has an
- * ended task, until that count equals the length of the list: it never returns when the list shrinks past the count.
+ * Reports whether a task is terminated and its service removed, so that the reaper is about to delete it. Such tasks
+ * are hidden because `docker stack rm --detach=false` counts the responses that contain a terminated task until the
+ * count equals the length of the list. It never returns if the list shrinks below that count.
  */
 function isLeftOver(view: ReadView, { serviceId, status }: Task): boolean {
   return isTerminal(status?.state ?? TaskState.NEW) && view.get('service', serviceId) === undefined;
@@ -146,12 +148,15 @@ function serviceTests({ modes }: ListRequest): Test<'service'>[] {
   return [(service) => modes.includes(modeWord(service))];
 }
 
-/** Docker's word for the mode of a service. */
+/** Returns Docker's name for the mode of a service. */
 export function modeWord({ spec }: Service): string {
   return MODE_WORDS[spec?.mode?.$case ?? ''] ?? '';
 }
 
-/** What Docker's `label` filter looks at: of nodes the engine's labels, of tasks their service's. */
+/**
+ * Returns the labels that Docker's `label` filter matches. These are the engine labels for a node, and the service's
+ * labels for a task.
+ */
 function labelsOf<K extends Kind>(kind: K, object: Tables[K]): Readonly<Record<string, string>> {
   if (kind === 'node') return (object as Tables['node']).description?.engineLabels ?? {};
   if (kind === 'task') return (object as Tables['task']).serviceLabels;
@@ -167,7 +172,7 @@ function hasLabels(labels: Readonly<Record<string, string>>, wanted: readonly st
   });
 }
 
-/** A filter that a kind does not know would be passed by everything: better say so. */
+/** Rejects filters that do not apply to the kind, because they would silently match every object. */
 function checkFilters(kind: Kind, request: ListRequest): void {
   const only = {
     serviceIds: ['task'],

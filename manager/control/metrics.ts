@@ -23,12 +23,12 @@ const NODE_STATES = [
   ['disconnected', NodeState.DISCONNECTED],
 ] as const;
 
-/** All but `remove`, which is only ever wished for. */
+/** All task states except `remove`, which occurs only as a desired state. */
 const TASK_STATES = Object.values(TaskState).filter((state) => state !== TaskState.REMOVE);
 
 /**
- * The cluster as this manager's replica has it, also without a leader, and the manager's part in consensus. Metrics that
- * Docker has, too, have Docker's names (`swarm_...`), so that dashboards made for it go on working.
+ * Returns this manager's Raft metrics and the cluster metrics from its local replica. Works without a leader. Metrics
+ * that Docker also exports use Docker's names (`swarm_...`), so that existing dashboards keep working.
  */
 export function managerMetrics(
   view: ReadView,
@@ -44,7 +44,7 @@ export function managerMetrics(
   ];
 }
 
-/** Absent in a cluster that makes no backups by itself. */
+/** Returns no metrics if no backup target is configured. */
 function backupMetrics(view: ReadView): Metric[] {
   const cluster = view.cluster();
   const target = cluster?.spec?.backupSchedule?.target ?? '';
@@ -174,7 +174,7 @@ function serviceMetrics(view: ReadView): Metric[] {
   ];
 }
 
-/** Nothing, as long as no program was asked for hosts. */
+/** Returns no metrics until node autoscaling has been used. */
 function hostPoolMetrics(view: ReadView): Metric[] {
   const cluster = view.cluster();
   const pool = cluster?.hostPool;
@@ -204,7 +204,7 @@ function hostPoolMetrics(view: ReadView): Metric[] {
   ];
 }
 
-/** What the leader's autoscaler saw and asked for last. */
+/** Returns metrics for the latest readings and decisions of the leader's autoscaler. */
 export function autoscaleMetrics(scaled: readonly ServiceAutoscaling[]): Metric[] {
   const asked = scaled.flatMap(({ serviceId, serviceName, last }) =>
     last === undefined

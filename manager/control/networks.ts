@@ -63,7 +63,7 @@ function checkNoIngress(view: ReadView): void {
   }
 }
 
-/** Overlapping subnets would give two tasks one address on a host that has both networks. */
+/** Rejects overlapping subnets, which could give two tasks the same address on a node that has both networks. */
 function checkOverlap(view: ReadView, spec: NetworkSpec): void {
   const wanted = subnetsOf(spec.ipam);
   if (wanted.length === 0) return;
@@ -88,7 +88,10 @@ function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
   }
 }
 
-/** Tasks that were told to stop do not count: they let go of it by themselves. */
+/**
+ * Throws if a service or task uses the network. Tasks that are stopping do not count, because they detach
+ * automatically.
+ */
 function checkUnused(view: ReadView, { id, spec: networkSpec }: Network): void {
   const name = networkSpec?.name ?? id;
   const isUser = ({ target }: { target: string }) => target === id;

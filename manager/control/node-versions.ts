@@ -3,12 +3,13 @@ import { sameValue } from '../../shared/model/equal.ts';
 import type { WatchableStore } from '../store/types.ts';
 
 /**
- * The versions of each node that had its present spec. A node also gets a new version with each change of its status, description
- * or certificate, and none of these conflicts with an operator's update. Kept in memory: after a start or a snapshot only the
- * present version counts.
+ * Tracks the range of versions in which each node has had its current spec. A node's version also changes with its
+ * status, description and certificate, but those changes do not conflict with an operator's update.
+ *
+ * The range is kept only in memory. After a restart or a snapshot restore, only the current version is accepted.
  */
 export class NodeVersions {
-  /** By node: the oldest such version, where that is not the present one. */
+  /** Oldest version with the current spec, by node id. There is no entry if that is the current version. */
   readonly #oldest = new Map<string, number>();
 
   constructor(store: Pick<WatchableStore, 'onCommit'>) {
@@ -23,7 +24,7 @@ export class NodeVersions {
     });
   }
 
-  /** Whether a client that read `version` has seen the node's present spec. */
+  /** Reports whether the node had its current spec at `version`. */
   hasPresentSpec(node: Node, version: number): boolean {
     const present = versionOf(node);
     return version <= present && version >= (this.#oldest.get(node.id) ?? present);

@@ -20,10 +20,14 @@ import { splitActions } from '../store/writer.ts';
 import type { ControlDeps } from './deps.ts';
 import type { NodeVersions } from './node-versions.ts';
 
-/** A write loses only to another one of the same node that was under way already. */
+/**
+ * Maximum number of attempts. An attempt can only conflict with a write to the same node that was already in flight.
+ */
 const UPDATE_TRIES = 5;
 
-/** Availability, labels and role. A change of role is a wish: the node's own supervisor carries it out. */
+/**
+ * Updates the availability, labels and role of a node. The role is a desired state that the node's supervisor applies.
+ */
 export async function updateNode(
   { store, writer, consensus, clock }: ControlDeps,
   versions: NodeVersions,
@@ -48,10 +52,13 @@ export async function updateNode(
   }
 }
 
-/** Replacements have so long to be ready before a drained node's tasks stop. */
+/** Default time for replacement tasks to become ready before the tasks of a draining node are stopped. */
 const DRAIN_WITHIN_MS = 600_000;
 
-/** Clients that do not know the field send back the rest: a node that stays drained keeps its time. */
+/**
+ * Sets the drain deadline. A node that stays drained keeps its deadline, because clients that do not support the field
+ * omit it.
+ */
 function withDrainEnd(
   { drainUntilMs, ...spec }: NodeSpec,
   before: NodeSpec | undefined,
@@ -65,8 +72,8 @@ function withDrainEnd(
 }
 
 /**
- * Forgets a node: from now on its certificate opens nothing. Its tasks are lost to sight and counted
- * as ORPHANED, so that whatever they hold is given back.
+ * Removes a node, after which its certificate is no longer accepted. Marks its tasks as ORPHANED, so that their
+ * resources are released.
  */
 export async function removeNode(
   { store, writer, consensus, clock }: ControlDeps,
@@ -75,7 +82,7 @@ export async function removeNode(
   signal?: AbortSignal,
 ): Promise<void> {
   const node = find(store, 'node', reference);
-  // As in Swarm a manager's node that is no member any more (it has left) may be removed as it is.
+  // As in Swarm, a manager that has already left the Raft group can be removed without being demoted.
   if (isMember(node, consensus.status())) {
     throw precondition(
       `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
@@ -92,7 +99,7 @@ export async function removeNode(
     removeAction('node', node.id),
     ...orphans.map((task) => orphanAction(task, nowMs)),
   ];
-  // The removal is in the first transaction; what is left of a very full node follows.
+  // The first transaction removes the node. If it has many tasks, further transactions orphan the rest.
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 
@@ -108,7 +115,7 @@ function checkNodeSpec(spec: NodeSpec): void {
   }
 }
 
-/** The managers that are left must be able to decide: one at least, and a majority of them alive. */
+/** Throws unless at least one manager remains and a majority of the remaining managers is reachable. */
 function checkDemotion(view: ReadView, node: Node, status: ConsensusStatus): void {
   const others = [...view.all('node')].filter(
     ({ id, spec }) => id !== node.id && spec?.role === NodeRole.MANAGER,
@@ -149,8 +156,8 @@ function orphanAction(task: Task, nowMs: number): StoreAction {
 }
 
 /**
- * The node as clients see it: who leads and who is reachable is known to consensus, not stored. On a
- * follower, which only hears the leader, another manager counts as reachable while its node is READY.
+ * Adds the leader and reachability flags, which come from Raft and are not stored. A follower only communicates with
+ * the leader, so it reports another manager as reachable if that manager's node is READY.
  */
 export function withManagerState(node: Node, status: ConsensusStatus): Node {
   const { managerStatus } = node;

@@ -1,7 +1,7 @@
 import { Node, type NodeAvailability, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ManagerStart } from '../../shared/manager-start.ts';
 
-/** The first manager of a cluster, before its agent has told what it is. */
+/** Returns the node object of a cluster's first manager, before its agent has reported a full description. */
 export function ownManagerNode(
   start: Pick<ManagerStart, 'nodeId' | 'advertiseAddress' | 'raftAdvertiseAddress'>,
   raftId: string,

@@ -34,18 +34,20 @@ import type { ControlDeps } from './deps.ts';
 import { createService, updateService } from './services.ts';
 
 const MOST_TASKS = 1000;
-/** An update of many tasks is tried in larger steps than it will take: where they go is nearly the same. */
+/**
+ * Updates of more tasks than this are simulated in `LARGE_STEPS` batches. The resulting placement is nearly the same.
+ */
 const EXACT_TASKS = 25;
 const LARGE_STEPS = 5;
 const MOST_ROUNDS = 1000;
-/** At nodes, for tasks that others would make room for. */
+/** Maximum number of node evaluations when searching for tasks to preempt. */
 const MOST_LOOKS = 100_000;
-/** With more tasks a round takes so long that others get the thread in between. */
+/** Above this number of tasks, the simulation yields to the event loop between rounds. */
 const TASKS_WITHOUT_PAUSE = 1000;
 
 /**
- * Tells what a new or changed service would do to its tasks: control judges the request, the orchestrator makes and
- * stops tasks and the scheduler places them, on a copy in which every task starts and stops at once. Writes nothing.
+ * Predicts how creating or updating a service would affect its tasks, without writing anything. Runs the real
+ * validation, orchestrator and scheduler on a copy of the state in which tasks start and stop instantly.
  */
 export async function planService(
   deps: ControlDeps,
@@ -78,7 +80,7 @@ export async function planService(
   return await rehearsal.run(() => sleep(clock, 1, signal));
 }
 
-/** The cluster as it is, with one service whose tasks change on paper. */
+/** A view of the current cluster in which the tasks of one service are simulated. */
 class Rehearsal implements TransactionBase {
   readonly #view: ReadView;
   readonly #mirror = new Mirror();
@@ -169,7 +171,7 @@ class Rehearsal implements TransactionBase {
     };
   }
 
-  /** All that waits; what the allocator gives tasks is not looked at by the scheduler. */
+  /** Schedules all pending tasks. Allocation is skipped, because the scheduler does not use its results. */
   #place(): boolean {
     const waiting = new Map<string, [Task, ...Task[]]>();
     for (const task of this.#tasks.values()) {
@@ -196,7 +198,7 @@ class Rehearsal implements TransactionBase {
     return actions.length > 0 && this.write(actions);
   }
 
-  /** On paper they are gone at once. */
+  /** Preempts tasks to free capacity. In the simulation, preempted tasks disappear immediately. */
   #displace(groups: readonly Group[]): boolean {
     if (!this.#mirror.hasPriorities) return false;
     const { victims } = displace(this.#mirror, this.#tenants, groups, MOST_LOOKS);
@@ -209,7 +211,7 @@ class Rehearsal implements TransactionBase {
     return victims.length > 0;
   }
 
-  /** Hosts do at once what they are told. */
+  /** Simulates the agents by moving every assigned task to its desired state. */
   #carryOut(): boolean {
     const actions: StoreAction[] = [];
     for (const task of this.#tasks.values()) {
@@ -222,7 +224,7 @@ class Rehearsal implements TransactionBase {
     return actions.length > 0 && this.write(actions);
   }
 
-  /** The task of each slot that matters: the newest that is wanted. */
+  /** Returns the newest task of each slot that is neither stopping nor terminated. */
   #bySlot(): Map<string, Task> {
     const found = new Map<string, Task>();
     for (const task of this.#tasks.values()) {

@@ -7,10 +7,10 @@ import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** The list is a part of the service's object. */
+/** Maximum budget. It is limited because the list of moves is stored in the service object. */
 const MOST_MOVES = 1_000;
 
-/** Has tasks of a service moved to nodes that have fewer of them, `budget` of them at most. */
+/** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks. */
 export async function rebalance(
   { store, writer, clock, random }: ControlDeps,
   reference: string,

@@ -2,23 +2,25 @@ import { clusterEvents } from '../../shared/model/swarm-events.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import type { Change, WatchableStore } from '../store/types.ts';
 
-/** As many as Docker keeps of its own; some MiB at most, since no file's content is kept. */
+/**
+ * The same number of events that Docker retains. They take a few MiB at most, because secret and config data is
+ * dropped.
+ */
 const KEPT_CHANGES = 256;
 const NO_DATA = Buffer.alloc(0);
-/** There is no event of these. */
+/** Tables whose changes do not produce Docker events. */
 const UNTOLD: ReadonlySet<string> = new Set(['task', 'sink', 'alert']);
 
 export type RecentChange = Readonly<{
   index: number;
-  /** When its transaction was proposed: the same on every manager. */
+  /** Time at which the transaction was proposed. It is the same on every manager. */
   atMs: number;
   change: Change;
 }>;
 
 /**
- * The last changes that `docker events` tells of, for who asks what happened before. The store's own history
- * would be short: the tasks of one scale-up fill it. What came by a snapshot in place of entries has no time
- * and is left out.
+ * Retains the latest changes for `docker events --since`. The store's history is unsuitable, because the tasks of a
+ * single scale-up can fill it. Changes that arrive in a snapshot have no timestamp and are omitted.
  */
 export class RecentChanges {
   readonly #kept: RecentChange[] = [];
@@ -34,13 +36,16 @@ export class RecentChanges {
     });
   }
 
-  /** Those at or after a time, oldest first. */
+  /** Returns the changes at or after `sinceMs`, oldest first. */
   since(sinceMs: number): readonly RecentChange[] {
     return this.#kept.filter(({ atMs }) => atMs >= sinceMs);
   }
 }
 
-/** Of these there is no event either, and a log that grows each few seconds would drive out those there are. */
+/**
+ * Reports whether a cluster or autoscaling change produces no event. The autoscaling log can change every few seconds
+ * and would otherwise evict real events.
+ */
 function isWithoutEvent(change: Change): boolean {
   if (change.table === 'cluster') {
     return clusterEvents(change.previous, change.object).length === 0;
@@ -51,7 +56,9 @@ function isWithoutEvent(change: Change): boolean {
   return last === undefined || last.held || last.from === last.to;
 }
 
-/** Without what files hold: 256 configs of a megabyte each would be kept for nothing. Of a log its newest record. */
+/**
+ * Drops the data of secrets and configs, which could otherwise take 256 MB, and all but the newest autoscaling record.
+ */
 function light(change: Change): Change {
   if (change.table === 'secret') {
     return { ...change, object: withoutData(change.object), previous: undefined };

@@ -9,8 +9,8 @@ import type {
 } from '../../shared/gen/shoal/v1/objects.ts';
 
 /**
- * What may leave the managers: no secret's data, no registry credentials, no signing key and no
- * token, of decisions the last one. Objects without any of them come back as they are.
+ * Returns an object in the form that clients may receive. Removes secret data, registry credentials, signing keys,
+ * tokens and all but the latest autoscaling decision. Objects that contain none of these are returned unchanged.
  */
 export function redact(object: StoreObject): StoreObject {
   const { kind } = object;
@@ -38,7 +38,10 @@ export function redact(object: StoreObject): StoreObject {
   }
 }
 
-/** Who follows the decisions is told each; the whole log is asked for by a call of its own. */
+/**
+ * Keeps only the latest decision. Watchers receive each decision as it is made, and `GetAutoscaling` returns the full
+ * log.
+ */
 function lastOnly(scaling: Autoscaling): Autoscaling {
   const records = scaling.records.slice(-1).map((record) => ({ ...record, inputJson: '' }));
   return { ...scaling, records, memory: undefined };

@@ -17,8 +17,8 @@ import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * The spec with every reference resolved against the cluster: networks to ids, secrets and configs
- * to id and name. Throws ShoalError `invalid-argument` for what does not exist or conflicts.
+ * Returns the spec with networks resolved to ids, and with secrets and configs resolved to both id and name. Throws a
+ * ShoalError if a referenced object does not exist or if references conflict.
  */
 export function resolveReferences(view: ReadView, spec: ServiceSpec): ServiceSpec {
   const { task } = spec;
@@ -58,7 +58,7 @@ function resolveNetworks(
   });
 }
 
-/** Packets of node-local networks pass no policy. */
+/** Rejects node-local networks, because network policies are not enforced on them. */
 function checkEnforced(view: ReadView, networks: readonly NetworkAttachmentConfig[]): void {
   const open = networks.map(({ target }) => view.get('network', target)?.spec).find(isNodeLocal);
   if (open === undefined) return;
@@ -112,7 +112,8 @@ function findFile(
   if (id === '' && name === '') throw invalid(`malformed ${kind} reference`);
   const found = id === '' ? view.byName(kind, name) : view.get(kind, id);
   const actual = found?.spec?.name ?? '';
-  // Both given must mean the same: a secret made anew under its old name is another secret.
+  // If both id and name are given, they must match. A secret that was recreated under the same name is a different
+  // secret.
   if (found === undefined || (name !== '' && name !== actual)) {
     const isReplaced = found === undefined && view.byName(kind, name) !== undefined;
     const hint = isReplaced
@@ -123,7 +124,10 @@ function findFile(
   return { id: found.id, name: actual };
 }
 
-/** Where the file goes; Docker's defaults are `/run/secrets/NAME` and `/NAME`, root's, mode 0444. */
+/**
+ * Returns the validated file target. Docker's defaults are `/run/secrets/NAME` for a secret and `/NAME` for a config,
+ * owned by root with mode 0444.
+ */
 function fileTarget(
   kind: 'secret' | 'config',
   file: FileTarget | undefined,
@@ -163,7 +167,10 @@ function checkTargets<R extends { file?: FileTarget | undefined }>(
   }
 }
 
-/** Secrets are named by what a service is scaled by, and looked up at each reading: they must exist now. */
+/**
+ * Checks that the secrets of the autoscaling metrics exist. They are stored by name and looked up again for each
+ * reading.
+ */
 function checkSourceSecrets(view: ReadView, spec: ServiceSpec): void {
   for (const [secret, metric] of sourceSecrets(spec)) {
     if (secretData(view, secret) !== undefined) continue;
@@ -171,7 +178,7 @@ function checkSourceSecrets(view: ReadView, spec: ServiceSpec): void {
   }
 }
 
-/** Names of the secrets that the sources of a scaled service are read with, each with a metric that needs it. */
+/** Maps the name of each secret that an autoscaling source uses to the name of a metric that needs it. */
 export function sourceSecrets(spec: ServiceSpec): Map<string, string> {
   const names = new Map<string, string>();
   for (const metric of effectiveAutoscale(spec)?.metrics ?? []) {
@@ -188,8 +195,8 @@ export function sourceSecrets(spec: ServiceSpec): Map<string, string> {
 // ---- published ports ------------------------------------------------------------------------
 
 /**
- * Refuses ports that another service has. An ingress port is open on every host, so nobody else can
- * have it; host-mode ports of two services only keep their tasks apart. Looks at all services.
+ * Rejects ports that conflict with another service. An ingress port is open on every node, so it cannot be shared. Two
+ * services can share a host-mode port, because the scheduler places their tasks on different nodes. Scans all services.
  */
 export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
   const ports = spec.endpoint?.ports ?? [];
@@ -215,7 +222,7 @@ export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: str
   }
 }
 
-/** What it asks for and what it was given: dynamic ports are only in the latter. */
+/** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */
 function portsOf(service: Service) {
   return [...(service.spec?.endpoint?.ports ?? []), ...(service.endpoint?.ports ?? [])].filter(
     ({ publishedPort }) => publishedPort !== 0,

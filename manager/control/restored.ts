@@ -6,9 +6,9 @@ import type { ReadView } from '../store/types.ts';
 import { ownManagerNode } from './own-node.ts';
 
 /**
- * The first transaction of a cluster that was restored from a backup, on a host that the backup does
- * not know. The nodes of before are down until they are heard, and none of them a manager: those that
- * are lost an operator removes, and their tasks are replaced.
+ * Returns the first transaction of a cluster that was restored from a backup onto a new node. All nodes in the backup
+ * become workers and are marked down until they reconnect. The operator removes the nodes that are lost, and their
+ * tasks are replaced.
  */
 export function restoredObjects(
   view: ReadView,

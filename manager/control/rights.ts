@@ -15,15 +15,15 @@ import type { ReadView } from '../store/types.ts';
 type PathOf<S> = { [K in keyof S]: S[K] extends { path: infer P } ? P : never }[keyof S];
 export type JudgedPath = PathOf<typeof ControlService> | PathOf<typeof AccessService>;
 
-/** `by-object`: `JudgedControl` looks at what is read or changed. */
+/** `by-object` means that `JudgedControl` authorizes the call against the objects that it reads or changes. */
 type Rule = 'by-object' | 'nobody' | Readonly<{ action: Action; kind: AccessKind }>;
 
 const CHANGES_CLUSTER: Rule = { action: 'change', kind: 'cluster' };
 const CHANGES_USERS: Rule = { action: 'change', kind: 'user' };
 
 /**
- * Rights that each call needs which is made in somebody's name: the whole of it. A new method does not compile until it stands
- * here. `nobody`: hosts call it for themselves alone.
+ * The permission that each method requires when it is called on behalf of a user. A new method does not compile until
+ * it is listed here. `nobody` marks methods that only nodes can call, under their own identity.
  */
 export const RIGHTS: Readonly<Record<JudgedPath, Rule>> = {
   '/shoal.v1.Control/Get': 'by-object',
@@ -31,7 +31,7 @@ export const RIGHTS: Readonly<Record<JudgedPath, Rule>> = {
   '/shoal.v1.Control/Create': 'by-object',
   '/shoal.v1.Control/Update': 'by-object',
   '/shoal.v1.Control/Remove': 'by-object',
-  '/shoal.v1.Control/GetCluster': 'by-object', // without the join tokens
+  '/shoal.v1.Control/GetCluster': 'by-object', // Only administrators receive the join tokens.
   '/shoal.v1.Control/UpdateCluster': 'by-object',
   '/shoal.v1.Control/Watch': 'by-object',
   '/shoal.v1.Control/GetAutoscaling': 'by-object',
@@ -44,7 +44,7 @@ export const RIGHTS: Readonly<Record<JudgedPath, Rule>> = {
   '/shoal.v1.Control/GetMetrics': { action: 'use', kind: 'host' },
   '/shoal.v1.Control/GetNodeLoads': { action: 'read', kind: 'node' },
   '/shoal.v1.Control/IssueServerCertificate': 'nobody',
-  '/shoal.v1.Control/FindTaskContainer': 'by-object', // refused calls are written down, too
+  '/shoal.v1.Control/FindTaskContainer': 'by-object', // Denied calls are audited too.
   '/shoal.v1.Control/FindVolumeHost': 'by-object',
 
   '/shoal.v1.Access/Identify': 'nobody',
@@ -61,9 +61,9 @@ export const RIGHTS: Readonly<Record<JudgedPath, Rule>> = {
   '/shoal.v1.Access/ReadAudit': { action: 'read', kind: 'audit' },
 };
 
-/** Throws ShoalError `permission-denied` for a call that the caller may not make, whatever it is about. */
+/** Throws ShoalError `permission-denied` if the caller is not allowed to call the method at all, for any object. */
 export function checkCall(caller: Caller, path: JudgedPath): void {
-  if (caller.way === 'socket') return; // the host itself, as its certificate or socket proves
+  if (caller.way === 'socket') return; // The caller is the node itself, authenticated by certificate or socket.
   const rule = RIGHTS[path];
   if (rule === 'by-object') return;
   if (rule !== 'nobody') {
@@ -73,7 +73,7 @@ export function checkCall(caller: Caller, path: JudgedPath): void {
   throw new ShoalError('permission-denied', `${path} is for the hosts of the cluster themselves`);
 }
 
-/** Throws ShoalError `permission-denied` with the right that is missing. */
+/** Throws ShoalError `permission-denied`, naming the missing permission, unless the caller can perform the action. */
 export function checkRight(caller: Caller, action: Action, object: AccessObject): void {
   const missing = missingRight(caller, action, object);
   if (missing !== undefined) throw new ShoalError('permission-denied', missing);
@@ -83,7 +83,10 @@ export function nameless(kind: AccessKind): AccessObject {
   return { kind, name: '', labels: {} };
 }
 
-/** An object of the store as rights look at it. Memory of the autoscaler counts as its service. */
+/**
+ * Returns the kind, name and labels by which a stored object is authorized. Autoscaling state is authorized as its
+ * service.
+ */
 export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): AccessObject {
   const { kind } = object;
   switch (kind?.$case) {

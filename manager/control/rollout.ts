@@ -7,7 +7,9 @@ import type { ControlDeps } from './deps.ts';
 const ACTIONS = ['pause', 'resume', 'promote'] as const;
 type Action = (typeof ACTIONS)[number];
 
-/** What an operator does to an update that is under way; a way back is `rollback`. */
+/**
+ * Pauses, resumes or promotes a service update that is in progress. A rollback is requested through `updateService`.
+ */
 export async function changeRollout(
   { store, writer, clock }: ControlDeps,
   reference: string,
@@ -57,7 +59,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   }
   return {
     state: isRollback ? 'rollback_started' : 'updating',
-    // Failures before this do not count again.
+    // Resetting the start time keeps earlier failures from being counted again.
     startedAtMs: nowMs,
     completedAtMs: 0,
     message: isRollback ? 'rollback resumed' : 'update in progress',

@@ -12,8 +12,8 @@ import { precondition } from '../model/refuse.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * Refuses an update that could never go on: a new task starts before the old one stops, but no node may have one more.
- * Tasks that do not run are replaced where they are, so a service of which none runs can always be updated.
+ * Rejects a start-first update that could never progress because no node can run an additional task. Tasks that are not
+ * running are replaced in place, so a service without running tasks can always be updated.
  */
 export function checkRoomForUpdate(
   view: ReadView,
@@ -27,7 +27,7 @@ export function checkRoomForUpdate(
   if (limit === undefined || !hasRunningTask(view, stored.id)) return;
   const advice = `use the ${isRollback ? 'rollback' : 'update'} order stop-first`;
   if (spec.mode?.$case === 'global') {
-    if (!limit.isPort) return; // its limit does not count for a service that has one task on each node
+    if (!limit.isPort) return; // The per-node replica limit does not apply to global services.
     throw precondition(
       `start-first cannot update ${spec.name}: its new task would need ${limit.why} while the old one has it: ${advice}`,
     );

@@ -3,15 +3,17 @@ import { withAutoscaleDefaults } from '../../shared/model/autoscale.ts';
 import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale-labels.ts';
 import { replicasOf, withReplicas } from '../../shared/model/replicas.ts';
 
-/** What is stored of a service's count: the spec with it, and what the operator declared last. */
+/** A spec with the effective replica count, and the count that the operator last declared. */
 export type Counted = Readonly<{ spec: ServiceSpec; declaredReplicas: number | undefined }>;
 
 /**
- * The count of a service as it is declared or declared anew. Where it follows its load, the number in the
- * spec is the one to begin with: whoever deploys the same file again, or sends back what he read with
- * another image, does not ask for a count. Another number than the declared and the present one is
- * meant, and applied within min and max; none at all is also meant, and pauses the autoscaler.
- * `saysCount` false: the declaration is about everything but the count, like a rollback, or a file that leaves it out.
+ * Determines the replica count to store when a service is created or updated.
+ *
+ * For an autoscaled service, the count in the spec is only the initial count. Redeploying the same file, or sending
+ * back an inspected spec with a new image, does not change the count. A count that differs from both the declared and
+ * the current one is applied, clamped to min and max. A count of 0 is applied as is and pauses the autoscaler.
+ *
+ * `saysCount` is false if the request does not specify a count, as in a rollback or a file that omits it.
  */
 export function countedSpec(
   spec: ServiceSpec,

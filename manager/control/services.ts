@@ -24,21 +24,21 @@ import { checkRoomForUpdate } from './room-for-update.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { checkServiceSpec, completeServiceSpec } from './validation/service-spec.ts';
 
-/** What `UpdateRequest` says beside the new spec. */
+/** The fields of `UpdateRequest` other than the new spec. */
 export type ServiceUpdateOptions = Readonly<{
   version: number;
   rollback: boolean;
-  /** Where registry credentials come from when the spec has none: `spec` (also empty) or `previous-spec`. */
+  /** Source of the registry credentials if the new spec has none: `spec` (the default) or `previous-spec`. */
   registryAuthFrom: string;
-  /** A spec without `autoscale` takes it away; else it keeps what is stored. */
+  /** If true, a spec without `autoscale` removes the stored setting. Otherwise the stored setting is kept. */
   removeAutoscale: boolean;
   /** The stored registry login is not carried over to another repository. */
   confinesLogin?: boolean;
 }>;
 
 /**
- * Whether it must look at all other services before it is stored: the only thing two of them can take
- * from each other that is not checked when it is applied (as names and versions are).
+ * Reports whether the spec publishes a fixed port, which must be checked against all other services under an exclusive
+ * lock. Unlike name and version conflicts, port conflicts are not detected when the transaction is applied.
  */
 export function claimsPorts(spec: ServiceSpec | undefined): boolean {
   return spec?.endpoint?.ports.some(({ publishedPort }) => publishedPort !== 0) ?? false;
@@ -50,7 +50,7 @@ export async function createService(
   signal?: AbortSignal,
 ): Promise<string> {
   const id = newId(random);
-  // Docker makes up a name when none is given; this one says where it comes from.
+  // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
   const judged = judge(store, named, id);
   const { spec, declaredReplicas } = countedSpec(judged, undefined, true);
@@ -67,7 +67,7 @@ export async function createService(
     allocationError: '',
     rebalanced: [],
     declaredReplicas,
-    // A job with a schedule runs at its times only.
+    // A scheduled job does not run on creation, only at its scheduled times.
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
   };
@@ -94,11 +94,11 @@ export async function updateService(
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
   const judged = judge(store, kept, stored.id);
   checkUnchangeable(stored.spec, judged);
-  // As the operator gave it: completed, a spec without a count would ask for 1.
+  // Check the original spec, because completion sets a missing count to 1.
   const saysCount = !options.rollback && saidReplicas(wanted) !== undefined;
   const counted = countedSpec(judged, stored, saysCount);
   const updated = updatedService(stored, counted, options.rollback, clock.now());
-  // Of a job nothing is rolled.
+  // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(judged)) {
     checkRoomForUpdate(store, stored, counted.spec, options.rollback);
   }
@@ -107,7 +107,7 @@ export async function updateService(
   return stored.id;
 }
 
-/** The service object goes; its tasks are told to stop by the orchestrator, which sees them orphaned. */
+/** Removes the service object. The orchestrator then stops the tasks, because their service no longer exists. */
 export async function removeService(
   { store, writer }: ControlDeps,
   reference: string,
@@ -121,7 +121,10 @@ export async function removeService(
   });
 }
 
-/** A policy that a manager or a host of the service does not know would not be one. */
+/**
+ * Checks that all managers, and the nodes that run the service, support the features that the spec uses. An older
+ * version would silently ignore a network policy. Returns the actions that record the features as required.
+ */
 function requirePolicies(view: ReadView, spec: ServiceSpec, id: string): StoreAction[] {
   const features = featuresOfService(spec);
   for (const feature of features) requireManagers(view, feature);
@@ -134,7 +137,7 @@ function requirePolicies(view: ReadView, spec: ServiceSpec, id: string): StoreAc
   return features.map(requireAction);
 }
 
-/** The spec as it shall be stored: completed, judged, resolved. */
+/** Returns the spec to store, after applying defaults, validating it and resolving its references. */
 function judge(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
   const spec = completeServiceSpec(given);
   checkServiceSpec(spec);
@@ -155,7 +158,7 @@ function checkUnchangeable(stored: ServiceSpec | undefined, spec: ServiceSpec): 
     throw unimplemented('service mode change is not allowed');
 }
 
-/** Credentials are never shown, so a client that sends back what it read must not lose them. */
+/** Carries over the stored registry credentials. They are redacted in responses, so a client cannot send them back. */
 function withRegistryAuth(
   spec: ServiceSpec,
   stored: Service,
@@ -178,7 +181,7 @@ function withRegistryAuth(
   return { ...spec, task: { ...task, container: { ...task.container, registryAuth } } };
 }
 
-/** Clients that do not know the field send back all but it: that says nothing about it. */
+/** Keeps the stored `autoscale` field if the spec omits it, because clients that do not support the field drop it. */
 function withAutoscale(
   spec: ServiceSpec,
   stored: Service,
@@ -189,7 +192,10 @@ function withAutoscale(
   return rollback || removeAutoscale ? spec : { ...spec, autoscale };
 }
 
-/** Ports and addresses it has stay: the allocator changes them where the new spec asks for it. */
+/**
+ * Returns the service with its new spec. Allocated ports and addresses are kept, and the allocator changes them if
+ * necessary.
+ */
 function updatedService(
   stored: Service,
   { spec, declaredReplicas }: Counted,
@@ -197,23 +203,23 @@ function updatedService(
   nowMs: number,
 ): Service {
   const before = stored.spec ?? ServiceSpec.fromPartial({});
-  // Each update runs a job again, as in Docker: also one that deploys the same file. Nothing is rolled.
+  // As in Docker, every update reruns a job, even if the spec is unchanged. Jobs have no rolling updates.
   if (cronOf(spec) !== undefined) return updatedCron(stored, spec, rollback, nowMs);
   const job = isJob(spec);
   const replaces = job || replacesTasks(before, spec);
   const { heldBy } = stored.updateStatus ?? {};
   if (heldBy !== undefined && !replaces) {
-    // Another count, or the same file once more, says nothing of the update that the operator holds.
+    // Scaling or redeploying the same file does not affect an update that is paused or awaiting promotion.
     const previousSpec = stored.previousSpec && withCountOf(stored.previousSpec, spec);
     return { ...stored, spec, declaredReplicas, previousSpec };
   }
-  // The first tasks of a version that was never promoted are no version to go back to.
+  // A canary version that was never promoted does not become the rollback target.
   const wasTried = heldBy === 'canary' && !rollback && stored.previousSpec !== undefined;
   return {
     ...stored,
     spec,
     declaredReplicas,
-    // What is asked for again changes nothing, also not what a rollback would lead to.
+    // Resubmitting the same spec does not change the rollback target.
     previousSpec: wasTried || sameValue(before, spec) ? stored.previousSpec : before,
     specVersion: replaces ? stored.specVersion + 1 : stored.specVersion,
     updateStatus: replaces && !job ? startedUpdate(rollback, nowMs) : undefined,
@@ -228,8 +234,8 @@ function withCountOf(spec: ServiceSpec, other: ServiceSpec): ServiceSpec {
 }
 
 /**
- * An update changes what the next run does. It runs the job only when it is forced, as by `docker service update
- * --force`. Another schedule holds from now on: times before the update are not made up.
+ * Updates a scheduled job. The new spec applies to the next run, and only a forced update (`docker service update
+ * --force`) starts a run immediately. A changed schedule takes effect from now, without catching up on earlier times.
  */
 function updatedCron(
   stored: Service,

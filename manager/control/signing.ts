@@ -6,11 +6,16 @@ import { invalid, precondition } from '../model/refuse.ts';
 import { beginRotation, type SigningRoot, signingRoot } from '../model/trust.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** Who signs certificates. The servers are all of the signing root; where there are any, they sign. */
+/**
+ * The signing configuration. All external CAs belong to the signing root. If there are any, they sign the certificates.
+ */
 type Signing = Readonly<{ rootCa: RootCa; externalCas: ExternalCa[] }>;
 type Change = Readonly<{ request: UpdateClusterRequest; before: ClusterSpec; spec: ClusterSpec }>;
 
-/** Who signs after an update. A server that is new, or takes the place of the key, must sign a trial first. */
+/**
+ * Returns the signing configuration after an update. An external CA that is new, or that replaces the local key, must
+ * first sign a test certificate.
+ */
 export async function nextSigning(
   deps: ControlDeps,
   root: RootCa,
@@ -23,7 +28,7 @@ export async function nextSigning(
   const { certificatePem } = isSame ? present : next;
   const { keyPem } = next ?? present;
   const isNew = (server: ExternalCa) => !before.externalCas.some((each) => sameValue(each, server));
-  // Clients send the stored servers back and cannot remove them: another root or a key does.
+  // Clients send the stored external CAs back and cannot remove them. Supplying another root or a key removes them.
   const staysExternal = isSame && !next?.keyPem;
   const externalCas = spec.externalCas
     .filter((server) => staysExternal || isNew(server))
@@ -49,7 +54,10 @@ export async function nextSigning(
   return { rootCa, externalCas };
 }
 
-/** The root that a request changes to, if it does: the one it brings, or a new one. */
+/**
+ * Returns the root that the request supplies, a generated root for a forced rotation, or undefined if the root does not
+ * change.
+ */
 function nextRoot(
   { roots, clock }: ControlDeps,
   root: RootCa,
@@ -60,7 +68,8 @@ function nextRoot(
     throw invalid('a CA key needs its certificate: use --ca-cert');
   if (certificatePem === '')
     return spec.forceRotate === before.forceRotate ? undefined : roots.create(clock.now());
-  // The signing root is taken however soon it expires: its key may be the only way to leave it.
+  // Skip the expiry check for the current signing root, because supplying its key may be the only way to rotate away
+  // from it.
   const isSigning = isSamePem(certificatePem, signingRoot(root).certificatePem);
   roots.check(certificatePem, keyPem, isSigning ? 0 : clock.now());
   return !isSigning && isSamePem(certificatePem, root.certificatePem)

@@ -11,12 +11,18 @@ import type { Consensus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { checkRight, nameless } from './rights.ts';
 
-/** Docker prints twelve digits of an id. Fewer may be a part of anything's name. */
+/**
+ * Matches a container id or its prefix. Docker prints 12 digits, and a shorter string could be part of an unrelated
+ * name.
+ */
 const ID = /^[0-9a-f]{12,64}$/;
-/** `web.3.TASK` */
+/** Matches the name of a task's container, such as `web.3.TASK_ID`. */
 const NAME = /^.+\.([0-9a-z]{25})$/;
 
-/** Length to which the audit log cuts commands: they may be whole scripts, and the longest list of changes is one message. */
+/**
+ * Maximum length of a command in the audit log. A command can be a whole script, and the log is returned in one
+ * message.
+ */
 const COMMAND_CHARACTERS = 500;
 
 export type TaskContainerDeps = Readonly<{
@@ -26,8 +32,8 @@ export type TaskContainerDeps = Readonly<{
 }>;
 
 /**
- * Finds the host of a task's container, for a caller who may use hosts. Writes down what the caller does there, also when it is
- * refused. Throws ShoalError `not-found`, `permission-denied`.
+ * Finds the node that runs a task's container. Requires the permission to use hosts. Records the action in the audit
+ * log, even if it is denied. Throws ShoalError `not-found` or `permission-denied`.
  */
 export async function findTaskContainer(
   { store, consensus, audit }: TaskContainerDeps,
@@ -38,7 +44,7 @@ export async function findTaskContainer(
   const reference = container.replace(/^\//, '');
   const mayBe = ID.test(reference) || NAME.test(reference);
   let task = taskWithContainer(store, reference);
-  // Another manager may have told of it before this replica has it. Without a leader nobody knows more.
+  // The client may have read the task from a manager that is ahead of this replica. Catching up requires a leader.
   if (task === undefined && mayBe && consensus.status().leaderRaftId !== undefined) {
     await consensus.readBarrier(signal);
     task = taskWithContainer(store, reference);
@@ -59,7 +65,10 @@ export async function findTaskContainer(
   return audit.follow(caller, () => subject, find);
 }
 
-/** The task whose container has this id, or this name. Throws ShoalError `invalid-argument` when several ids begin so. */
+/**
+ * Returns the task whose container has this id prefix or name. Throws ShoalError `invalid-argument` if the prefix is
+ * ambiguous.
+ */
 function taskWithContainer(view: ReadView, reference: string): Task | undefined {
   const [, taskId = ''] = NAME.exec(reference) ?? [];
   const named = view.get('task', taskId);
@@ -79,7 +88,10 @@ function taskWithContainer(view: ReadView, reference: string): Task | undefined 
   return found;
 }
 
-/** The address at which managers reach the task's container. Throws ShoalError `not-found` while it has none. */
+/**
+ * Returns the id of the task's container and the address of its node. Throws ShoalError `not-found` if there is no
+ * container.
+ */
 function placeOf(view: ReadView, task: Task): TaskContainer {
   const containerId = containerIdOf(task);
   const node = view.get('node', task.nodeId);
@@ -89,7 +101,7 @@ function placeOf(view: ReadView, task: Task): TaskContainer {
   return { containerId, ...serverOf(node) };
 }
 
-/** How managers reach what a node has for them. */
+/** Returns the address of the server that a node runs for managers. The address is empty if the node is unreachable. */
 export function serverOf(node: Node): Omit<TaskContainer, 'containerId'> {
   const host = node.status?.address ?? '';
   const port = node.description?.imagePort ?? 0;

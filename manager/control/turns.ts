@@ -3,10 +3,11 @@ import { ShoalError } from '../../shared/errors.ts';
 type Turn = { readonly isAlone: boolean; readonly start: () => void };
 
 /**
- * Lets callers in by turns, in the order they came. Requests that look at several objects before they
- * write one (is the port free, is the network unused) go alone: between the look and the write nothing
- * else may slip in, and versions only guard the object that is written. Those that need no more than
- * that nobody goes alone meanwhile go together, so that their writes share a round of consensus.
+ * A FIFO readers-writer lock for control requests.
+ *
+ * A request that checks several objects before it writes one (for example, that a port is free or a network is unused)
+ * takes the lock exclusively with `alone`, because versions only protect the written object. A request that only needs
+ * to exclude those takes the shared lock with `together`, so that concurrent writes can share a Raft round.
  */
 export class Turns {
   readonly #maxWaiting: number;
@@ -18,12 +19,15 @@ export class Turns {
     this.#maxWaiting = maxWaiting;
   }
 
-  /** Throws ShoalError `resource-exhausted` when too many wait; the signal's reason when it aborts first. */
+  /**
+   * Runs `fn` under the exclusive lock. Throws ShoalError `resource-exhausted` if the queue is full, or the signal's
+   * reason if the signal aborts before `fn` starts.
+   */
   alone<T>(fn: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#run(true, fn, signal);
   }
 
-  /** Like `alone`, but beside others that came by `together`. */
+  /** Like `alone`, but runs `fn` under the shared lock. */
   together<T>(fn: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#run(false, fn, signal);
   }
@@ -48,7 +52,7 @@ export class Turns {
     }
   }
 
-  /** Nobody overtakes: one that goes alone is not kept waiting by those who come after it. */
+  /** Grants the lock in strict arrival order, so that shared requests cannot starve an exclusive one. */
   #letIn(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       if (this.#inside > 0 && (next.isAlone || this.#isAloneInside)) return;

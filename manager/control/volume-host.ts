@@ -7,8 +7,8 @@ import { checkRight, nameless } from './rights.ts';
 import { serverOf } from './task-container.ts';
 
 /**
- * Finds the address at which a node serves its volumes, for a caller who may use hosts. Writes down what the caller does with
- * one, also when it is refused. Throws ShoalError `not-found`, `permission-denied`.
+ * Finds the address at which a node serves its volumes. Requires the permission to use hosts. Records the action in the
+ * audit log, even if it is denied. Throws ShoalError `not-found` or `permission-denied`.
  */
 export async function findVolumeHost(
   { store, audit }: Readonly<{ store: ReadView; audit: AuditTrail }>,

@@ -14,7 +14,7 @@ import { invalid, precondition } from '../model/refuse.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** So long tasks wait for a client that copies their volume and is not heard of again. */
+/** Duration of a hold. It expires if the client that copies the volume does not renew it. */
 const HOLD_MS = 60_000;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock'>;
@@ -30,8 +30,11 @@ export function isVolumeStep(word: string): word is Step {
 }
 
 /**
- * Keeps the tasks of a service off a volume while it is copied to another node. `hold` stops those that use it, and their
- * successors wait; `renew` says that the copy goes on; `place` sends them to the new node, `release` back to the old one.
+ * Performs one step of moving a volume to another node:
+ * - `hold` stops the tasks that use the volume and keeps their replacements pending.
+ * - `renew` extends the hold while the copy is in progress.
+ * - `place` schedules the replacements on the new node.
+ * - `release` cancels the move, so that the replacements start on the old node.
  */
 export async function stepVolumeMove(
   deps: Deps,
@@ -44,7 +47,7 @@ export async function stepVolumeMove(
     try {
       return await tryStep(deps, reference, step, wanted, signal);
     } catch (error) {
-      // Agents report about the same tasks, and the orchestrator makes their successors.
+      // The write can conflict with status reports from agents, and with the orchestrator replacing the same tasks.
       if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_TRIES) throw error;
       await sleep(deps.clock, AGAIN_MS, signal);
     }
@@ -71,7 +74,7 @@ async function tryStep(
   }
   const volumeMove = step === 'hold' || step === 'renew' ? move : undefined;
   const tasks = [...store.tasksOfService(service.id)];
-  // A successor that is made later would start where the old files are.
+  // A replacement that is created after this step would start on the old node.
   if (step === 'place' && tasks.some((task) => hasNoSuccessor(task, tasks, move))) {
     throw new ShoalError('out-of-sequence', `tasks of ${name} have yet to get successors`);
   }
@@ -92,7 +95,7 @@ function isSameMove(a: VolumeMove, b: VolumeMove): boolean {
   return a.volume === b.volume && a.fromNodeId === b.fromNodeId && a.toNodeId === b.toNodeId;
 }
 
-/** Throws unless the service's tasks can be stopped and go on elsewhere with this volume. */
+/** Throws unless the service's tasks can be stopped and restarted on another node with this volume. */
 function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void {
   const name = spec?.name ?? '';
   const refuse = (why: string) => precondition(`volume ${volume} cannot move with ${name}: ${why}`);

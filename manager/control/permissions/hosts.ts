@@ -1,4 +1,4 @@
-// Rules for settings that the kernel or the daemon of a host carries out.
+// Rules for settings that are applied by a host's kernel or daemon.
 import type { LogDriver, Ulimit } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Cidr,

@@ -1,15 +1,15 @@
 import { AUTOSCALE_PREFIX } from '../../../shared/model/autoscale-labels.ts';
 import { NS_PER_SECOND } from '../../../shared/model/units.ts';
 
-/** A part of how a service is scaled, as the API's field and as a label say it. */
+/** Identifies an autoscaling setting by its API field path and by its label key. */
 export type Where = readonly [path: string, key: string];
 
-/** What is wrong with how a service is to be scaled, collected: each problem begins with the field or label. */
+/** Collects the validation errors of an autoscaling spec. Each message starts with the name of the field or label. */
 export class Judged {
   readonly problems: string[] = [];
   readonly #nameOf: (where: Where) => string;
 
-  /** With the service's labels where they said it. */
+  /** Pass the service's labels if the settings came from labels, so that errors name the label. */
   constructor(labels: Readonly<Record<string, string>> | undefined) {
     this.#nameOf = fieldNames(labels);
   }
@@ -19,7 +19,7 @@ export class Judged {
   }
 
   above0(field: Where, value: number): void {
-    // Written so that NaN is refused as well.
+    // The negated comparison also rejects NaN.
     if (!(value > 0 && Number.isFinite(value))) this.wrong(field, `must be above 0, not ${value}`);
   }
 
@@ -44,7 +44,7 @@ export class Judged {
 export const asPercent = (share: number) => `${Math.round(share * 1000) / 10}%`;
 export const asSeconds = (lengthNs: number) => `${lengthNs / NS_PER_SECOND}s`;
 
-/** How the operator knows it: by the label where labels were given, else by the field of the API. */
+/** Returns a function that names a setting as the user wrote it, either as a label or as an API field. */
 function fieldNames(
   labels: Readonly<Record<string, string>> | undefined,
 ): (where: Where) => string {
@@ -64,7 +64,7 @@ function fieldNames(
   };
 }
 
-/** In the order in which labels are read. */
+/** Returns the schedule names in the order in which the label parser reads them. */
 function namesOfSchedules(labels: Readonly<Record<string, string>>): string[] {
   const prefix = `${AUTOSCALE_PREFIX}schedule.`;
   const names = Object.keys(labels)

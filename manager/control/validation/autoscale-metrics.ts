@@ -7,12 +7,12 @@ import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/ad
 import { parseJsonPath } from '../../model/json-path.ts';
 import type { Judged, Where } from './autoscale-judged.ts';
 
-/** Each decision looks at all of them. */
+/** Maximum number of metrics per service. Every scaling decision evaluates all of them. */
 const MOST_METRICS = 16;
-/** Of a name that is made of a key or a stream: each record has it twice. */
+/** Maximum length of a metric name that is derived from a key or stream. Each decision record stores the name twice. */
 const MOST_NAME = 256;
 
-/** What a service is scaled by. */
+/** Validates the metrics that a service is scaled on. */
 export function checkMetrics(judged: Judged, service: ServiceSpec, spec: AutoscaleSpec): void {
   const { metrics } = spec;
   if (metrics.length > MOST_METRICS) {
@@ -87,7 +87,7 @@ function checkMetric(
   }
 }
 
-/** Of cpu and memory: a share of what a task is given, or an amount. */
+/** Validates a CPU or memory target, which is either a fraction of the task's resources or an absolute amount. */
 function checkResource(
   judged: Judged,
   service: ServiceSpec,
@@ -122,7 +122,9 @@ function checkResource(
   );
 }
 
-/** What is counted on the way to the service's virtual address. */
+/**
+ * Validates a requests or connections metric. Both are counted at the service's virtual IP, so the service needs one.
+ */
 function checkCounted(
   judged: Judged,
   service: ServiceSpec,
@@ -215,7 +217,7 @@ const SOURCE_FIELDS: Readonly<Record<SourceKind['$case'], string>> = {
   http: 'HTTP',
 };
 
-/** Whether it tells of load while nothing runs. */
+/** Reports whether a metric can measure load while the service has no running tasks. */
 export function isReadAtZero({ kind }: AutoscaleMetric): boolean {
   return kind !== undefined && !['cpu', 'memory', 'network', 'pids'].includes(kind.$case);
 }

@@ -18,7 +18,9 @@ const HOUR_NS = 3_600 * NS_PER_SECOND;
 const DAY_NS = 24 * HOUR_NS;
 const MOST_SCHEDULES = 32;
 const MOST_POLICIES = 8;
-/** The longest that Kubernetes' HPA allows: what was recommended and done is kept for so long. */
+/**
+ * The same maximums as in the Kubernetes HPA. Past recommendations and scaling events are retained for these durations.
+ */
 const LONGEST_STABILIZE_NS = HOUR_NS;
 const LONGEST_PERIOD_NS = HOUR_NS / 2;
 const LONGEST_SCHEDULE_NS = 31 * DAY_NS;
@@ -26,8 +28,8 @@ const MODES = ['', 'active', 'recommend', 'off'];
 const SELECTS = ['', 'max', 'min', 'disabled'];
 
 /**
- * Judges how the service is to be scaled, wherever it says it: in its labels (`labels: autoscale.max ...`)
- * or in its field (`Autoscale.Max ...`). Throws ShoalError `invalid-argument` that names everything wrong.
+ * Validates the autoscaling settings, which come from labels (`labels: autoscale.max ...`) or from the API field
+ * (`Autoscale.Max ...`). Throws one ShoalError `invalid-argument` that lists all problems.
  */
 export function checkAutoscale(spec: ServiceSpec): void {
   const labels = parseAutoscaleLabels(spec.labels);
@@ -72,7 +74,7 @@ function checkRange(judged: Judged, spec: AutoscaleSpec): void {
   const { max, min } = spec;
   const most: Where = ['Max', 'max'];
   if (max <= 0) {
-    // 0 is also what an API client says that leaves it out.
+    // The value is also 0 if an API client omits the field.
     judged.wrong(most, `must be at least 1, not ${max}: give the most replicas there may be`);
     return;
   }
@@ -86,7 +88,9 @@ function checkRange(judged: Judged, spec: AutoscaleSpec): void {
   else if (min === 0) checkZero(judged, spec, least);
 }
 
-/** Where nothing runs, nothing that runs can be measured: something else must tell when to start again. */
+/**
+ * Scaling to zero requires a metric that works without running tasks. Otherwise the service could never scale up again.
+ */
 function checkZero(judged: Judged, spec: AutoscaleSpec, field: Where): void {
   if (spec.metrics.some(isReadAtZero)) return;
   judged.wrong(

@@ -14,7 +14,7 @@ import { invalid } from '../../model/refuse.ts';
 import { checkImageReference } from './image-reference.ts';
 import { checkMounts, isTemplate } from './mounts.ts';
 
-/** The form of everything in it; references to secrets and configs are resolved elsewhere. */
+/** Validates the syntax of a container spec. References to secrets and configs are resolved in `../references.ts`. */
 export function checkContainerSpec(spec: ContainerSpec): void {
   checkImageReference(spec.image);
   checkLabels('ContainerSpec: labels', spec.labels);
@@ -66,7 +66,7 @@ function checkEnv(env: readonly string[]): void {
   }
 }
 
-/** 64 is the kernel's limit (HOST_NAME_MAX). */
+/** The kernel limits host names to 64 characters (HOST_NAME_MAX). */
 function checkHostname(hostname: string): void {
   if (hostname === '' || isTemplate(hostname)) return;
   if (hostname.length > 64 || !/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(hostname)) {
@@ -81,7 +81,7 @@ function checkHealthcheck(check: Healthcheck | undefined): void {
   const problem = healthcheckProblem(check, 'HealthConfig');
   if (problem !== undefined) throw invalid(`ContainerSpec: ${problem}`);
   const [how, ...rest] = check.test;
-  if (how === undefined || how === 'NONE') return; // the image's own check, or none
+  if (how === undefined || how === 'NONE') return; // The image's health check is inherited or disabled.
   if (how !== 'CMD' && how !== 'CMD-SHELL') {
     throw invalid(
       `ContainerSpec: health check ${JSON.stringify(how)} is unknown: Test begins with NONE, CMD or CMD-SHELL`,
@@ -90,7 +90,7 @@ function checkHealthcheck(check: Healthcheck | undefined): void {
   if (rest.length === 0) throw invalid(`ContainerSpec: health check ${how} has no command`);
 }
 
-/** Swarm stores extra hosts as lines of /etc/hosts: address, then names. */
+/** Swarm stores extra hosts in /etc/hosts format, with the address first and then the names. */
 function checkHosts(hosts: readonly string[]): void {
   for (const line of hosts) {
     const [address = '', ...names] = line.trim().split(/\s+/);

@@ -5,7 +5,7 @@ import { invalid } from '../../model/refuse.ts';
 const PROTOCOLS = ['tcp', 'udp', 'sctp'];
 const MAX_PORT = 65_535;
 
-/** The endpoint with Docker's defaults filled in: tcp, ingress; undefined stays undefined. */
+/** Applies Docker's port defaults, which are the protocol tcp and the publish mode ingress. */
 export function completeEndpoint(endpoint: EndpointSpec | undefined): EndpointSpec | undefined {
   return (
     endpoint && {
@@ -32,7 +32,7 @@ export function checkEndpoint(endpoint: EndpointSpec | undefined): void {
     if (endpoint.mode === 'dnsrr' && port.publishMode === 'ingress') {
       throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
     }
-    if (port.publishedPort === 0) continue; // chosen later, without conflict
+    if (port.publishedPort === 0) continue; // The allocator assigns a free port later.
     const key = portKey(port);
     if (published.has(key)) {
       throw invalid(

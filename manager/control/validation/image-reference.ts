@@ -8,8 +8,8 @@ const TAG = /^\w[\w.-]{0,127}$/;
 const DIGEST = /^[a-z0-9]+(?:[+._-][a-z0-9]+)*:[0-9a-fA-F]{32,}$/;
 
 /**
- * `[domain/]path[:tag][@digest]`, as the OCI distribution specification writes it. Whether the image
- * exists is for the host that pulls it to find out.
+ * Validates the syntax `[domain/]path[:tag][@digest]` of the OCI distribution specification. Whether the image exists
+ * is checked only when a node pulls it.
  */
 export function checkImageReference(image: string): void {
   if (image === '') throw invalid('ContainerSpec: image reference must be provided');
@@ -22,13 +22,13 @@ function isReference(image: string): boolean {
   const [named = '', digest, ...more] = image.split('@');
   if (more.length > 0 || (digest !== undefined && !DIGEST.test(digest))) return false;
   const lastSlash = named.lastIndexOf('/');
-  const colon = named.indexOf(':', lastSlash + 1); // before the last slash it is a port
+  const colon = named.indexOf(':', lastSlash + 1); // A colon before the last slash starts a port, not a tag.
   const name = colon < 0 ? named : named.slice(0, colon);
   if (colon >= 0 && !TAG.test(named.slice(colon + 1))) return false;
   if (name.length > MAX_NAME_LENGTH) return false;
   const parts = name.split('/');
   const [first = ''] = parts;
-  // Docker's rule: the first part is a host when it looks like one.
+  // As in Docker, the first component is a registry if it looks like a host name.
   const hasDomain = parts.length > 1 && (/[.:[]/.test(first) || first === 'localhost');
   if (hasDomain && !DOMAIN.test(first)) return false;
   return (hasDomain ? parts.slice(1) : parts).every((part) => COMPONENT.test(part));

@@ -1,2 +1,2 @@
-/** A cluster this size is simulated; a slip of the finger in `scale` shall not be tried out. */
+/** Maximum replica count. It protects the cluster from a typo in `scale`, and matches the largest simulated cluster. */
 export const MAX_REPLICAS = 1_000_000;

@@ -11,7 +11,9 @@ const DOCKER_ONLY_TYPES = ['cluster', 'image', 'npipe'];
 const CONSISTENCIES = ['', 'default', 'consistent', 'cached', 'delegated'];
 const MAX_FILE_MODE = 0o7777;
 
-/** Templates are expanded on the host that runs the task: what has one is judged there. */
+/**
+ * Reports whether a string contains a template. Templates are expanded and validated on the node that runs the task.
+ */
 export function isTemplate(text: string): boolean {
   return text.includes('{{');
 }
@@ -129,14 +131,14 @@ function checkTmpfs({ source, target, tmpfs }: Mount): void {
   } catch (error) {
     throw invalid(`mount ${target}: ${messageOf(error)}`);
   }
-  // It changes the propagation of the container's root, which takes the right to use hosts.
+  // This option changes the propagation of the container's root, which requires the permission to use hosts.
   const propagation = options.find(isPropagation);
   if (propagation !== undefined) {
     throw invalid(`mount ${target}: a tmpfs cannot have the option ${propagation}: leave it out`);
   }
 }
 
-/** Without double and trailing slashes, so that `/a/` and `//a` are the same place. */
+/** Removes duplicate and trailing slashes and `.` components, so that `/a/` and `//a` compare equal. */
 function normal(path: string): string {
   return `/${path
     .split('/')

@@ -4,10 +4,10 @@ import { invalid } from '../../model/refuse.ts';
 const DNS_COMPONENT = /^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/;
 const FILE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/;
 const NETWORK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
-const MAX_NAME_LENGTH = 63; // of a DNS label
+const MAX_NAME_LENGTH = 63; // The limit for a DNS label.
 const MAX_FILE_NAME_LENGTH = 64;
 
-/** Names every host has of its own; services may attach to `host` and `none`. */
+/** Networks that are predefined on every node. Their names are reserved. */
 const PREDEFINED_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none']);
 
 export function checkServiceName(name: string): void {
@@ -16,7 +16,7 @@ export function checkServiceName(name: string): void {
   if (!DNS_COMPONENT.test(name)) throw invalid('name must be valid as a DNS name component');
 }
 
-/** Of secrets and configs. */
+/** Validates the name of a secret or config. */
 export function checkFileName(name: string): void {
   if (name === '') throw invalid('name must be provided');
   if (name.length > MAX_FILE_NAME_LENGTH || !FILE_NAME.test(name)) {

@@ -21,17 +21,20 @@ import { isNodeLocal } from '../../../shared/model/node-local.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkNetworkName } from './names.ts';
 
-/** The smallest that every host must take (RFC 791, RFC 8200), and the largest of an interface. */
+/** The minimums that every host must support (RFC 791, RFC 8200). `MAX_MTU` is the limit of a network interface. */
 const MIN_MTU = { ipv4: 576, ipv6: 1280 };
 const MAX_MTU = 65_535;
-/** Room for the network's and a few tasks' addresses at least; nothing wider than a private pool. */
+/**
+ * Allowed prefix lengths. A subnet must fit the network's own addresses and a few tasks, and be no larger than a
+ * private range.
+ */
 const LENGTHS = { 4: { widest: 8, narrowest: 29 }, 6: { widest: 8, narrowest: 125 } };
 
 export function completeNetworkSpec(spec: NetworkSpec): NetworkSpec {
   return { ...spec, driver: spec.driver || 'overlay' };
 }
 
-/** Judges what can be judged without other networks. Expects a completed spec. */
+/** Performs all checks that do not depend on other networks. Expects the result of `completeNetworkSpec`. */
 export function checkNetworkSpec(spec: NetworkSpec): void {
   checkNetworkName(spec.name);
   checkLabels('labels', spec.labels);
@@ -44,7 +47,7 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
   } else if (spec.configFrom) {
     throw invalid('an overlay network cannot have --config-from: use bridge, macvlan or ipvlan');
   }
-  // Hosts judge the options of their own drivers.
+  // The options of node-local drivers are validated on each node.
   for (const [option, value] of Object.entries(isNodeLocal(spec) ? {} : spec.driverOptions)) {
     checkOption(option, value, spec.ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4);
   }
@@ -70,7 +73,7 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
   }
 }
 
-/** The subnets a spec asks for; those it leaves to the allocator are not among them. */
+/** Returns the subnets that a spec requests explicitly, omitting those that it leaves to the allocator. */
 export function subnetsOf(ipam: readonly IpamConfig[]): Cidr[] {
   return ipam.flatMap(({ subnet }) => parseCidr(subnet) ?? []);
 }
@@ -98,7 +101,7 @@ function checkOption(option: string, value: string, leastMtu: number): void {
       `option ${VXLAN_OPTION}: ${JSON.stringify(value)} must be one number from 1 to 16777215: a network has one for all its subnets`,
     );
   }
-  // The docker client shows no warning here, and the network would carry its traffic in clear.
+  // The Docker client shows no warning here, so a typo would silently leave the traffic unencrypted.
   if (isMisspelledEncrypted(option)) {
     throw invalid(`unknown network option ${JSON.stringify(option)}: did you mean "encrypted"?`);
   }

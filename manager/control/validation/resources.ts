@@ -2,11 +2,11 @@ import type { ResourceRequirements, Resources } from '../../../shared/gen/shoal/
 import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/model/units.ts';
 import { invalid } from '../../model/refuse.ts';
 
-// Swarm's minima: below them the kernel's quota rounds to nothing and a container does not start.
+// Swarm's minimums. Below them, the kernel's quota rounds to zero and the container does not start.
 const MIN_NANO_CPUS = 1_000_000;
 const MIN_MEMORY_BYTES = 4 * MIB;
 
-/** Limits and reservations; 0 means none. */
+/** Validates limits and reservations. A value of 0 means that none is set. */
 export function checkResources(requirements: ResourceRequirements | undefined): void {
   const { limits, reservations, swapBytes, memorySwappiness = 0 } = requirements ?? {};
   if (swapBytes !== undefined && !limits?.memoryBytes) {

@@ -36,8 +36,8 @@ import { checkResources } from './resources.ts';
 import { checkRestartPolicy, checkUpdateConfig } from './update-config.ts';
 
 /**
- * The spec with what Docker leaves open filled in, where leaving it open would make equal specs
- * look different: mode, replicas, protocol and publish mode of ports.
+ * Applies defaults to the mode, the replica count, and the protocol and publish mode of ports. Without these defaults,
+ * equivalent specs would compare as different.
  */
 export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
   return { ...spec, mode: completeMode(spec.mode), endpoint: completeEndpoint(spec.endpoint) };
@@ -59,9 +59,8 @@ function completeMode(mode: ServiceSpec['mode']): ServiceSpec['mode'] {
 }
 
 /**
- * Judges everything that can be judged without looking at the cluster. Expects a completed spec.
- * Throws ShoalError `invalid-argument` or, for what Swarm has and this version does not,
- * `unimplemented`; the message names the field.
+ * Performs all checks that do not depend on the cluster state. Expects the result of `completeServiceSpec`. Throws
+ * ShoalError `invalid-argument`, or `unimplemented` for a Swarm feature that Shoal lacks. The message names the field.
  */
 export function checkServiceSpec(spec: ServiceSpec): void {
   checkServiceName(spec.name);
@@ -99,7 +98,10 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkCron(spec);
 }
 
-/** Other services may carry labels that begin alike and mean something to others. */
+/**
+ * Validates the `cron.` labels of a job. On other services only `cron.schedule` is rejected, because other tools may
+ * use the prefix.
+ */
 function checkCron(spec: ServiceSpec): void {
   if (!isJob(spec)) {
     if (spec.labels['cron.schedule'] === undefined) return;
@@ -115,7 +117,10 @@ function checkDrainDelay(labels: ServiceSpec['labels']): void {
   throw invalid(`labels: ${DRAIN_DELAY_LABEL} ${value} is no duration up to an hour, like 10s`);
 }
 
-/** Another iteration of a job begins at once: there is nothing to roll. A rollback config has no effect, as in Swarm. */
+/**
+ * Rejects an update config on a job, because a new iteration starts immediately. A rollback config is ignored, as in
+ * Swarm.
+ */
 function checkNotRolled(spec: ServiceSpec): void {
   if (isJob(spec) && spec.update !== undefined) throw invalid('Jobs may not have an update config');
 }
@@ -155,7 +160,7 @@ function checkTaskSpec(task: TaskSpec | undefined): void {
       `TaskSpec: runtime ${JSON.stringify(task.runtime)} is not supported yet: use container`,
     );
   }
-  // A spec without any container is told as one without an image: the first thing that it lacks.
+  // Report a missing container spec as a missing image, which is its first required field.
   checkContainerSpec(task?.container ?? ContainerSpec.fromPartial({}));
   if (task === undefined) return;
   checkResources(task.resources);
@@ -191,7 +196,7 @@ function checkPlacement(placement: Placement): void {
   }
 }
 
-/** A task in the host's own namespace has no address that a port could lead to. */
+/** A task on the `host` or `none` network has no address of its own that a published port could forward to. */
 function checkHostNetwork(spec: ServiceSpec): void {
   const targets = spec.task?.networks.map(({ target }) => target) ?? [];
   for (const local of ['host', 'none']) {
@@ -199,7 +204,7 @@ function checkHostNetwork(spec: ServiceSpec): void {
     if (targets.length > 1) {
       throw invalid(`TaskSpec: network ${local} cannot be combined with other networks`);
     }
-    // On the host network a port in host mode only reserves its number, as in Swarm.
+    // On the host network, a host-mode port only reserves its number, as in Swarm.
     const isHarmless = ({ publishMode }: PortConfig) => local === 'host' && publishMode === 'host';
     if (!(spec.endpoint?.ports ?? []).every(isHarmless)) {
       throw invalid(`EndpointSpec: ports cannot be published with network ${local}`);

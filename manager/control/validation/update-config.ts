@@ -14,7 +14,7 @@ export function checkUpdateConfig(
   if (parallelism < 0) throw invalid(`TaskSpec: ${kind}-parallelism cannot be negative`);
   if (delayNs < 0) throw invalid(`TaskSpec: ${kind}-delay cannot be negative`);
   if ((monitorNs ?? 0) < 0) throw invalid(`TaskSpec: ${kind}-monitor cannot be negative`);
-  // Written so that NaN is refused as well.
+  // The negated comparison also rejects NaN.
   if (!(maxFailureRatio >= 0 && maxFailureRatio <= 1)) {
     throw invalid(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`);
   }
