@@ -1,14 +1,14 @@
 import { withoutPrefix } from '../../shared/model/cidr.ts';
 import { HOST_GATEWAY } from '../../shared/model/host-gateway.ts';
 import { BRIDGE_ID } from '../network/bridge/definitions.ts';
-import { CONTAINER_NAMESERVER, EGRESS_NETWORK } from '../network/names.ts';
-import type { Wiring } from '../network/types.ts';
 import {
   formatResolvConf,
   isLoopbackServer,
   parseResolvConf,
   type ResolvConf,
-} from './resolv-conf.ts';
+} from '../network/dns/resolv-conf.ts';
+import { CONTAINER_NAMESERVER, EGRESS_NETWORK } from '../network/names.ts';
+import type { Wiring } from '../network/types.ts';
 
 /** The contents of the host's /etc/resolv.conf and /etc/hosts. */
 export type HostNameFiles = Readonly<{

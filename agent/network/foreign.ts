@@ -239,10 +239,12 @@ function passPlan(
   own: readonly Readonly<{ accept: string; jump: string }>[],
   known: Readonly<{ generalJump: string; userChain: boolean; isInTheWay: boolean }>,
 ): PassPlan {
-  const firstAccept = rules.findIndex((rule) => own.some(({ accept }) => accept === rule));
+  const accepts = new Set(own.map(({ accept }) => accept));
+  const jumps = new Set(own.map(({ jump }) => jump));
+  const firstAccept = rules.findIndex((rule) => accepts.has(rule));
   const general = rules.indexOf(known.generalJump);
   const isGeneral = general >= 0 && (firstAccept < 0 || general < firstAccept);
-  const lastJump = rules.findLastIndex((rule) => own.some(({ jump }) => jump === rule));
+  const lastJump = rules.findLastIndex((rule) => jumps.has(rule));
   const after = lastJump >= 0 ? lastJump : isGeneral ? general : undefined;
   const missing = (rule: string) => (rules.includes(rule) ? [] : [rule]);
   return {

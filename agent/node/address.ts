@@ -3,18 +3,6 @@ import { ShoalError } from '../../shared/errors.ts';
 /** An address of this host, as the operating system lists them. */
 export type InterfaceAddress = Readonly<{ name: string; address: string; internal: boolean }>;
 
-/** `host[:port]`, IPv6 in brackets when a port follows. */
-export function splitHostPort(text: string, defaultPort: number): { host: string; port: number } {
-  const match =
-    /^(?:\[([^\]]+)\]|([^:]+|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*))?(?::(\d+))?$/.exec(text);
-  const host = match?.[1] ?? match?.[2] ?? '';
-  const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
-  if (match === null || port < 1 || port > 65535) {
-    throw new ShoalError('invalid-argument', `invalid address "${text}": expected ADDRESS[:PORT]`);
-  }
-  return { host, port };
-}
-
 /**
  * The IP address to be reached at: an address, or the name of an interface that has one; empty chooses the
  * host's only address. Throws ShoalError `invalid-argument` in Docker's words when it cannot choose.

@@ -1,13 +1,8 @@
 import { messageOf } from '../../shared/errors.ts';
 import type { Log } from '../../shared/log.ts';
 import { CONTROL_PORT } from '../../shared/manager-start.ts';
-import { joinHostPort } from '../../shared/model/host-port.ts';
-import {
-  advertisedNow,
-  type InterfaceAddress,
-  resolveAdvertised,
-  splitHostPort,
-} from './address.ts';
+import { joinHostPort, splitHostPort } from '../../shared/model/host-port.ts';
+import { advertisedNow, type InterfaceAddress, resolveAdvertised } from './address.ts';
 import type { NodeRecord } from './record.ts';
 
 /** What this host knows of its own addresses. `flag`: the daemon's, '' for none. */

@@ -9,7 +9,7 @@ import {
   newClusterSpec,
   newDataPathPort,
 } from '../../shared/model/cluster-spec.ts';
-import { joinHostPort } from '../../shared/model/host-port.ts';
+import { joinHostPort, splitHostPort } from '../../shared/model/host-port.ts';
 import type { TlsIdentity } from '../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../shared/pki/unlock-key.ts';
 import { within } from '../../shared/within.ts';
@@ -22,7 +22,6 @@ import type {
   RestoreRequest,
 } from '../engine/types.ts';
 import type { FoundImage } from '../image/found-image.ts';
-import { splitHostPort } from './address.ts';
 import { type HostAddresses, whereAsked, whereNow } from './addresses.ts';
 import { readBackup } from './backup.ts';
 import type { ClusterSide, MembershipDeps } from './membership-ports.ts';

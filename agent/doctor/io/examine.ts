@@ -8,10 +8,10 @@ import {
   NodeState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CONTROL_PORT } from '../../../shared/manager-start.ts';
+import { splitHostPort } from '../../../shared/model/host-port.ts';
 import type { NamedHostRoutes } from '../../../shared/model/host-routes.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ForwardingSettings } from '../../network/forwarding.ts';
-import { splitHostPort } from '../../node/address.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
 import { diskOf, isClockSynchronized } from './host-check.ts';
 import { reachManagers } from './managers.ts';

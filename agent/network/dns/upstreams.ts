@@ -1,6 +1,6 @@
-import { isLoopbackServer, parseResolvConf } from '../../container/resolv-conf.ts';
 import { CONTAINER_NAMESERVER } from '../names.ts';
 import type { Answer } from './directory.ts';
+import { isLoopbackServer, parseResolvConf } from './resolv-conf.ts';
 
 /** A DNS server, and the network namespace to query it from. Without `netnsPath`, it is queried from the host's namespace. */
 export type Upstream = Readonly<{ address: string; netnsPath?: string }>;

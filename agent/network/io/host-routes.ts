@@ -1,15 +1,15 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import type { HostRoutes } from '../../../shared/model/host-routes.ts';
-import { hostNameFiles } from '../../container/io/name-files.ts';
-import { parseResolvConf } from '../../container/resolv-conf.ts';
+import { parseResolvConf } from '../dns/resolv-conf.ts';
 import { parseRoutes } from '../route-tables.ts';
+import { hostResolvers } from './host-resolvers.ts';
 
 /** A host that takes part in BGP can have a million routes. */
 const MAX_TABLE_BYTES = 64 * 1024;
 
 /** Reads the routes and DNS servers of this host. */
 export async function hostRoutes(): Promise<HostRoutes> {
-  const { resolvConf, upstreamResolvConf } = await hostNameFiles();
+  const { resolvConf, upstreamResolvConf } = hostResolvers();
   return {
     routes: parseRoutes(head('/proc/self/net/route'), head('/proc/self/net/ipv6_route')),
     dnsServers: [...parseResolvConf(upstreamResolvConf || resolvConf).nameservers],

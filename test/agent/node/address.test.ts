@@ -1,5 +1,6 @@
 import test from 'ava';
-import { advertisedNow, resolveAdvertised, splitHostPort } from '../../../agent/node/address.ts';
+import { advertisedNow, resolveAdvertised } from '../../../agent/node/address.ts';
+import { splitHostPort } from '../../../shared/model/host-port.ts';
 
 const SPLIT: readonly [string, string, number][] = [
   ['', '', 2377],
