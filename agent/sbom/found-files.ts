@@ -1,6 +1,9 @@
 import type { FoundFile } from './types.ts';
 
-/** Reads what the file tool's `find` writes: kind, path, zero, size, zero, and the content unless it is larger than `mostBytes`. */
+/**
+ * Parses the output of the file tool's `find` command. Each record has a kind byte, the path, a NUL, the size, a NUL
+ * and the content. The content is omitted if it is larger than `mostBytes`.
+ */
 export async function* foundFiles(
   output: AsyncIterable<Uint8Array>,
   mostBytes: number,
@@ -44,7 +47,10 @@ function contentBytes({ sizeBytes }: { sizeBytes: number }, mostBytes: number): 
   return sizeBytes <= mostBytes ? sizeBytes : 0;
 }
 
-/** Most parts hold many files: one is not copied for each of them. */
+/**
+ * Concatenates chunks, without copying if there is only one. Most chunks contain many files, so a copy per file would
+ * be wasteful.
+ */
 function joined(parts: readonly Uint8Array[]): Buffer {
   const [only] = parts;
   if (only === undefined || parts.length > 1) return Buffer.concat(parts);

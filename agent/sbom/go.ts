@@ -1,6 +1,9 @@
 import type { Package } from './types.ts';
 
-/** Modules whose code was checked; those with `/go.mod` alone were not needed. */
+/**
+ * Returns the modules in a go.sum file. Entries with only a `/go.mod` checksum are skipped, because their code was not
+ * used.
+ */
 export function goSum(text: string): Package[] {
   return [...text.matchAll(/^(\S+) (v[^\s/]+) h1:\S+\s*$/gm)].map(([, name = '', version = '']) =>
     module(name, version),
@@ -13,12 +16,12 @@ function module(name: string, version: string): Package {
 
 const MAGIC = '\xff Go buildinf:';
 const HEADER_BYTES = 32;
-/** Marks that Go's linker puts around the list of modules. */
+/** Length of the sentinels that the Go linker puts around the module list. */
 const MARK_BYTES = 16;
 
 /**
- * The section `.go.buildinfo`, as Go writes it since 1.18: a header, then the compiler's version and the modules, each with
- * its length before it. Before that both lay elsewhere in the program: it gives none then.
+ * Parses a `.go.buildinfo` section. Since Go 1.18, it contains a header followed by the length-prefixed compiler
+ * version and module list. Older binaries store these elsewhere, so no packages are returned for them.
  */
 export function goNote(section: Uint8Array): Package[] {
   const bytes = Buffer.from(section.buffer, section.byteOffset, section.length);
@@ -33,7 +36,7 @@ export function goNote(section: Uint8Array): Package[] {
   for (const line of text.split('\n')) {
     const [kind, name, number] = line.split('\t');
     if (name === undefined || number === undefined || !/^v\d/.test(number)) continue;
-    // A replacement stands after what it replaces.
+    // A `=>` line replaces the module on the preceding line.
     if (kind === '=>') found.pop();
     if (kind === 'mod' || kind === 'dep' || kind === '=>') found.push(module(name, number));
   }

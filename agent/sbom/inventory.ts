@@ -4,7 +4,7 @@ import { OS_RELEASE, readerOf } from './readers.ts';
 import { distributionOf } from './system-packages.ts';
 import type { Distribution, FoundFile, Inventory, Package } from './types.ts';
 
-/** Text is read at one go, and nothing else happens in this process meanwhile. */
+/** Maximum size of a text file. Parsing is synchronous and blocks the event loop. */
 const MOST_TEXT_BYTES = 16 << 20;
 const MOST_PACKAGES = 100_000;
 const MOST_TOTAL_BYTES = 512 << 20;
@@ -14,7 +14,7 @@ const MOST_WORD_CHARS = 500;
 
 type Entry = Package & { paths: string[] };
 
-/** Makes one list of all packages that the files name. A file that cannot be read is a gap, never an error. */
+/** Returns all packages listed in the files. An unreadable file is recorded in `gaps` and never causes an error. */
 export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inventory> {
   const found = new Map<string, Entry>();
   const gaps: string[] = [];
@@ -70,7 +70,7 @@ function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes).replaceAll('\r\n', '\n');
 }
 
-/** The same package in several places is listed once. */
+/** Adds a package. A package found in several files is listed once. */
 function add(found: Map<string, Entry>, one: Package, path: string): void {
   if (one.name.length > MOST_WORD_CHARS || one.version.length > MOST_WORD_CHARS) return;
   const key = [one.type, one.name, one.version, one.arch ?? ''].join('\0');
@@ -78,13 +78,13 @@ function add(found: Map<string, Entry>, one: Package, path: string): void {
   if (known === undefined) found.set(key, { ...one, paths: [path] });
   else {
     if (known.paths.length < MOST_PATHS && !known.paths.includes(path)) known.paths.push(path);
-    // A lock file names no licence, the package itself does.
+    // Lock files often omit the license, so take it from the installed package.
     if (known.license === undefined && one.license !== undefined)
       found.set(key, { ...known, license: one.license });
   }
 }
 
-/** By code units, so that it is the same everywhere. */
+/** Compares by code unit so that the order does not depend on the locale. */
 function order(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -1,14 +1,14 @@
 import { fieldsIn, parsedFields, textIn } from './json-fields.ts';
 import type { Package } from './types.ts';
 
-/** `package-lock.json`, also npm's own `node_modules/.package-lock.json`, of all versions. */
+/** Parses any version of `package-lock.json`, including npm's `node_modules/.package-lock.json`. */
 export function npmLock(text: string): Package[] {
   const lock = parsedFields(text);
   if (lock.packages !== undefined) {
     return Object.entries(fieldsIn(lock.packages)).flatMap(([path, value]) => {
       const entry = fieldsIn(value);
       const marker = path.lastIndexOf('node_modules/');
-      // Others are the project's own folders.
+      // Entries outside node_modules and links are the project's own directories.
       if (marker < 0 || entry.link === true) return [];
       return npmPackage(textIn(entry.name) ?? path.slice(marker + 13), entry);
     });
@@ -25,7 +25,7 @@ export function npmLock(text: string): Package[] {
   return found;
 }
 
-/** The `package.json` of an installed package. */
+/** Parses the `package.json` of an installed package. */
 export function installedNpmPackage(text: string): Package[] {
   const entry = parsedFields(text);
   return npmPackage(textIn(entry.name), entry);
@@ -34,7 +34,7 @@ export function installedNpmPackage(text: string): Package[] {
 function npmPackage(name: string | undefined, entry: Readonly<Record<string, unknown>>): Package[] {
   const version = textIn(entry.version);
   if (name === undefined || version === undefined) return [];
-  // `npm:other@1.2.3` stands for another package, `file:` and `git+` for none of the registry.
+  // `npm:other@1.2.3` is an alias for another package. `file:` and `git+` versions are not registry packages.
   const [, alias, aliasVersion] = /^npm:(.+)@([^@]+)$/.exec(version) ?? [];
   const real = aliasVersion ?? version;
   if (!/^v?\d/.test(real)) return [];
@@ -44,7 +44,7 @@ function npmPackage(name: string | undefined, entry: Readonly<Record<string, unk
   ];
 }
 
-/** `yarn.lock`, of the first version and of the later ones, which are YAML. */
+/** Parses `yarn.lock` in the v1 format or the later YAML format. */
 export function yarnLock(text: string): Package[] {
   return text.split(/\n(?=\S)/).flatMap((entry) => {
     const [, asked] = /^"?((?:@[^@/\s]+\/)?[^@\s"]+@[^\n]*):\s*(?:\n|$)/.exec(entry) ?? [];

@@ -1,13 +1,13 @@
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Throws for everything but an object or a list. */
+/** Parses JSON and throws unless the result is an object or an array. */
 export function parsedFields(text: string): Fields {
   const parsed: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
   if (typeof parsed !== 'object' || parsed === null) throw new TypeError('it is not an object');
   return parsed as Fields;
 }
 
-/** Empty for what is not an object. */
+/** Returns the value if it is an object, or an empty object otherwise. */
 export function fieldsIn(value: unknown): Fields {
   return typeof value === 'object' && value !== null ? (value as Fields) : {};
 }

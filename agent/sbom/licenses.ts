@@ -1,4 +1,6 @@
-/** Ids of SPDX that packages use most. Others are given in the package's own words, which is valid for all. */
+/**
+ * The most common SPDX license identifiers. Other licenses are recorded as extracted text, which is always valid SPDX.
+ */
 const KNOWN = new Set(
   `0BSD AFL-2.1 AGPL-3.0-only AGPL-3.0-or-later Apache-1.1 Apache-2.0 Artistic-1.0-Perl Artistic-2.0 BSD-1-Clause BSD-2-Clause
   BSD-3-Clause BSD-4-Clause BSL-1.0 BlueOak-1.0.0 bzip2-1.0.6 CC-BY-3.0 CC-BY-4.0 CC0-1.0 CDDL-1.0 curl EPL-1.0 EPL-2.0 FTL
@@ -9,7 +11,7 @@ const KNOWN = new Set(
 );
 const MOST_CHARS = 1_000;
 
-/** A licence as SPDX has it: an expression of known ids, else a reference to what the package says. */
+/** Converts license strings to SPDX. A string that is not an expression of known identifiers becomes a `LicenseRef`. */
 export class Licenses {
   readonly #own = new Map<string, string>();
 
@@ -22,7 +24,7 @@ export class Licenses {
     return known;
   }
 
-  /** The texts that its references stand for. */
+  /** Returns the original text of each `LicenseRef`. */
   extracted() {
     return [...this.#own].map(([extractedText, licenseId]) => ({
       licenseId,
@@ -32,7 +34,7 @@ export class Licenses {
   }
 }
 
-/** Ids joined by AND and OR, with brackets in pairs. */
+/** Reports whether the text consists of known identifiers joined by AND and OR, with balanced parentheses. */
 function isExpression(text: string): boolean {
   let depth = 0;
   let wantsId = true;

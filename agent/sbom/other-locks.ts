@@ -1,26 +1,26 @@
 import { fieldsIn, listIn, parsedFields, textIn } from './json-fields.ts';
 import type { Package } from './types.ts';
 
-/** `[[package]]` tables with a name and a version: Cargo.lock and poetry.lock. */
+/** Returns a parser for the `[[package]]` tables of Cargo.lock or poetry.lock. */
 export function tomlLock(type: 'cargo' | 'pypi'): (text: string) => Package[] {
   return (text) =>
     text
       .split(/^\[\[package\]\][ \t]*$/m)
       .slice(1)
       .flatMap((table) => {
-        // Up to the next table, which may have a `version` of its own.
+        // Stop at the next table, which can have its own `version`.
         const own = table.split(/^\[/m, 1)[0] ?? '';
         const value = (key: string) =>
           new RegExp(`^${key}[ \\t]*=[ \\t]*"([^"\\n]+)"`, 'm').exec(own)?.[1];
         const [name, version] = [value('name'), value('version')];
-        // Those without a source are the project itself.
+        // In Cargo.lock, a package without a source is part of the project itself.
         if (name === undefined || version === undefined) return [];
         if (type === 'cargo' && value('source') === undefined) return [];
         return [{ type, name, version }];
       });
 }
 
-/** The gems of `Gemfile.lock`; what each of them needs is indented further. */
+/** Returns the gems in `Gemfile.lock`. Skips the more deeply indented lines, which list each gem's dependencies. */
 export function gemfileLock(text: string): Package[] {
   const gems = text.split(/^(?=\S)/m).filter((part) => part.startsWith('GEM'));
   return gems.flatMap((part) =>
@@ -35,7 +35,7 @@ export function gemfileLock(text: string): Package[] {
   );
 }
 
-/** `composer.lock`, or Composer's list of what is installed. */
+/** Parses `composer.lock` or Composer's list of installed packages. */
 export function composerLock(text: string): Package[] {
   const lock = parsedFields(text);
   const all = Array.isArray(lock)
@@ -46,7 +46,7 @@ export function composerLock(text: string): Package[] {
     const [name, version] = [textIn(entry.name), textIn(entry.version)];
     const licenses = listIn(entry.license).filter((each) => typeof each === 'string');
     if (name === undefined || version === undefined) return [];
-    // Several are a choice.
+    // In Composer, multiple licenses are alternatives.
     const license = licenses.length > 0 && { license: licenses.join(' OR ') };
     return [{ type: 'composer', name, version, ...license }];
   });

@@ -1,9 +1,11 @@
 import type { Distribution, Package } from './types.ts';
 
-/** Of images that do not say what they are. */
+/** Default namespaces for images that do not identify their distribution. */
 const VENDORS: Readonly<Record<string, string>> = { deb: 'debian', apk: 'alpine' };
 
-/** A package's URL, as purl-spec has it: `pkg:deb/debian/openssl@3.0.2?arch=amd64&distro=debian-12`. */
+/**
+ * Returns the package URL as defined by purl-spec, such as `pkg:deb/debian/openssl@3.0.2?arch=amd64&distro=debian-12`.
+ */
 export function purl(one: Package, distribution: Distribution | undefined): string {
   const isSystems = one.type === 'deb' || one.type === 'apk' || one.type === 'rpm';
   const { version, epoch } = versionOf(one);
@@ -34,20 +36,20 @@ function pathOf({ type, name }: Package): string {
   return type === 'npm' || type === 'cargo' || type === 'gem' ? name : name.toLowerCase();
 }
 
-/** Only where it says more than the package itself. */
+/** Returns the source package, or undefined if it has the same name and version as the package. */
 function upstreamOf({ name, version, source }: Package): string | undefined {
   if (source === undefined || (source.name === name && source.version === version))
     return undefined;
   return source.version === version ? source.name : `${source.name}@${source.version}`;
 }
 
-/** An rpm's epoch stands apart from its version. */
+/** Splits the epoch from an rpm version, because a purl has a separate qualifier for it. */
 function versionOf({ type, version }: Package): { version: string; epoch: string | undefined } {
   const [, epoch, rest = version] = (type === 'rpm' && /^(\d+):(.*)$/.exec(version)) || [];
   return { version: rest, epoch };
 }
 
-/** purl leaves colons as they are, and escapes what `encodeURIComponent` leaves for old browsers. */
+/** Percent-encodes a purl component. Unlike `encodeURIComponent`, it keeps colons and encodes `!'()*`. */
 function escaped(text: string): string {
   return encodeURIComponent(text.toWellFormed())
     .replaceAll('%3A', ':')

@@ -5,9 +5,9 @@ function pypi(name: string, version: string, license?: string): Package {
   return { type: 'pypi', name, version, ...(license !== undefined && { license }) };
 }
 
-/** `METADATA` of an installed package, or the older `PKG-INFO`. */
+/** Parses the `METADATA` file of an installed package, or the older `PKG-INFO`. */
 export function pythonMetadata(text: string): Package[] {
-  // The description comes after an empty line.
+  // The headers end at the first empty line, where the description begins.
   const head = text.split(/\n\n/, 1)[0] ?? '';
   const field = (name: string) => new RegExp(`^${name}: *(.+)$`, 'mi').exec(head)?.[1]?.trim();
   const [name, version] = [field('Name'), field('Version')];
@@ -26,10 +26,10 @@ export function pipfileLock(text: string): Package[] {
   );
 }
 
-/** Only what is pinned to one version: the others say nothing of what is installed. */
+/** Returns the requirements that are pinned to an exact version. A range does not identify the installed version. */
 export function requirements(text: string): Package[] {
   return text.split('\n').flatMap((line) => {
-    // Without spaces, so that no line takes long to match.
+    // Remove whitespace first so that the expression cannot backtrack excessively.
     const [, name, version] =
       /^([A-Za-z0-9][A-Za-z0-9._-]*)(?:\[[^\]]*\])?===?([^;,#\\*]+?)(?:$|[;#\\]|--)/.exec(
         line.replaceAll(/\s/g, ''),

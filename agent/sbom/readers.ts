@@ -9,7 +9,7 @@ import type { Package } from './types.ts';
 export type Reader =
   | Readonly<{ kind: 'text'; read: (text: string) => readonly Package[] }>
   | Readonly<{ kind: 'bytes'; read: (bytes: Uint8Array) => readonly Package[] }>
-  /** Of a database that is known and cannot be read. */
+  /** A database format that is recognized but not supported. */
   | Readonly<{ kind: 'none'; reason: string }>;
 
 const text = (read: (text: string) => readonly Package[]): Reader => ({ kind: 'text', read });
@@ -17,7 +17,10 @@ const RPM_FOLDERS = ['var/lib/rpm', 'usr/lib/sysimage/rpm', 'usr/share/rpm'];
 const inRpmFolders = (name: string, reader: Reader) =>
   RPM_FOLDERS.map((folder): readonly [string, Reader] => [`${folder}/${name}`, reader]);
 
-/** `*` stands for any part of a name, `**` for any number of folders. Folders that are links on some systems are named twice. */
+/**
+ * Maps path patterns to readers. `*` matches part of a name and `**` matches any number of directories. Directories
+ * that are symlinks on some distributions are listed under both paths.
+ */
 const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
   ['var/lib/dpkg/status', text(dpkgPackages)],
   ['var/lib/dpkg/status.d/*', text(dpkgPackages)],
@@ -50,10 +53,10 @@ const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
   ['**/composer.lock', text(composerLock)],
 ];
 
-/** The first that is there tells the distribution. */
+/** Files that identify the distribution. The first one that exists is used. */
 export const OS_RELEASE = ['etc/os-release', 'usr/lib/os-release'];
 
-/** All files that a list of packages is made from. */
+/** Patterns of all files that the inventory reads. */
 export const PATTERNS = [...OS_RELEASE, ...READERS.map(([pattern]) => pattern)];
 
 const COMPILED = READERS.map(([pattern, reader]) => ({

@@ -2,7 +2,7 @@ import { largeValues } from './berkeley-db.ts';
 import { SqliteFile } from './sqlite-table.ts';
 import type { Package } from './types.ts';
 
-/** Numbers of the fields in a package's header. */
+/** Tag numbers of the fields in an rpm header. */
 const TAGS = {
   name: 1000,
   version: 1001,
@@ -17,7 +17,7 @@ const NUMBER = 4;
 const TEXTS = [6, 8, 9];
 const ENTRY_BYTES = 16;
 
-/** `rpmdb.sqlite`, as Fedora 33, RHEL 9 and later have it. */
+/** Reads `rpmdb.sqlite`, the database of Fedora 33, RHEL 9 and later. */
 export function rpmPackages(bytes: Uint8Array): Package[] {
   const found: Package[] = [];
   for (const [, header] of new SqliteFile(bytes).rows('Packages')) {
@@ -38,7 +38,7 @@ function packageOf(header: Buffer): Package[] {
     return typeof value === 'string' ? value : undefined;
   };
   const [name, version, release] = [text(TAGS.name), text(TAGS.version), text(TAGS.release)];
-  // Keys that packages are signed with stand among them.
+  // rpm stores signing keys as pseudo-packages named gpg-pubkey.
   if (name === undefined || version === undefined || name === 'gpg-pubkey') return [];
   const plain = release === undefined ? version : `${version}-${release}`;
   const epoch = fields.get(TAGS.epoch);
@@ -62,7 +62,7 @@ function packageOf(header: Buffer): Package[] {
   ];
 }
 
-/** A header is a list of tags with their places, then the values. */
+/** Parses an rpm header, which consists of an index of tags and offsets followed by the values. */
 function fieldsOf(header: Buffer): Map<number, string | number> {
   const count = header.readUInt32BE(0);
   const values = 8 + count * ENTRY_BYTES;

@@ -15,7 +15,7 @@ const DOCUMENT = 'SPDXRef-DOCUMENT';
 const IMAGE = 'SPDXRef-Image';
 const UNKNOWN = 'NOASSERTION';
 
-/** The packages of an image as SPDX 2.3. What was not read is in the document's comment. */
+/** Returns an SPDX 2.3 document for an image. Files that could not be read are listed in the document's comment. */
 export function spdxDocument({ name, imageId, createdAtMs, uuid }: Subject, inventory: Inventory) {
   const { packages, distribution, gaps } = inventory;
   const licenses = new Licenses();

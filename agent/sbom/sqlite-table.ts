@@ -1,11 +1,11 @@
 /**
- * Reads tables of an SQLite file, by its documented format. Our own, because the file is a stranger's: SQLite itself is a large
- * C library to hand it to, in a process with all rights. No indexes, no journals, no changes.
+ * A minimal read-only parser for the documented SQLite file format. It does not support indexes or journals. The file
+ * is untrusted, so it is not passed to SQLite itself, a large C library that would run in this privileged process.
  */
 export class SqliteFile {
   readonly #bytes: Buffer;
   readonly #pageBytes: number;
-  /** Without what extensions keep at each page's end. */
+  /** Page size minus the bytes reserved for extensions at the end of each page. */
   readonly #usableBytes: number;
 
   constructor(bytes: Uint8Array) {
@@ -19,7 +19,7 @@ export class SqliteFile {
       throw new Error('its pages are too small');
   }
 
-  /** The rows of a table: text and blobs as bytes, numbers as such. */
+  /** Yields the rows of a table. Text and blobs are returned as bytes, and integers as numbers. */
   *rows(name: string): Generator<readonly Value[]> {
     for (const [, table, , root] of this.#rowsFrom(1)) {
       if (String(table) !== name || typeof root !== 'number') continue;
@@ -30,7 +30,7 @@ export class SqliteFile {
   }
 
   *#rowsFrom(root: number): Generator<readonly Value[]> {
-    // Each page belongs to a tree once: one that comes again would make it endless.
+    // A valid tree contains each page once. A repeated page would cause an infinite loop.
     const seen = new Set<number>();
     const left = [root];
     while (left.length > 0) {
@@ -58,7 +58,7 @@ export class SqliteFile {
     return this.#bytes.subarray(end - this.#pageBytes, end);
   }
 
-  /** A row's record; what does not fit into its page goes on in others. */
+  /** Returns the record of a row, including any part stored in overflow pages. */
   #payload(page: Buffer, place: number): Buffer {
     const size = varint(page, place);
     const { end } = varint(page, size.end);
@@ -95,7 +95,7 @@ function valuesOf(record: Buffer): Value[] {
     if (kind >= 12) values.push(record.subarray(body, body + bytes));
     else if (kind === 8 || kind === 9) values.push(kind - 8);
     else if (kind >= 1 && kind <= 5) values.push(record.readIntBE(body, bytes));
-    else values.push(null); // nothing that is read here is larger than six bytes, or a fraction
+    else values.push(null); // Callers need neither 8-byte integers nor floats.
     body += bytes;
   }
   return values;
@@ -103,7 +103,7 @@ function valuesOf(record: Buffer): Value[] {
 
 const NUMBER_BYTES = [0, 1, 2, 3, 4, 6, 8, 8];
 
-/** Seven bits a byte, the highest first; the ninth byte has eight. */
+/** Decodes a big-endian varint. Each byte holds seven bits, except the ninth, which holds eight. */
 function varint(bytes: Buffer, start: number): { value: number; end: number } {
   let value = 0;
   for (let at = start; ; at += 1) {

@@ -1,12 +1,12 @@
 import type { Distribution, Package } from './types.ts';
 
-/** dpkg's `status`, or one file of a distroless image's `status.d`. */
+/** Parses dpkg's `status` file, or one file in the `status.d` directory of a distroless image. */
 export function dpkgPackages(text: string): Package[] {
   return stanzas(text).flatMap((fields) => {
     const name = fields.get('Package');
     const version = fields.get('Version');
     const status = fields.get('Status');
-    // One that was removed but not purged has its configuration left.
+    // A package that was removed but not purged still has an entry, so check the status.
     if (name === undefined || version === undefined) return [];
     if (status !== undefined && !status.endsWith(' installed')) return [];
     const [, source = name, sourceVersion = version] =
@@ -29,7 +29,7 @@ function stanzas(text: string): Map<string, string>[] {
     const fields = new Map<string, string>();
     for (const line of stanza.split('\n')) {
       const colon = line.indexOf(':');
-      // Lines that begin with a space go on with the field before.
+      // A line that starts with whitespace continues the previous field.
       if (colon > 0 && !/^\s/.test(line))
         fields.set(line.slice(0, colon), line.slice(colon + 1).trim());
     }
@@ -37,10 +37,10 @@ function stanzas(text: string): Map<string, string>[] {
   });
 }
 
-/** apk's `installed`: a letter and a value a line. */
+/** Parses apk's `installed` file, where each line has a one-letter key and a value. */
 export function apkPackages(text: string): Package[] {
   return text.split('\n\n').flatMap((stanza) => {
-    // What comes after the first folder is about files, and uses some letters again.
+    // The lines from the first `F:` onward describe files and reuse some of the keys.
     const head = stanza.split(/\n(?=F:)/, 1)[0] ?? '';
     const field = (letter: string) => new RegExp(`^${letter}:(.+)$`, 'm').exec(head)?.[1]?.trim();
     const [name, version, arch, license] = [field('P'), field('V'), field('A'), field('L')];

@@ -1,37 +1,37 @@
-/** As purls name them. */
+/** Package types as named in package URLs. */
 type PackageType = 'deb' | 'apk' | 'rpm' | 'npm' | 'pypi' | 'golang' | 'gem' | 'cargo' | 'composer';
 
-/** One installed or locked package, as its database names it. */
+/** A package from a package database or lock file. */
 export type Package = Readonly<{
   type: PackageType;
   name: string;
   version: string;
   arch?: string;
-  /** In the database's own words. */
+  /** The license string as recorded in the database. */
   license?: string;
-  /** What a distribution built it from: its advisories name that. */
+  /** The source package, which the distribution's security advisories refer to. */
   source?: Readonly<{ name: string; version: string }>;
-  /** Of an rpm from a module: `NAME:STREAM:VERSION:CONTEXT`. */
+  /** For a modular rpm, `NAME:STREAM:VERSION:CONTEXT`. */
   module?: string;
 }>;
 
 /** A file of an image. */
 export type FoundFile = Readonly<{
-  /** `go-note`: what Go's linker notes in a program. */
+  /** `go-note` is the build information section of a Go binary. */
   kind: 'file' | 'go-note';
-  /** Without a slash at its start. */
+  /** Path without a leading slash. */
   path: string;
   sizeBytes: number;
-  /** Undefined when it is too large. */
+  /** Undefined if the file is too large. */
   content: Uint8Array | undefined;
 }>;
 
-/** The image's distribution, by its os-release. */
+/** The image's distribution, from its os-release file. */
 export type Distribution = Readonly<{ id: string; version: string }>;
 
 export type Inventory = Readonly<{
   distribution: Distribution | undefined;
   packages: readonly (Package & Readonly<{ paths: readonly string[] }>)[];
-  /** What was not read, and why: one sentence each. */
+  /** One message for each file that could not be read, with the reason. */
   gaps: readonly string[];
 }>;

@@ -15,14 +15,14 @@ import { inventoryOf } from '../inventory.ts';
 import { PATTERNS } from '../readers.ts';
 import { type SpdxDocument, spdxDocument } from '../spdx.ts';
 
-/** rpm's database is one file for all packages. */
+/** Maximum size of a file. It is large because rpm stores all packages in one database file. */
 const MOST_FILE_BYTES = 64 << 20;
 
 export type ImagePackagesOptions = Readonly<{
   client: ContainerdClient;
   tool: FileTool;
   snapshotter?: string;
-  /** For a mount point. */
+  /** Directory to use as the mount point. */
   folder: string;
   clock: Clock;
 }>;
@@ -33,7 +33,7 @@ type Unpacked = Pick<Image, 'id' | 'chainId'>;
 export class ImagePackages {
   readonly #options: ImagePackagesOptions;
   readonly #content: ContentStore;
-  /** One image at a time: each may take a hundred megabytes. */
+  /** Reads one image at a time, because each can use a hundred megabytes of memory. */
   readonly #turns = new Limiter(1);
 
   constructor(options: ImagePackagesOptions) {
@@ -41,7 +41,7 @@ export class ImagePackages {
     this.#content = new ContentStore(options.client);
   }
 
-  /** `name`: as the user typed it. */
+  /** Returns the SBOM of an image. `name` is the reference as the user typed it. */
   async document(image: Unpacked, name: string, signal: AbortSignal): Promise<SpdxDocument> {
     const inventory = await this.#turns.run(() => this.#inventory(image, signal), signal);
     const createdAtMs = this.#options.clock.now();
