@@ -11,7 +11,7 @@ import {
 } from './parse.ts';
 import { Fields, fieldOf, isTrue, sortedEntries, textOf, type Value } from './values.ts';
 
-// A template runs in the daemon of the host: it must not be able to keep that busy, or to fill its memory.
+// Templates run in the daemon, so these limits keep them from exhausting its CPU or memory.
 const MOST_STEPS = 200_000;
 const MOST_NESTED = 200;
 /** Bounds the total time of all expansions that share one data object. The unit is one processed character. */
@@ -22,9 +22,9 @@ type Budget = { work: number };
 const budgets = new WeakMap<object, Budget>();
 
 /**
- * Fills a template in the language of Go's text/template; `functions` come beside Go's own. Throws ShoalError
- * `invalid-argument` with the line for what cannot be read or evaluated. Calls with the same `data` object share one
- * work budget, so that a spec cannot multiply the limits by containing many templates.
+ * Evaluates a template in Go's text/template language, with `functions` in addition to the built-in ones. Throws
+ * ShoalError `invalid-argument` with a line number if parsing or evaluation fails. Calls with the same `data` object
+ * share one work budget, so that a spec cannot multiply the limits by containing many templates.
  */
 export function expand(text: string, data: Value, functions: Functions = {}): string {
   if (!text.includes('{{')) return text;
@@ -44,7 +44,7 @@ function budgetOf(data: Value): Budget {
   return budget;
 }
 
-/** Innermost first. */
+/** A linked list of variables, innermost first. */
 type Scope = { name: string; value: Value; outer: Scope } | undefined;
 type Flow = 'on' | 'break' | 'continue';
 
@@ -76,7 +76,7 @@ class Evaluation {
     return this.#parts.join('');
   }
 
-  /** What is declared in it ends with it. */
+  /** Evaluates a list of nodes in a new variable scope. */
   #list(nodes: readonly Node[], dot: Value): Flow {
     if (++this.#nested > MOST_NESTED)
       throw templateError('too many templates inside of each other');
@@ -125,7 +125,7 @@ class Evaluation {
     return flow;
   }
 
-  /** Undefined: there was nothing to go through. */
+  /** Evaluates a range loop. Returns undefined if there were no elements. */
   #range(value: Value, { variables, declares }: Pipe, body: readonly Node[]): Flow | undefined {
     if (value instanceof Map) this.charge(value.size * STEP_WORK);
     const entries = entriesOf(value);
@@ -154,7 +154,10 @@ class Evaluation {
     return 'on';
   }
 
-  /** `keeps`: leaves its variables alone, a range sets them for each item. */
+  /**
+   * Evaluates a pipeline. With `keeps`, its variables are not assigned, because a range loop assigns them for each
+   * element.
+   */
   #pipe(pipe: Pipe, dot: Value, keeps = false): Value {
     let last: { value: Value } | undefined;
     for (const command of pipe.commands) last = { value: this.#command(command, dot, last) };
@@ -182,7 +185,7 @@ class Evaluation {
     last: { value: Value } | undefined,
   ) {
     if (name === 'and' || name === 'or') {
-      // The first that settles it; those after it are not looked at.
+      // Short-circuit at the first operand that determines the result.
       let value: Value;
       for (const operand of operands) {
         value = this.#operand(operand, dot);
@@ -273,7 +276,7 @@ function* entriesOf(value: Value): Iterable<[Value, Value]> {
   }
 }
 
-/** The innermost line is told. */
+/** Adds a line number to a template error, unless a nested action has already added one. */
 function withLine(error: unknown, line: number): unknown {
   if (!(error instanceof ShoalError) || !error.message.startsWith('template: ')) return error;
   const problem = error.message.slice('template: '.length);

@@ -4,7 +4,7 @@ import { isTrue, textOf, typeOf, type Value } from './values.ts';
 
 export type Functions = Readonly<Record<string, (...args: Value[]) => Value>>;
 
-/** Go's own functions of templates, without `call`, and Swarm's `join`. `and` and `or` are the evaluator's. */
+/** Go's built-in template functions except `call`, plus Swarm's `join`. The evaluator implements `and` and `or`. */
 export const FUNCTIONS: Functions = {
   not: (value) => !isTrue(value),
   len: (value) => {
@@ -81,7 +81,7 @@ export function textArgument(name: string, value: Value): string {
   throw templateError(`${name}: expected a string, not ${typeOf(value)}`);
 }
 
-/** Of a map the value, empty where it has none: `index .Service.Labels "tier"`. */
+/** Implements one step of `index`, as in `index .Service.Labels "tier"`. A missing map key yields an empty string. */
 function entryOf(value: Value, key: Value): Value {
   if (value instanceof Map) return value.get(textArgument('index', key)) ?? '';
   if ((typeof value === 'string' || Array.isArray(value)) && typeof key === 'number') {

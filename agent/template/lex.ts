@@ -2,13 +2,13 @@ import { templateError } from './error.ts';
 
 export type Token = Readonly<{
   kind: 'word' | 'field' | 'variable' | 'string' | 'number' | 'symbol';
-  /** Of strings their value; of fields and variables the name without its sign. */
+  /** The decoded value of a string, or the name of a field or variable without its `.` or `$`. */
   text: string;
-  /** Whether blanks come before it: `.A.B` is one operand, `.A .B` are two. */
+  /** Whether whitespace precedes the token. `.A.B` is one operand, but `.A .B` is two. */
   apart: boolean;
 }>;
 
-/** A template is text and what stands between `{{` and `}}`. */
+/** A piece of a template, which is either literal text or an action between `{{` and `}}`. */
 export type Piece =
   | Readonly<{ kind: 'text'; text: string }>
   | Readonly<{ kind: 'action'; line: number; tokens: readonly Token[] }>;
@@ -26,7 +26,7 @@ const TOKENS: readonly [Token['kind'], RegExp, (text: string) => string][] = [
   ['symbol', /:=|[=|(),.]/y, String],
 ];
 
-/** Takes a template apart. One pass: its time grows with the length of the text. */
+/** Tokenizes a template in a single pass, in linear time. */
 export function lex(template: string): Piece[] {
   const pieces: Piece[] = [];
   let at = 0;
@@ -97,7 +97,7 @@ function match(pattern: RegExp, text: string, at: number): string | undefined {
   return pattern.exec(text)?.[0];
 }
 
-/** By hand: a pattern for blanks at the end looks at each run of blanks from each of its places. */
+/** Trims trailing whitespace. A regular expression for this would take quadratic time on long runs of whitespace. */
 function withoutTail(text: string): string {
   let end = text.length;
   while (end > 0 && ' \t\r\n'.includes(text.charAt(end - 1))) end -= 1;
@@ -122,7 +122,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   v: '\v',
 };
 
-/** Go's escapes in strings and characters. */
+/** Decodes Go's escape sequences in string and character literals. */
 function unquoted(text: string): string {
   return text.replace(
     /\\(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8})|([0-7]{3})|(.))/gu,

@@ -9,14 +9,14 @@ export type Operand = Readonly<{
     | Readonly<{ kind: 'variable'; name: string }>
     | Readonly<{ kind: 'function'; name: string }>
     | Readonly<{ kind: 'pipe'; pipe: Pipe }>;
-  /** `.A.B` after the base. */
+  /** The field accesses after the base, as in `.A.B`. */
   fields: readonly string[];
 }>;
 export type Pipe = Readonly<{
-  /** Variables that it sets; `declares` false: known ones. */
+  /** The variables that the pipeline assigns. If `declares` is false, they must already exist. */
   variables: readonly string[];
   declares: boolean;
-  /** Each gets the result of the one before it as its last argument. */
+  /** Each command receives the result of the previous one as its last argument. */
   commands: readonly (readonly Operand[])[];
 }>;
 export type Branch = Readonly<{
@@ -37,11 +37,11 @@ export type Template = Readonly<{
   definitions: ReadonlyMap<string, readonly Node[]>;
 }>;
 
-/** Blocks and parentheses inside of each other: no file that people write comes near it. */
+/** Maximum nesting depth of blocks and parentheses. Real templates stay far below it. */
 const MOST_NESTED = 100;
 const BRANCHES = ['if', 'with', 'range'] as const;
 
-/** Reads a template in the language of Go's text/template. Throws ShoalError `invalid-argument` with the line. */
+/** Parses a template in Go's text/template language. Throws ShoalError `invalid-argument` with a line number. */
 export function parseTemplate(text: string): Template {
   const reader = new Reader(lex(text));
   const { nodes, end } = reader.list();
@@ -61,7 +61,7 @@ class Reader {
     this.#pieces = pieces;
   }
 
-  /** Up to `{{end}}`, `{{else ...}}` or the end of the text. */
+  /** Parses nodes up to `{{end}}`, `{{else ...}}` or the end of the text. */
   list(): { nodes: Node[]; end: End | undefined } {
     const nodes: Node[] = [];
     for (;;) {
@@ -150,7 +150,7 @@ const KEYWORDS = new Set([
   'block',
 ]);
 
-/** What stands in one action. */
+/** A parser for the tokens of one action. */
 class Tokens {
   readonly #tokens: readonly Token[];
   readonly #line: number;
@@ -175,7 +175,7 @@ class Tokens {
     return token.text;
   }
 
-  /** The pipeline that is left, if any. */
+  /** Parses the remaining tokens as a pipeline, or returns undefined if there are none. */
   rest(): Pipe | undefined {
     return this.#at === this.#tokens.length ? undefined : this.pipe();
   }
@@ -204,7 +204,7 @@ class Tokens {
     return { variables, declares, commands };
   }
 
-  /** `$x :=`, `$x =`, `$key, $value :=`. */
+  /** Parses an optional assignment prefix such as `$x :=`, `$x =` or `$key, $value :=`. */
   #variables(): Pick<Pipe, 'variables' | 'declares'> {
     const start = this.#at;
     const variables: string[] = [];
@@ -228,7 +228,7 @@ class Tokens {
     if (base === undefined) return undefined;
     const fields: string[] = [];
     for (let next = this.#tokens[this.#at]; next?.kind === 'field'; next = this.#tokens[this.#at]) {
-      // The first field of `.A.B` is of the dot itself.
+      // In `.A.B`, the first field token also serves as the base, so whitespace before it is allowed.
       if (next.apart && next !== token) break;
       fields.push(next.text);
       this.#at += 1;

@@ -2,10 +2,10 @@ import { templateError } from './error.ts';
 import { textOf, typeOf, type Value } from './values.ts';
 
 const VERB = /%([-+# 0]*)(\d*)(?:\.(\d*))?([\s\S]|$)/g;
-/** Of all widths in one format: more is no text for people, and would fill the memory. */
+/** Maximum sum of the widths in one format string, which keeps padding from exhausting memory. */
 const MOST_WIDTH = 1_000_000;
 
-/** Go's fmt.Sprintf for what templates hold; a wrong verb is shown in the text as Go does. */
+/** Implements Go's fmt.Sprintf for template values. As in Go, an invalid verb is reported in the output. */
 export function printf(format: string, args: readonly Value[]): string {
   let next = 0;
   let widths = 0;
@@ -29,7 +29,7 @@ export function printf(format: string, args: readonly Value[]): string {
   return extra.length === 0 ? text : `${text}%!(EXTRA ${extra.join(', ')})`;
 }
 
-/** Undefined: the verb is not for such a value. */
+/** Formats one value, or returns undefined if the verb does not apply to its type. */
 function formatted(verb: string, value: Value, flags: string, precision: number | undefined) {
   if (verb === 'v')
     return typeof value === 'number' ? signed(String(value), value, flags) : textOf(value);

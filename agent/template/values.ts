@@ -1,6 +1,6 @@
 import { templateError } from './error.ts';
 
-/** The fields that a template may name; another one is an error. */
+/** The equivalent of a Go struct. Accessing an unknown field is an error. */
 export class Fields {
   readonly values: ReadonlyMap<string, Value>;
 
@@ -12,7 +12,7 @@ export class Fields {
 /** A map whose missing keys evaluate to nil, which is Go's default. In other maps, a missing key is an error. */
 export class LenientMap extends Map<string, Value> {}
 
-/** Undefined is Go's nil. */
+/** A template value. Undefined represents Go's nil. */
 export type Value =
   | string
   | number
@@ -28,7 +28,7 @@ export function isTrue(value: Value): boolean {
   return value instanceof Fields || Boolean(value);
 }
 
-/** As Go prints it with %v. */
+/** Formats a value like Go's %v verb. */
 export function textOf(value: Value): string {
   if (value === undefined) return '<no value>';
   if (Array.isArray(value)) return `[${value.join(' ')}]`;
