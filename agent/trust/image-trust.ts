@@ -14,18 +14,18 @@ import type { Candidate, ImageGate, LocalSignatures, RemoteSignatures } from './
 export type TrustDeps = Readonly<{
   local: LocalSignatures;
   remote: RemoteSignatures;
-  /** Throws `invalid-argument` for a key that cannot be used. */
+  /** Verifies a signature. Throws `invalid-argument` for an unusable key. */
   isSignedBy(keyPem: string, payload: Uint8Array, signature: string): boolean;
   readKey(path: string): Promise<string>;
-  /** Runs the operator's program; throws an error with its reason when it refuses or fails. */
+  /** Runs the policy's command. Throws with the reason if the command rejects the image or fails. */
   ask(command: readonly string[], signal: AbortSignal): Promise<void>;
-  /** Throws an error that names the known vulnerabilities of the image, or says why it cannot be judged. */
+  /** Throws an error that lists the image's known vulnerabilities or explains why the scan failed. */
   scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void>;
-  /** As they are now, with whose they are. */
+  /** Returns the current policies. `of` names the owner of a policy in error messages. */
   policies(): readonly Readonly<{ of: string; policy: ImagePolicy }>[];
 }>;
 
-/** Signatures of images, and whether an image may run here. */
+/** Manages image signatures and enforces image policies on this host. */
 export class ImageTrust implements ImageGate {
   readonly #deps: TrustDeps;
 
@@ -33,7 +33,7 @@ export class ImageTrust implements ImageGate {
     this.#deps = deps;
   }
 
-  /** All signatures that are found, whoever made them, and the repository that a new one shall name. */
+  /** Returns all signatures of an image, regardless of the signer, and the repository to name in a new signature. */
   async list(
     { image, name, auth }: Candidate,
     signal: AbortSignal,
@@ -50,14 +50,14 @@ export class ImageTrust implements ImageGate {
     return { repository, signatures: [...bySignature.values()] };
   }
 
-  /** What this host keeps, for other nodes. */
+  /** Returns the locally stored signatures of an image, for serving to other nodes. */
   kept(digest: string): Promise<readonly Signature[]> {
     return this.#deps.local.of(digest);
   }
 
   /**
-   * Keeps a signature on this host, and pushes it to the registry if that has the image. Gives the name that it has
-   * there.
+   * Stores a signature on this host, and pushes it to the image's registry if there is one. Returns the reference of
+   * the pushed signature.
    */
   async add(
     { image, name, auth }: Candidate,
@@ -92,7 +92,7 @@ export class ImageTrust implements ImageGate {
     if (local.some(isGood)) return;
     const reasons: string[] = [];
     let count = local.length;
-    /** The image runs again also while its registry, or the other node, is away. */
+    /** Caches valid signatures so that the image can still run while the registry or the other node is unavailable. */
     const keepsGood = async (found: readonly Signature[]) => {
       count += found.length;
       const good = found.filter(isGood);
@@ -117,8 +117,8 @@ export class ImageTrust implements ImageGate {
   }
 
   /**
-   * Keeps the signatures of an image that was just pulled, where a policy may need them: the credentials of the pull are
-   * not there when a container is made.
+   * Caches the signatures of a newly pulled image if a policy may need them. The pull's credentials are no longer
+   * available when a container is created.
    */
   async learn({ image, name, auth }: Candidate, signal: AbortSignal): Promise<void> {
     if (this.#deps.policies().every(({ policy }) => policy.signedBy.length === 0)) return;
@@ -126,7 +126,7 @@ export class ImageTrust implements ImageGate {
     const known = await this.#deps.local.of(digest);
     const found = new Map(known.map((each) => [each.signature, each]));
     for (const registry of registriesOf(image, name)) {
-      // Of a registry that does not answer nothing is learnt: the policy judges when a container is made.
+      // An unreachable registry is ignored here. The policy is enforced when a container is created.
       const { signatures } = await this.#read(registry, digest, auth, signal);
       for (const each of signatures) {
         if (signedDigest(each.payload) === digest) found.set(each.signature, each);
@@ -144,7 +144,7 @@ export class ImageTrust implements ImageGate {
         await this.#judge(policy, candidate, signal);
       } catch (error) {
         signal.throwIfAborted();
-        // Whatever went wrong: an image that cannot be judged does not run.
+        // Fail closed. Any error during verification rejects the image.
         const message = `refused by the image policy of ${of}: ${messageOf(error)}`;
         throw new ShoalError('permission-denied', message, { cause: error });
       }
@@ -178,13 +178,13 @@ export class ImageTrust implements ImageGate {
       return await this.#deps.remote.read(registry, digest, auth, signal);
     } catch (error) {
       signal.throwIfAborted();
-      // Another registry of the image may answer.
+      // The image may have another registry that is reachable.
       return { signatures: [], missing: messageOf(error) };
     }
   }
 }
 
-/** Repositories that have the image in their registry, the one it was asked for by first. */
+/** Returns the repositories that contain the image, starting with the one that `name` refers to. */
 function registriesOf({ repoDigests, targetDigest }: Image, name: string): readonly Reference[] {
   const all = repoDigests.map(parseReference).filter(({ digest }) => digest === targetDigest);
   const isAsked = (reference: Reference) => {

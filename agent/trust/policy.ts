@@ -4,26 +4,29 @@ import type { Severity } from '../../shared/scan/severity.ts';
 import { parseReference } from '../image/reference.ts';
 import type { Image } from '../image/types.ts';
 
-/** Which images may run. Everything that it names must agree: a signature by one of the keys, and the program. */
+/** Restricts which images can run. An image must pass every check that the policy configures. */
 export type ImagePolicy = Readonly<{
-  /** Public keys: files of this host, or the keys themselves in PEM. Empty: no signature is needed. */
+  /**
+   * Trusted public keys, as local file paths or inline PEM. One valid signature is enough. If empty, no signature is
+   * required.
+   */
   signedBy: readonly string[];
-  /** Repositories that it holds for, with `*` for any text. Empty: all images. */
+  /** Repository patterns that the policy applies to, where `*` matches anything. If empty, it applies to all images. */
   for: readonly string[];
-  /** A program of this host and its first arguments. Empty: none is asked. */
+  /** A local command that must approve the image, with its leading arguments. If empty, no command is run. */
   command: readonly string[];
-  /** Images with known vulnerabilities do not run. */
+  /** If set, images with known vulnerabilities are rejected. */
   scan?: ScanPolicy | undefined;
 }>;
 
 export type ScanPolicy = Readonly<{
-  /** A file of this host in OSV's format. */
+  /** Path of a local vulnerability database in OSV format. */
   db: string;
-  /** Less severe ones are let. */
+  /** The minimum severity that rejects an image. */
   least: Severity;
 }>;
 
-/** What the managers want of every node, under the name that people read; none where it asks for nothing. */
+/** Converts the cluster-wide image policy to this module's format. Returns an empty list if it requires no checks. */
 export function clusterPolicy(
   given: ClusterImagePolicy | undefined,
 ): readonly Readonly<{ of: string; policy: ImagePolicy }>[] {
@@ -36,8 +39,8 @@ export function clusterPolicy(
 }
 
 /**
- * Whether a policy holds for an image. It does if any name of the image matches, the one that was asked for or another:
- * a second name does not lead around the policy. It also does for an image without names.
+ * Reports whether a policy applies to an image. Every name of the image is checked, not only the requested one, so
+ * retagging cannot bypass the policy. A policy also applies to an image without names.
  */
 export function holdsFor(policy: ImagePolicy, name: string, image: Image): boolean {
   if (policy.for.length === 0) return true;
@@ -46,16 +49,16 @@ export function holdsFor(policy: ImagePolicy, name: string, image: Image): boole
   return repositories.some((each) => policy.for.some((pattern) => matches(pattern, each)));
 }
 
-/** In full, `docker.io/library/web`, and as people write it. */
+/** Returns the full repository name, such as `docker.io/library/web`, and its short forms. */
 function repositoryOf(name: string): readonly string[] {
-  // An id, or the beginning of one, is not a name: the image's own names count.
+  // An image id or id prefix is not a repository name. Only the image's own names are matched then.
   if (/^(sha256:)?[0-9a-f]{1,64}$/.test(name)) return [];
   const { domain, path } = parseReference(name);
   const short = domain === 'docker.io' ? [path, path.replace(/^library\//, '')] : [];
   return [`${domain}/${path}`, ...short];
 }
 
-/** Without a regular expression: a pattern of many stars would take long. */
+/** Matches a wildcard pattern. A regular expression could backtrack excessively on a pattern with many wildcards. */
 function matches(pattern: string, text: string): boolean {
   const [first = '', ...rest] = pattern.split('*');
   const last = rest.pop();

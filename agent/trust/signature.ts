@@ -9,10 +9,10 @@ import {
   parseManifest,
 } from '../image/manifest.ts';
 
-/** One signature of an image: the signed bytes, and the signature as cosign writes it (base64 of DER). */
+/** An image signature, consisting of the signed payload and the signature in cosign's encoding (base64-encoded DER). */
 export type Signature = Readonly<{ payload: Uint8Array; signature: string }>;
 
-/** Of one image. More are refused when one is added, and not read. */
+/** Maximum number of signatures per image. Adding more fails, and any extra signatures in a registry are ignored. */
 export const MAX_SIGNATURES = 64;
 export const MAX_PAYLOAD_BYTES = 65_536;
 const MAX_SIGNATURE_LENGTH = 1_024;
@@ -20,12 +20,12 @@ const MAX_SIGNATURE_LENGTH = 1_024;
 const PAYLOAD_TYPE = 'application/vnd.dev.cosign.simplesigning.v1+json';
 const ANNOTATION = 'dev.cosignproject.cosign/signature';
 
-/** The tag beside an image that its signatures are found under. */
+/** Returns the tag under which the signatures of an image are stored in its repository. */
 export function signatureTag(digest: string): string {
   return `${digest.replace(':', '-')}.sig`;
 }
 
-/** The digest of the image that a payload speaks of; undefined: it is not the payload of a signature. */
+/** Returns the image digest that a payload signs, or undefined if it is not a valid signature payload. */
 export function signedDigest(payload: Uint8Array): string | undefined {
   let parsed: unknown;
   try {
@@ -41,7 +41,7 @@ export function signedDigest(payload: Uint8Array): string | undefined {
   return typeof digest === 'string' && /^sha256:[0-9a-f]{64}$/.test(digest) ? digest : undefined;
 }
 
-/** Throws `invalid-argument` for what is not a signature of the image with this digest. */
+/** Throws `invalid-argument` unless the signature is well formed and refers to this digest. */
 export function checkSignature({ payload, signature }: Signature, digest: string): void {
   if (payload.length > MAX_PAYLOAD_BYTES || signedDigest(payload) !== digest) {
     throw new ShoalError('invalid-argument', `the signed payload is not one for ${digest}`);
@@ -52,10 +52,10 @@ export function checkSignature({ payload, signature }: Signature, digest: string
   }
 }
 
-/** A payload of an image of signatures, by its digest, with its signature. */
+/** A payload layer of a signature manifest, with its signature. */
 export type SignatureLayer = Readonly<{ layer: Descriptor; signature: string }>;
 
-/** All that can be used of the manifest of an image of signatures. */
+/** Returns the usable signature layers of a signature manifest. */
 export function signatureLayers(manifest: Uint8Array): readonly SignatureLayer[] {
   return layersOf(manifest).flatMap((layer) => {
     const signature: unknown = layer.annotations?.[ANNOTATION];
@@ -67,8 +67,8 @@ export function signatureLayers(manifest: Uint8Array): readonly SignatureLayer[]
 type Document = Readonly<{ descriptor: Descriptor; bytes: Uint8Array }>;
 
 /**
- * The image of signatures with one more. Layers that `before` has stay byte for byte: other tools annotate theirs with
- * certificates and receipts.
+ * Returns the signature manifest `before` with one signature added, and the new blobs. Existing layers are preserved
+ * exactly, because other tools annotate them with certificates and receipts.
  */
 export function withSignature(
   before: Uint8Array | undefined,
@@ -90,7 +90,7 @@ export function withSignature(
       `the image has ${MAX_SIGNATURES} signatures already: remove its tag of signatures first`,
     );
   }
-  const created = '0001-01-01T00:00:00Z'; // the same signatures make the same image
+  const created = '0001-01-01T00:00:00Z'; // A fixed time keeps the manifest reproducible.
   const config = document(
     OCI_CONFIG,
     json({

@@ -3,13 +3,13 @@ import type { Reference } from '../image/reference.ts';
 import type { Image, RegistryAuth } from '../image/types.ts';
 import type { Signature } from './signature.ts';
 
-/** `missing`: why there are none, in the registry's words. */
+/** The result of a registry lookup. If there are no signatures, `missing` holds the registry's error message. */
 export type FoundSignatures = Readonly<{
   signatures: readonly Signature[];
   missing?: string | undefined;
 }>;
 
-/** Signatures that a registry has beside an image. */
+/** Signatures stored in a registry next to an image. */
 export interface RemoteSignatures {
   read(
     repository: Reference,
@@ -26,24 +26,26 @@ export interface RemoteSignatures {
   ): Promise<void>;
 }
 
-/** Signatures that this host keeps, by the digest of their image. */
+/** Signatures stored on this host, keyed by image digest. */
 export interface LocalSignatures {
   of(digest: string): Promise<readonly Signature[]>;
   save(digest: string, signatures: readonly Signature[]): Promise<void>;
 }
 
-/** An image that shall run, and what it was asked for as. */
+/** An image that is about to run, and the reference by which it was requested. */
 export type Candidate = Readonly<{
   image: Image;
   name: string;
-  /** For the registry, beside the credentials that this host has. */
+  /** Registry credentials, in addition to those configured on this host. */
   auth?: RegistryAuth | undefined;
-  /** Of a task: other nodes may keep signatures of images that no registry has. */
+  /** Set for tasks. Other nodes can have the signatures of an image that is not in any registry. */
   neighbours?: Pick<ImageNeighbours, 'signatures'> | undefined;
 }>;
 
-/** Stands before every container. */
+/** The admission check that runs before every container is created. */
 export interface ImageGate {
-  /** Throws `permission-denied` with the reason when the image must not run on this host, or when that cannot be judged. */
+  /**
+   * Throws `permission-denied` with the reason if the image is not allowed to run on this host or cannot be verified.
+   */
   admit(candidate: Candidate, signal: AbortSignal): Promise<void>;
 }

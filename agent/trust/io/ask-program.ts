@@ -4,14 +4,14 @@ const ANSWER_MS = 30_000;
 const MAX_REASON_BYTES = 1_024;
 
 /**
- * Asks a program of the operator's: exit code 0 agrees. Throws an error with the beginning of what it printed when it
- * refuses, cannot be run or is silent for too long.
+ * Runs an operator's policy command, which approves by exiting with code 0. Throws if the command cannot start, times
+ * out or exits with another code. The error includes the start of its output.
  */
 export function askProgram(command: readonly string[], signal: AbortSignal): Promise<void> {
   const [program = '', ...args] = command;
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
-      // Nothing of the daemon's: there may be credentials of proxies.
+      // Do not pass on the daemon's environment, which can contain proxy credentials.
       env: { PATH: process.env.PATH ?? '/usr/sbin:/usr/bin:/sbin:/bin' },
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -26,14 +26,14 @@ export function askProgram(command: readonly string[], signal: AbortSignal): Pro
     child.stdout.on('data', keep);
     child.stderr.on('data', keep);
     child.on('error', reject);
-    // Not `close`: something that it left running may hold its output open for ever.
+    // Do not wait for `close`, because a background process could keep the output pipes open forever.
     child.on('exit', (code, killedBy) => {
       if (code === 0) return resolve();
       const how =
         killedBy === null
           ? `exit code ${code}`
           : `ended by ${killedBy}, after ${ANSWER_MS / 1000} s at most`;
-      // What it printed may still be on its way.
+      // Allow pending output to arrive first.
       setImmediate(() => {
         const reason = printed.subarray(0, MAX_REASON_BYTES).toString().trim();
         child.stdout.destroy();

@@ -12,27 +12,27 @@ export type ScanResult = readonly Readonly<{
   name: string;
   installed: string;
   severity: string;
-  /** Empty when there is no such version yet. */
+  /** The version that fixes the vulnerability, or empty if there is no fix yet. */
   fixedIn: string;
 }>[];
 
 const MOST_REMEMBERED = 1_024;
-/** In the reason that `docker service ps` shows. */
+/** Maximum number of vulnerabilities listed in the error that `docker service ps` shows. */
 const MOST_NAMED = 3;
 
-/** Looks for known vulnerabilities of images that shall run, once for each image and state of the database. */
+/** Scans images for known vulnerabilities before they run, once for each image and version of the database. */
 export class ImageScanner {
   readonly #packages: (candidate: Candidate, signal: AbortSignal) => Promise<SbomJson>;
   readonly #results = new Map<string, string>();
   readonly #running = new SharedWork<string>();
-  /** One thread at a time: each may take a hundred megabytes. */
+  /** Runs one scan at a time, because each can use a hundred megabytes of memory. */
   readonly #turns = new Limiter(1);
 
   constructor(packages: (candidate: Candidate, signal: AbortSignal) => Promise<SbomJson>) {
     this.#packages = packages;
   }
 
-  /** Throws an error that names what was found, or says why the image cannot be judged. */
+  /** Throws an error that lists the vulnerabilities found or explains why the scan failed. */
   async check(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void> {
     const { mtimeMs, size } = await stat(policy.db);
     const key = [candidate.image.targetDigest, policy.least, mtimeMs, size, policy.db].join(' ');
@@ -46,7 +46,7 @@ export class ImageScanner {
     if (reason !== '') throw new Error(`${candidate.name} ${reason}`);
   }
 
-  /** Empty when nothing was found. */
+  /** Returns a description of the vulnerabilities found, or '' if there are none. */
   async #scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<string> {
     const sbom = await this.#packages(candidate, signal);
     return reasonOf(await this.#turns.run(() => inThread({ ...policy, sbom }, signal), signal));

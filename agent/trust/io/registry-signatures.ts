@@ -15,7 +15,7 @@ import {
 } from '../signature.ts';
 import type { FoundSignatures, RemoteSignatures } from '../types.ts';
 
-/** Signatures that registries keep beside their images. */
+/** Reads and writes the signatures that a registry stores next to an image. */
 export class RegistrySignatures implements RemoteSignatures {
   readonly #options: RegistryOptions;
 
@@ -46,7 +46,7 @@ export class RegistrySignatures implements RemoteSignatures {
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<void> {
-    // The registry itself: a mirror may be behind, and signatures that it lacks would be lost.
+    // Bypass mirrors. A mirror can be stale, and the signatures that it lacks would be overwritten.
     const own = new Repository(repository, auth, { ...this.#options, mirrors: {} });
     const { manifest: before } = await manifestOf(own, digest, signal);
     const { payload, config, manifest } = withSignature(before, signature, sha256);

@@ -13,7 +13,7 @@ type Saved = Readonly<{ payload: string; signature: string }>;
 const SAVED = arrayOf(objectWith({ payload: isString, signature: isString }));
 const REMEDY = 'delete the file, and sign the image again unless its registry has the signature';
 
-/** Signatures that this host keeps: a file for each image, named by its digest. */
+/** Stores signatures on this host, in one file per image digest. */
 export class SignatureFiles implements LocalSignatures {
   readonly #folder: string;
 
