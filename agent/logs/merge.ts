@@ -1,12 +1,12 @@
 import { Channel } from '../../shared/channel.ts';
 
-/** Of batches: what one read of a log file gives. */
+/** Number of buffered items. Each item is the batch from one read of a log file. */
 const CAPACITY = 4;
 
 /**
- * Several sources as one stream, each item when it comes. Sources may be added while it is read. A reader that
- * is slow holds the sources back. Ends when `finish` was called and every source has ended, or at once when the
- * signal aborts; the sources end with it.
+ * Merges several sources into one stream, in order of arrival. Sources can be added while the stream is read, and a
+ * slow reader applies backpressure to them. The stream ends when `finish` has been called and all sources have ended.
+ * Aborting the signal ends the stream and its sources immediately.
  */
 export class Merged<T> implements AsyncIterable<T> {
   readonly #channel: Channel<T>;
@@ -17,7 +17,7 @@ export class Merged<T> implements AsyncIterable<T> {
     this.#channel = new Channel(CAPACITY, signal);
   }
 
-  /** `onError` is told when the source breaks; the others go on. */
+  /** Adds a source. If it fails, `onError` is called and the other sources continue. */
   add(source: AsyncIterable<T>, onError: (error: unknown) => void): void {
     this.#open++;
     this.#channel
@@ -29,7 +29,7 @@ export class Merged<T> implements AsyncIterable<T> {
       });
   }
 
-  /** No more sources will be added. */
+  /** Signals that no more sources will be added. */
   finish(): void {
     this.#isFinished = true;
     this.#closeWhenDone();

@@ -12,7 +12,7 @@ export type LogPublisherDeps = Readonly<{
   runtime: Pick<Runtime, 'logs'>;
   session: Pick<Session, 'publishLogs'>;
   nodeId: string;
-  /** Where a task's log is; undefined when the task has no container (yet). */
+  /** Returns the container and service of a task, or undefined if the task has no container. */
   find(taskId: string): Readonly<{ containerId: string; serviceId: string }> | undefined;
   log: Log;
 }>;
@@ -22,11 +22,11 @@ type Open = {
   readonly end: AbortController;
   readonly merged: Merged<Batch>;
   readonly tasks: Set<string>;
-  /** Of tasks whose log could not be read to its end. */
+  /** Error messages for the tasks whose logs could not be read completely. */
   readonly failures: string[];
 };
 
-/** Lines of this host's tasks to whoever asked the managers for them: one stream per subscription. */
+/** Sends the logs of this host's tasks to the managers, with one stream per subscription. */
 export class LogPublisher {
   readonly #deps: LogPublisherDeps;
   readonly #open = new Map<string, Open>();
@@ -35,7 +35,7 @@ export class LogPublisher {
     this.#deps = deps;
   }
 
-  /** A subscription, more tasks for one that follows, or its end. */
+  /** Opens a subscription, adds tasks to one that is following, or closes one. */
   handle(change: LogSubscriptionChange): void {
     const subscription = change.subscription;
     if (subscription === undefined) return;
@@ -108,7 +108,7 @@ export class LogPublisher {
   }
 }
 
-/** Throws after the last line when some could not be read. */
+/** Yields all lines, then throws if any task's log could not be read. */
 async function* readAll({ merged, failures }: Open): AsyncGenerator<Batch> {
   yield* merged;
   if (failures.length > 0) throw new Error(failures.join(', '));
@@ -122,7 +122,8 @@ function queryOf({ options, resume }: LogSubscription, seenAt: string | undefine
     stdout: stdout || both,
     stderr: stderr || both,
     follow,
-    // Behind what was seen all is wanted: the tail was counted when the reading began.
+    // When resuming, send everything after the last seen line. The tail limit was applied when the stream first
+    // started.
     tail: seenAt === undefined ? (resume?.tail ?? tail) : -1,
     sinceMs: seenAt === undefined ? sinceMs : Math.max(sinceMs, Math.floor(logTimeMs(seenAt))),
     untilMs: 0,

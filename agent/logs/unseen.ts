@@ -1,6 +1,9 @@
 import type { LogPosition } from '../../shared/gen/shoal/v1/logs.ts';
 
-/** For one task's lines, in order: true for those behind the position. Once one is, all that follow are. */
+/**
+ * Returns a filter that accepts the lines after the position `seen`. Call it with one task's lines in order. Once it
+ * accepts a line, it accepts all later ones.
+ */
 export function unseen(seen: LogPosition | undefined): (line: { readonly at: string }) => boolean {
   if (seen === undefined) return () => true;
   let isBehind = false;

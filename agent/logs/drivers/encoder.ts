@@ -1,11 +1,11 @@
 import type { LogLine } from '../../runtime/types.ts';
 import type { LogMessage } from './line-parts.ts';
 
-/** Turns a line into what is sent for it: one packet, or several where it does not fit into one. */
+/** Encodes a log line as a packet, or as several packets if it does not fit in one. */
 export type Encoder = (line: LogMessage) => readonly Uint8Array[];
 
 export const STDERR = 2;
-/** Severities of syslog: what comes from stderr counts as an error. */
+/** Returns the syslog severity of a line, which is "error" for stderr and "info" for stdout. */
 export const severityOf = ({ stream }: LogLine): number => (stream === STDERR ? 3 : 6);
 
 const decoder = new TextDecoder();

@@ -2,12 +2,12 @@ import { logTimeMs } from '../../runtime/logs.ts';
 import { bytesOf, type Encoder, joined, STDERR, textOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
-/** Base64 of 16 bytes. */
+/** Length of a chunk id, which is 16 bytes encoded as base64. */
 const CHUNK_CHARS = 24;
 
 /**
- * Messages of Fluentd's forward protocol: [tag, time, record] in MessagePack. With `newChunk`, which names a message in 24
- * characters, a fourth part asks for an answer with that name.
+ * Returns an encoder for Fluentd's forward protocol, where a message is the MessagePack array [tag, time, record]. If
+ * `newChunk` is set, a fourth element requests an acknowledgement under the 24-character chunk id that it returns.
  */
 export function fluentdEncoder(
   origin: Origin,
@@ -42,12 +42,12 @@ export function fluentdEncoder(
   };
 }
 
-/** The name that a message asks an answer with: it stands at its end. */
+/** Returns the chunk id of a message, which is stored in its last bytes. */
 export function chunkOf(packet: Uint8Array): string {
   return textOf(packet.subarray(-CHUNK_CHARS));
 }
 
-/** Text is stored as it came, whether or not it is UTF-8. */
+/** Encodes bytes as a MessagePack string, without validating that they are UTF-8. */
 function packText(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
   if (length < 32) return joined(Uint8Array.of(0xa0 | length), bytes);
@@ -63,7 +63,7 @@ function packInteger(value: number): Uint8Array {
   return Uint8Array.of(0xce, ...big(value));
 }
 
-/** Fluentd's own type for seconds and nanoseconds. */
+/** Encodes a timestamp as Fluentd's EventTime extension type, which holds seconds and nanoseconds. */
 function eventTime(at: string): Uint8Array {
   const seconds = Date.parse(`${at.slice(0, 19)}Z`) / 1_000;
   return Uint8Array.of(0xd7, 0, ...big(seconds), ...big(Number(at.slice(20, 29))));

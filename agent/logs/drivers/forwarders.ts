@@ -20,14 +20,16 @@ export type ForwarderOptions = Readonly<{
 
 const POLL_MIN_MS = 50;
 const POLL_MAX_MS = 1_000;
-/** A crash sends again at most what came since then. */
+/** Interval for saving the log position. After a crash, at most this much of the log is sent again. */
 const SAVE_EVERY_MS = 1_000;
 const RETRY = { firstMs: 200, lastMs: 15_000 };
-/** How long the last lines of a container that is gone are tried, and those of all when the daemon stops. */
+/**
+ * How long to retry the last lines of a removed container. STOP_MS is the limit for all containers at daemon shutdown.
+ */
 const REMOVED_MS = 60_000;
 const STOP_MS = 3_000;
 
-/** Sends logs of containers elsewhere, from where they were left, whatever stops in between. */
+/** Forwards container logs to external receivers. After any interruption, it resumes from the saved position. */
 export class LogForwarders {
   readonly #options: ForwarderOptions;
   readonly #all = new Map<string, Forwarder>();
@@ -37,7 +39,10 @@ export class LogForwarders {
     this.#options = options;
   }
 
-  /** `folder`: the container's, with `logs` in it. Does nothing for one whose log stays here, or is followed already. */
+  /**
+   * Starts forwarding a container's log. `folder` is the container's directory, which contains `logs`. Does nothing if
+   * the log driver is local or the log is already being forwarded.
+   */
   follow(config: ContainerConfig, folder: string): void {
     if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;
     const { log } = this.#options;
@@ -55,14 +60,17 @@ export class LogForwarders {
     }
   }
 
-  /** To be called before its files go: what is in them is still sent. */
+  /**
+   * Opens a container's log files so that their remaining lines can still be sent. Call it before the files are
+   * deleted.
+   */
   async release(id: string): Promise<void> {
     const forwarder = this.#all.get(id);
     this.#all.delete(id);
     await forwarder?.release();
   }
 
-  /** Ends soon; what is not sent by then is when the daemon is back. */
+  /** Stops all forwarders, waiting up to STOP_MS. Unsent lines are sent after the daemon restarts. */
   async close(): Promise<void> {
     for (const forwarder of this.#all.values()) forwarder.stop();
     this.#all.clear();
@@ -76,9 +84,9 @@ class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #tail: LogTail;
   readonly #parts: LineParts;
-  /** Of one that may lose lines rather than fall behind. */
+  /** Maximum backlog in non-blocking mode, beyond which lines are dropped. */
   readonly #bufferBytes: number | undefined;
-  /** All before it was sent. */
+  /** The position up to which the log has been sent. */
   #place: LogPlace | undefined;
   #readTo: LogPlace | undefined;
   #isSaved = true;
@@ -151,11 +159,12 @@ class Forwarder {
     await this.#flush(to);
   }
 
-  /** Sends the lines of one read; false when there is no more time. */
+  /** Sends the lines of one read. Returns false if the forwarder gave up. */
   async #pass(to: Destination, lines: readonly LogLine[], place: LogPlace): Promise<boolean> {
     const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
-    // The saved place stays before a held event, so a crash does not lose it. If another one ended, it began in this read.
+    // Keep the saved position before a buffered event so that a crash does not lose it. If an earlier event was
+    // completed, the buffered one began in this read.
     if (!to.joiner?.isHolding) this.#advance(place);
     else if (events.length > 0) this.#advance(this.#readTo);
     const from = this.#readTo?.inode === place.inode ? this.#readTo.offset : 0;
@@ -166,7 +175,7 @@ class Forwarder {
     return true;
   }
 
-  /** Sends the event that is held; false when there is no more time. */
+  /** Sends the buffered multiline event. Returns false if the forwarder gave up. */
   async #flush(to: Destination): Promise<boolean> {
     if (!to.joiner?.isHolding) return true;
     const isSent = await this.#send(to, to.joiner.flush());
@@ -180,7 +189,9 @@ class Forwarder {
     if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
   }
 
-  /** The next lines. A file that cannot be read now is tried again, from where the log was left; `failed`: no more time. */
+  /**
+   * Reads the next lines, retrying from the same position after an error. Returns `failed` if the forwarder gave up.
+   */
   async #read(): Promise<Awaited<ReturnType<LogTail['next']>> | 'failed'> {
     const { random, log } = this.#options;
     const about = { container: this.#config.id, driver: this.#config.logDriver };
@@ -193,20 +204,23 @@ class Forwarder {
         const why = { ...about, error: messageOf(error) };
         if (failures === 1) log.warn('log waits: it cannot be read', why);
         if (this.#isStopped || this.#isTooLate()) return 'failed';
-        // Opened anew, unless it is gone by now.
+        // Close the files so that the next read reopens them, unless the container has been removed.
         if (this.#removedAtMs === undefined) await this.#tail.close();
         await this.#pause(backoffMs(failures, RETRY, random));
       }
     }
   }
 
-  /** The container is gone for so long that its last lines are given up. */
+  /** Reports whether the container was removed so long ago that its last lines should be dropped. */
   #isTooLate(): boolean {
     const removed = this.#removedAtMs;
     return removed !== undefined && this.#options.clock.monotonicMs() - removed > REMOVED_MS;
   }
 
-  /** Tries until it works; false when there is no more time. */
+  /**
+   * Sends lines and retries on failure. Returns false if the forwarder is stopped or the container was removed too long
+   * ago.
+   */
   async #send({ encode, transport }: Destination, lines: readonly LogLine[]): Promise<boolean> {
     const packets = lines.flatMap(encode);
     const { random, log } = this.#options;
@@ -238,7 +252,10 @@ class Forwarder {
     if (this.#wake.signal.aborted) this.#wake = new AbortController();
   }
 
-  /** On a full disk the log goes on: a crash then sends more of it again. */
+  /**
+   * Saves the log position. If that fails, for example on a full disk, forwarding continues and a crash causes more
+   * duplicates.
+   */
   #save(): void {
     if (this.#isSaved || this.#place === undefined) return;
     this.#savedAtMs = this.#options.clock.monotonicMs();

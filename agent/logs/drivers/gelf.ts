@@ -3,19 +3,22 @@ import { logTimeMs } from '../../runtime/logs.ts';
 import { bytesOf, type Encoder, joined, severityOf, textOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
-/** Of one packet, so that it crosses any network in one piece; Docker's. */
+/** Maximum payload of one chunk, chosen to avoid IP fragmentation. Docker uses the same size. */
 const CHUNK_BYTES = 1_420 - 12;
 const MOST_CHUNKS = 128;
 const END = Uint8Array.of(0);
 
 export type GelfOptions = Readonly<{
   transport: 'udp' | 'tcp';
-  /** Of packets alone. */
+  /** Compresses a message. Only used for UDP. */
   compress: (data: Uint8Array) => Uint8Array;
   random: Random;
 }>;
 
-/** Graylog's messages: over TCP each ends with a zero byte, over UDP long ones go in chunks. */
+/**
+ * Returns an encoder for Graylog's GELF format. TCP messages end with a NUL byte, and long UDP messages are split into
+ * chunks.
+ */
 export function gelfEncoder(origin: Origin, { transport, compress, random }: GelfOptions): Encoder {
   const extra = Object.entries(origin.extra).map(([key, value]) => [
     key.startsWith('_') ? key : `_${key}`,
@@ -35,7 +38,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
   };
   return (line) => {
     const short_message = textOf(line.data);
-    // Receivers refuse a message without text.
+    // Receivers reject empty messages.
     if (short_message === '') return [];
     const timestamp = Math.round(logTimeMs(line.at)) / 1_000;
     const message = bytesOf(
@@ -49,7 +52,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
 function chunksOf(message: Uint8Array, random: Random): Uint8Array[] {
   if (message.length <= CHUNK_BYTES) return [message];
   const count = Math.ceil(message.length / CHUNK_BYTES);
-  if (count > MOST_CHUNKS) return []; // no receiver would take it; a line of 16 KiB never gets here
+  if (count > MOST_CHUNKS) return []; // GELF allows no more chunks. A 16 KiB line never reaches this limit.
   const id = Uint8Array.from({ length: 8 }, () => Math.floor(random.next() * 256));
   return Array.from({ length: count }, (_, index) => {
     const part = message.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);

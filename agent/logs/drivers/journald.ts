@@ -4,7 +4,10 @@ import type { Origin } from './origin.ts';
 
 const NEWLINE = 10;
 
-/** Entries of systemd's journal in its native form, with the fields that `journalctl CONTAINER_NAME=web` looks for. */
+/**
+ * Returns an encoder for journald's native protocol. It sets the fields used by queries such as `journalctl
+ * CONTAINER_NAME=web`.
+ */
 export function journaldEncoder(origin: Origin): Encoder {
   const fields = {
     ...Object.fromEntries(Object.entries(origin.extra).map(([key, value]) => [named(key), value])),
@@ -41,7 +44,7 @@ function partialFields({ part }: LogMessage): Uint8Array[] {
   }).map(([name, value]) => field(name, bytesOf(String(value))));
 }
 
-/** A value with a newline has its length before it. */
+/** Encodes one field. A value that contains a newline is prefixed with its length. */
 function field(name: string, value: Uint8Array): Uint8Array {
   if (!value.includes(NEWLINE)) return joined(bytesOf(`${name}=`), value, Uint8Array.of(NEWLINE));
   const length = new Uint8Array(8);
@@ -49,7 +52,10 @@ function field(name: string, value: Uint8Array): Uint8Array {
   return joined(bytesOf(`${name}\n`), length, value, Uint8Array.of(NEWLINE));
 }
 
-/** The journal takes capital letters, digits and underscores, but no underscore in front. */
+/**
+ * Converts a key to a journal field name, which consists of uppercase letters, digits and underscores and cannot start
+ * with an underscore.
+ */
 function named(key: string): string {
   return key
     .toUpperCase()

@@ -1,12 +1,15 @@
 import type { LogLine } from '../../runtime/types.ts';
 import { joined } from './encoder.ts';
 
-/** For each line, whether an event begins with it. */
+/** Reports for each line whether it starts a new event. */
 export type EventStarts = (lines: readonly LogLine[]) => readonly boolean[];
 
 const NEWLINE = Uint8Array.of(10);
 
-/** Makes events of lines: joins the parts of a long line and, with `starts`, the lines of a stack trace. */
+/**
+ * Combines lines into events. It joins the parts of a long line and, with `starts`, multiline output such as a stack
+ * trace.
+ */
 export class LineJoiner {
   readonly #maxBytes: number;
   readonly #starts: EventStarts | undefined;
@@ -22,7 +25,7 @@ export class LineJoiner {
     return this.#held.length > 0;
   }
 
-  /** Returns the events that are complete. The last one is held while it may go on. */
+  /** Returns the completed events. The last event stays buffered while more lines could belong to it. */
   push(lines: readonly LogLine[]): LogLine[] {
     const starts = this.#starts?.(lines);
     const events: LogLine[] = [];
@@ -38,7 +41,7 @@ export class LineJoiner {
     return events;
   }
 
-  /** Ends the event that is held. */
+  /** Completes and returns the buffered event, if any. */
   flush(): LogLine[] {
     const [first] = this.#held;
     const data = Buffer.concat(this.#held.map((line) => line.data));

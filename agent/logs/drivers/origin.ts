@@ -6,10 +6,10 @@ import { expand } from '../../template/expand.ts';
 import { Fields, LenientMap } from '../../template/values.ts';
 import { TAG_FUNCTIONS } from './tag-functions.ts';
 
-/** What a line of a log says of where it comes from. */
+/** The container metadata that is attached to each log line. */
 export type Origin = Readonly<{
   containerId: string;
-  /** Without a leading slash. */
+  /** The container name, without a leading slash. */
   name: string;
   image: string;
   imageId: string;
@@ -17,13 +17,13 @@ export type Origin = Readonly<{
   createdAtMs: number;
   hostname: string;
   tag: string;
-  /** Labels and variables of the container that its log options name. */
+  /** The container labels and environment variables selected by the log options. */
   extra: Readonly<Record<string, string>>;
 }>;
 
 const DEFAULT_TAG = '{{.ID}}';
 
-/** Throws a template's error where the option `tag` is none. */
+/** Returns the metadata for a container's log. Throws a template error if the `tag` option is invalid. */
 export function originOf(config: ContainerConfig, hostname: string): Origin {
   const { id, name, image, imageId, entrypoint, cmd, createdAtMs, logOptions = {} } = config;
   return {
@@ -50,7 +50,7 @@ export function checkLogTag(config: ContainerConfig, hostname: string): void {
   }
 }
 
-/** What `docker logs --details` shows before each line: `env=prod,tag=web`. */
+/** Returns the prefix that `docker logs --details` shows before each line, such as `env=prod,tag=web`. */
 export function detailsOf(config: ContainerConfig, hostname: string): string {
   const { logOptions = {} } = config;
   const { extra, tag } = originOf(config, hostname);
@@ -61,7 +61,7 @@ export function detailsOf(config: ContainerConfig, hostname: string): string {
     .join(',');
 }
 
-/** Docker's names for what a tag may say. */
+/** Returns the fields available to a `tag` template, under Docker's names. */
 function tagData(config: ContainerConfig, hostname: string): Fields {
   const { id, name, image, imageId, labels, env, logOptions = {} } = config;
   const command = [...config.entrypoint, ...config.cmd];

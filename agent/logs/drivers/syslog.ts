@@ -4,7 +4,7 @@ import type { Origin } from './origin.ts';
 
 export type SyslogOptions = Readonly<{
   facility: string;
-  /** Empty: the form that local syslog daemons read. */
+  /** The `syslog-format` option. If empty, the format of local syslog daemons is used. */
   format: string;
   /** How the receiver finds the end of a message. */
   framing: 'packet' | 'line' | 'length';
@@ -47,7 +47,7 @@ function headOf(
   }
 }
 
-/** `Jan  2 15:04:05`: without a zone, so receivers take it for the host's. */
+/** Formats a time as `Jan  2 15:04:05`. The format has no time zone, so receivers assume the host's local time. */
 function localTime(at: string): string {
   const time = new Date(`${at.slice(0, 19)}Z`);
   const two = (value: number) => String(value).padStart(2, '0');

@@ -6,7 +6,7 @@ import { bytesOf, textOf } from './encoder.ts';
 /** Limits counts and repeated separators, which could otherwise exhaust the daemon's memory. */
 const MAX_LENGTH = 1 << 20;
 
-/** The functions that Docker adds to Go's for the log option `tag`. */
+/** The template functions that Docker provides for the `tag` log option, in addition to Go's built-in ones. */
 export const TAG_FUNCTIONS: Functions = {
   json: (value) => jsonOf(value),
   split: (value, separator) => {
@@ -14,7 +14,7 @@ export const TAG_FUNCTIONS: Functions = {
     return by === '' ? [...text] : text.split(by);
   },
   join: (list, ...rest) => {
-    // Earlier versions had only Swarm's form, `join SEPARATOR STRING...`.
+    // Also accept Swarm's form, `join SEPARATOR STRING...`, for compatibility with earlier Shoal versions.
     if (!Array.isArray(list)) return FUNCTIONS.join?.(list, ...rest);
     const separator = textArgument('join', rest[0]);
     if (list.length * separator.length > MAX_LENGTH) throw templateError('join: result too long');

@@ -1,5 +1,5 @@
-/* Sends datagrams to a unix socket, which Node cannot: datagram PATH. Each comes on stdin after its length (4 bytes, little
- * endian), and is answered with a zero byte on stdout once the socket has it. Ends when the socket refuses one. */
+/* Usage: datagram PATH. Sends datagrams to a Unix socket, which Node cannot do. Each datagram arrives on stdin, prefixed by its
+ * length (4 bytes, little endian), and is acknowledged with a NUL byte on stdout once it is sent. Exits if a send fails. */
 #include <errno.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -1,18 +1,18 @@
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** URLs of the services of AWS and Google. */
+/** Endpoint URLs of the AWS and Google Cloud services. */
 export type CloudAddresses = Readonly<{
   awsLogs: (region: string) => string;
-  /** Undefined: switched off. */
+  /** Undefined if the instance metadata service is disabled. */
   awsMetadata: string | undefined;
-  /** The agent of ECS, which has the credentials of its tasks. */
+  /** The ECS agent, which serves the credentials of ECS tasks. */
   awsContainers: string;
   googleLogging: string;
   googleMetadata: string;
   googleToken: string;
 }>;
 
-/** The public addresses, unless the daemon's environment names others. */
+/** Returns the standard endpoints, with any overrides from the daemon's environment. */
 export function cloudAddresses(env: Environment): CloudAddresses {
   const hasMetadata = env.AWS_EC2_METADATA_DISABLED?.toLowerCase() !== 'true';
   return {
@@ -30,7 +30,7 @@ export function cloudAddresses(env: Environment): CloudAddresses {
   };
 }
 
-/** Appends a path. Unlike resolving it, this cannot lead to another host. */
+/** Appends a path to a base URL. Unlike URL resolution, this cannot change the host. */
 export function below(base: string, path: string): string {
   return `${base.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
 }

@@ -3,7 +3,10 @@ import type { Pattern } from '../../../../shared/pattern.ts';
 import { textOf } from '../encoder.ts';
 import type { EventStarts } from '../line-joiner.ts';
 
-/** Finds the lines that start an event. Once the pattern exceeds its time limit, every line is an event. */
+/**
+ * Returns a function that finds the lines that start a multiline event. Once the pattern exceeds its time limit, every
+ * line becomes a separate event.
+ */
 export function eventStarts(pattern: Pattern, log: Log): EventStarts {
   let isTooSlow = false;
   return (lines) => {

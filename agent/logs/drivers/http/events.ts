@@ -1,4 +1,4 @@
-// Lines as the JSON that Docker's drivers send, and their batches.
+// Encodes log lines in the JSON formats of Docker's HTTP log drivers and groups them into batches.
 import { parseJson } from '../../../../shared/json-fields.ts';
 import { isOn } from '../../../../shared/model/http-log-options.ts';
 import { bytesOf, type Encoder, STDERR, textOf } from '../encoder.ts';
@@ -7,15 +7,15 @@ import type { Origin } from '../origin.ts';
 export type Options = Readonly<Record<string, string>>;
 export type AwsEvent = Readonly<{ timestamp: number; message: string }>;
 
-/** Below the limits of a request: 1 MiB at CloudWatch, 1 MB by default at Splunk Cloud. */
+/** Maximum size of a batch. CloudWatch limits a request to 1 MiB, and Splunk Cloud to 1 MB by default. */
 const BATCH_BYTES = 900_000;
-/** CloudWatch counts so many bytes for each event beside its text. */
+/** CloudWatch adds this overhead to the size of each event. */
 const AWS_OVERHEAD_BYTES = 26;
 export const AWS_EVENT_BYTES = 256 * 1024 - AWS_OVERHEAD_BYTES;
 const AWS_BATCH_EVENTS = 10_000;
 const AWS_BATCH_SPAN_MS = 24 * 3_600_000;
 
-/** Events of Splunk's HTTP Event Collector. */
+/** Returns an encoder for Splunk's HTTP Event Collector. */
 export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: Options): Encoder {
   const format = options['splunk-format'];
   const tag = options.tag === '' ? undefined : given;
@@ -42,18 +42,24 @@ export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: 
   };
 }
 
-/** Embeds JSON as text: parsing would round numbers beyond 2^53. `rest` has a field at least. */
+/**
+ * Adds a field with raw JSON to an object, because parsing it would round numbers beyond 2^53. `rest` must have at
+ * least one field.
+ */
 function withField(name: string, json: string, rest: object): string {
   return `{"${name}":${json},${JSON.stringify(rest).slice(1)}`;
 }
 
-/** Events of CloudWatch Logs: none is empty or too long, though each invalid byte becomes three. */
+/**
+ * Encodes a line as CloudWatch Logs events. Drops empty events and splits oversized ones. The size is measured after
+ * decoding, which expands each invalid byte to three.
+ */
 export const awsEncoder: Encoder = ({ data, at }) => {
   const bytes = bytesOf(textOf(data));
   const events: AwsEvent[] = [];
   for (let from = 0; from < bytes.length; ) {
     let to = from + AWS_EVENT_BYTES;
-    while (((bytes[to] ?? 0) & 0xc0) === 0x80) to -= 1; // not inside a character
+    while (((bytes[to] ?? 0) & 0xc0) === 0x80) to -= 1; // Do not split a UTF-8 character.
     events.push({ timestamp: Date.parse(at), message: textOf(bytes.subarray(from, to)) });
     from = to;
   }
@@ -62,7 +68,7 @@ export const awsEncoder: Encoder = ({ data, at }) => {
     .map((event) => bytesOf(JSON.stringify(event)));
 };
 
-/** Batches for PutLogEvents, each in order of time and within one day. */
+/** Groups events into batches for PutLogEvents. Each batch is in chronological order and spans less than 24 hours. */
 export function awsBatches(packets: readonly Uint8Array[]): AwsEvent[][] {
   const events = packets.map((packet): AwsEvent => JSON.parse(textOf(packet)));
   return batches(
@@ -73,7 +79,10 @@ export function awsBatches(packets: readonly Uint8Array[]): AwsEvent[][] {
   );
 }
 
-/** Entries of Cloud Logging. It orders those of one time by their ids, and drops one that comes again after a failure. */
+/**
+ * Returns an encoder for Cloud Logging entries. The service uses `insertId` to order entries with the same timestamp
+ * and to drop duplicates after a retry.
+ */
 export function gcpEncoder(origin: Origin, options: Options, idPrefix: string): Encoder {
   const container = {
     name: `/${origin.name}`,
@@ -93,7 +102,7 @@ export function gcpEncoder(origin: Origin, options: Options, idPrefix: string): 
   };
 }
 
-/** Splits items into the bodies of requests. */
+/** Splits items into batches that each fit in one request. */
 export function batches<T>(
   items: readonly T[],
   sizeOf: (item: T) => number,

@@ -2,7 +2,10 @@ import type { Clock } from '../../../../shared/clock.ts';
 
 export type Lease<T> = Readonly<{ value: T; validMs: number }>;
 
-/** A value that is fetched again after half of its time. Callers share one fetch; a failure is not kept. */
+/**
+ * Caches a value and fetches it again after half of its lifetime. Concurrent callers share one fetch, and failures are
+ * not cached.
+ */
 export class Expiring<T> {
   readonly #clock: Clock;
   readonly #fetch: () => Promise<Lease<T>>;

@@ -20,30 +20,35 @@ import {
   unixTransport,
 } from './transport.ts';
 
-/** Where a container's log goes, and in which form. */
+/** The encoder and transport for a container's log. */
 export type Destination = Readonly<{
   encode: Encoder;
   transport: Pick<Transport, 'send'> & Partial<Transport>;
-  /** Makes events of several lines before they are encoded. The last event ends after `holdMs` without a line. */
+  /**
+   * Combines lines into multiline events before encoding. The last event is flushed after `holdMs` without a new line.
+   */
   joiner?: LineJoiner;
   holdMs?: number;
-  /** The pause after a small batch, so that the next one is larger. */
+  /** Delay after a small batch, so that the next batch is larger. */
   gatherMs?: number;
 }>;
 
 export type DestinationHost = Readonly<{
   hostname: string;
-  /** Of the host's own syslog daemon and journal. */
+  /** Socket paths of the local syslog daemon and journal. */
   syslogSocket: string;
   journalSocket: string;
-  /** What `datagram/build.sh` makes. */
+  /** Path of the binary that `datagram/build.sh` compiles. */
   datagramProgram: string;
   random: Random;
 }>;
 
 type Options = Readonly<Record<string, string>>;
 
-/** Throws for options that nobody has checked: those of an administrator's defaults. */
+/**
+ * Returns the destination for a container's log. Can throw for invalid daemon-wide default options, which were not
+ * validated earlier.
+ */
 export function destinationOf(config: ContainerConfig, host: DestinationHost): Destination {
   const { logDriver = 'json-file', logOptions = {} } = config;
   const origin = originOf(config, host.hostname);

@@ -4,24 +4,27 @@ import { openFiles } from '../../../runtime/io/log-files.ts';
 import { parseLogLine } from '../../../runtime/logs.ts';
 import type { LogLine } from '../../../runtime/types.ts';
 
-/** How far a log was read: everything up to here, in a file that its inode names also when it was renamed. */
+/**
+ * A position in a container's log. The file is identified by inode, so the position survives the renames of log
+ * rotation.
+ */
 export type LogPlace = Readonly<{
   inode: number;
   offset: number;
-  /** Time of the last line. It tells where to go on when the file itself is gone. */
+  /** Timestamp of the last line read. Used to resume if the file no longer exists. */
   at: string;
 }>;
 
 const BEGINNING: LogPlace = { inode: 0, offset: 0, at: '' };
 const NEWLINE = 10;
 
-/** Reads a container's rotated log files from a place on, and says how far it has come. */
+/** Reads a container's rotated log files from a given position and tracks its progress. */
 export class LogTail {
   readonly #folder: string;
   readonly #turns = new Limiter(1);
   #place: LogPlace;
   #files: LogFile[] = [];
-  /** Lines before this time were read from a file that is no more. */
+  /** Lines before this time are skipped, because they were already read from a file that no longer exists. */
   #seenUntil = '';
 
   constructor(folder: string, place: LogPlace = BEGINNING) {
@@ -37,21 +40,21 @@ export class LogTail {
     return this.#files.length > 1;
   }
 
-  /** The next lines, and the place after them; undefined when all there is was read. */
+  /** Returns the next lines and the position after them, or undefined at the end of the log. */
   next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
     return this.#turns.run(() => this.#next());
   }
 
-  /** Opens all that is there to read: it stays readable when the files are deleted. */
+  /** Opens all unread files so that they remain readable after they are deleted. */
   open(): Promise<void> {
     return this.#turns.run(async () => {
       await this.#open();
-      // Compressed files are unpacked into their folder, so that cannot wait.
+      // Decompress now, because that needs the log directory, which is about to be deleted.
       for (const file of this.#files) await file.text();
     });
   }
 
-  /** Leaves out the oldest lines until at most so many bytes are still to be read; returns how many it left out. */
+  /** Skips the oldest lines until at most `mostBytes` remain unread. Returns the number of bytes skipped. */
   async skipTo(mostBytes: number): Promise<number> {
     let skipped = 0;
     for (;;) {
@@ -93,7 +96,7 @@ export class LogTail {
       return;
     }
     const { inode, offset, at } = this.#place;
-    // Compressing a file frees its inode for a later one.
+    // Compressing a file frees its inode for reuse, so also compare the first timestamp.
     const begins = await Promise.all(found.map((file) => file.firstAt()));
     const index = found.findLastIndex(
       (file, n) => file.inode === inode && begins[n] && begins[n] <= at,
@@ -108,7 +111,7 @@ export class LogTail {
     this.#files = found;
   }
 
-  /** Bytes that are still to be read. */
+  /** Returns the number of unread bytes. */
   async #behind(): Promise<number> {
     await this.#open();
     const sizes = await Promise.all(

@@ -4,7 +4,7 @@ import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { isNumber, isString, objectWith } from '../../../../shared/json-shape.ts';
 import type { LogPlace } from './log-tail.ts';
 
-/** Beside a container's log: how far it was sent. */
+/** Name of the file in the container's directory that stores the forwarding position. */
 const NAME = 'log-sent.json';
 
 const PLACE = objectWith({ inode: isNumber, offset: isNumber, at: isString });
@@ -19,7 +19,7 @@ export function readPlace(folder: string): LogPlace | undefined {
   }
 }
 
-/** Does nothing when the container is gone. */
+/** Saves the forwarding position. Does nothing if the container has been removed. */
 export function writePlace(folder: string, place: LogPlace): void {
   try {
     replaceFileSync(join(folder, NAME), JSON.stringify(place));

@@ -5,9 +5,9 @@ import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
 
-/** The way to a receiver. After a failure the next `send` makes a new one. */
+/** A connection to a log receiver. After a failure, the next `send` reconnects. */
 export interface Transport {
-  /** Resolves once the packets have left this process. */
+  /** Resolves once the packets have been handed to the operating system. */
   send(packets: readonly Uint8Array[]): Promise<void>;
   close(): void;
 }
@@ -21,7 +21,7 @@ export function udpTransport(host: string, port: number): Transport {
   const open = () => {
     const made = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
     made.unref();
-    made.on('error', () => undefined); // each send tells its own
+    made.on('error', () => undefined); // Each send reports its own error.
     return made;
   };
   let socket: ReturnType<typeof open> | undefined;
@@ -41,13 +41,16 @@ export function udpTransport(host: string, port: number): Transport {
   };
 }
 
-/** What a receiver answers to a packet, for those that confirm them. */
+/** Returns the acknowledgement that the receiver will send for a packet. */
 export type AnswerTo = (packet: Uint8Array) => string;
 
-/** Longer than any answers to one read of a log. */
+/** Size of the acknowledgement buffer. It exceeds the acknowledgements for any single read of a log. */
 const MOST_ANSWER_CHARS = 1 << 20;
 
-/** One connection, by which packets follow one another. With `answerTo` they count as sent once each is answered. */
+/**
+ * Sends packets in order over one connection. With `answerTo`, a send completes only after every packet is
+ * acknowledged.
+ */
 function streamTransport(
   connect: () => Socket,
   answerTo: AnswerTo | undefined,
@@ -65,7 +68,7 @@ function streamTransport(
       socket.once(connected, done);
       socket.once('error', failed);
     });
-    // Receivers answer nothing; what they send must be read, or their end is never seen.
+    // Receivers usually send nothing, but the socket must be read to detect that the peer has closed it.
     socket.resume();
     socket.on('error', () => drop(socket)).on('end', () => drop(socket));
     socket.on('close', () => drop(socket));
@@ -124,7 +127,7 @@ export function unixTransport(path: string, answerTo?: AnswerTo): Transport {
   return streamTransport(() => connectTcp({ path }), answerTo);
 }
 
-/** The files are read at each connection: certificates are renewed. */
+/** Returns a TLS transport. The files are read for each connection, so renewed certificates take effect. */
 export function tlsTransport(
   host: string,
   port: number,
@@ -145,7 +148,9 @@ export function tlsTransport(
   return streamTransport(connect, answerTo, 'secureConnect');
 }
 
-/** Datagrams to a unix socket, by `datagram/datagram.c`: Node has none. */
+/**
+ * Sends datagrams to a Unix socket through `datagram/datagram.c`, because Node does not support Unix datagram sockets.
+ */
 export function datagramTransport(program: string, path: string): Transport {
   let sender: ReturnType<typeof startSender> | undefined;
   return {
@@ -174,7 +179,7 @@ function startSender(program: string, path: string) {
   child.stderr.on('data', (chunk) => {
     complaint += chunk;
   });
-  child.stdin.on('error', () => undefined); // its end says why
+  child.stdin.on('error', () => undefined); // The `close` handler reports the cause.
   child.stdout.on('data', (answers: Buffer) => {
     waiting -= answers.length;
     if (waiting <= 0) finish.resolve();
@@ -196,7 +201,7 @@ function startSender(program: string, path: string) {
         return [length, packet];
       });
       child.stdin.write(Buffer.concat(framed));
-      // A receiver that reads nothing blocks the program.
+      // The helper blocks if the receiver stops reading.
       const timer = setTimeout(() => {
         finish.reject(tooLate(SEND_MS));
         child.kill('SIGKILL');

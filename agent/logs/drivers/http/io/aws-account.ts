@@ -11,13 +11,19 @@ import type { Answer } from './exchange.ts';
 
 export type AwsAccount = Readonly<{ keys: Expiring<AwsKeys>; region: Expiring<string> }>;
 
-/** For values that name no end: a file may change. */
+/** Lifetime of credentials that have no expiry time. It is finite because a credentials file can change. */
 const VALID_MS = 600_000;
 const ROLES = 'iam/security-credentials/';
-/** Going on past these would write logs under another identity than the one that was set up. */
+/**
+ * Profile settings that cause an error. Ignoring them would write logs under a different identity than the configured
+ * one.
+ */
 const UNSUPPORTED = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url'];
 
-/** Finds credentials and region in the order of AWS's own tools: environment, files, ECS, the instance. */
+/**
+ * Looks up credentials and the region in the same order as the AWS tools: environment, files, ECS, then instance
+ * metadata.
+ */
 export function awsAccount(host: CloudHost): AwsAccount {
   const finding = <T>(find: (host: CloudHost) => Promise<Lease<T>>, advice: string) =>
     new Expiring(host.clock, () =>
@@ -34,7 +40,7 @@ export function awsAccount(host: CloudHost): AwsAccount {
   };
 }
 
-/** Credentials at a path of the agent of ECS. */
+/** Fetches credentials from a path on the ECS agent. */
 export async function containerKeys(host: CloudHost, path: string): Promise<Lease<AwsKeys>> {
   return leaseOf(host, await host.metadata(below(host.addresses.awsContainers, path)));
 }
@@ -86,7 +92,7 @@ async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string
   ]);
 }
 
-/** Asks the metadata service of EC2: with a session (IMDSv2) where it gives one. */
+/** Queries the EC2 metadata service, using an IMDSv2 session token if one is available. */
 async function ofInstance({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
   const base = addresses.awsMetadata;
   if (base === undefined) throw new ShoalError('unavailable', 'AWS_EC2_METADATA_DISABLED is set');

@@ -38,7 +38,7 @@ export function awslogs(
   };
 }
 
-/** One stream of CloudWatch Logs. It is created with the first line, and again if somebody deletes it. */
+/** A CloudWatch Logs stream. It is created for the first line, and recreated if it is deleted. */
 class LogStream {
   readonly #names: Readonly<{ logGroupName: string; logStreamName: string }>;
   readonly #options: Options;
@@ -75,7 +75,7 @@ class LogStream {
     if (failure !== undefined) throw failure.error;
   }
 
-  /** Undefined on success, and when the thing to create exists. */
+  /** Calls a CloudWatch Logs action. Returns undefined on success or if the resource to create already exists. */
   async #call(action: string, input: object): Promise<Failure | undefined> {
     const { addresses, clock, remote, log } = this.#host;
     const { 'awslogs-endpoint': endpoint, 'awslogs-format': format } = this.#options;

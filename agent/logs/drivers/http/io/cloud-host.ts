@@ -8,7 +8,7 @@ import type { Exchange } from './exchange.ts';
 export type HttpLogHost = Readonly<{
   hostname: string;
   addresses: CloudAddresses;
-  /** The daemon's: credentials are found by these two. */
+  /** The daemon's environment. It is used together with `home` to find credentials. */
   env: Environment;
   home: string;
   proxies: ProxySettings;
@@ -17,7 +17,7 @@ export type HttpLogHost = Readonly<{
   log: Log;
 }>;
 
-/** The host as a driver sees it. `remote` goes by the proxy; `metadata` never does. */
+/** The dependencies of an HTTP log driver. `remote` uses the configured proxy, and `metadata` never does. */
 export type CloudHost = HttpLogHost & Readonly<{ remote: Exchange; metadata: Exchange }>;
 
 export const REJECTED = 'lines of a log are lost: the receiver rejects them';

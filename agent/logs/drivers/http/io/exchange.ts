@@ -10,7 +10,9 @@ import {
 } from '../../../../image/io/http.ts';
 
 export type Answer = Readonly<{ status: number; text: string; fields: JsonFields }>;
-/** One request and its whole answer. Throws ShoalError `unavailable` when there is none in time. */
+/**
+ * Sends one HTTP request and reads the whole response. Throws ShoalError `unavailable` on a network error or timeout.
+ */
 export type Exchange = (url: string, request?: Omit<HttpRequest, 'signal'>) => Promise<Answer>;
 
 const ANSWER_MAX_BYTES = 1 << 20;
@@ -26,7 +28,8 @@ export function exchangeBy(clock: Clock, options: HttpOptions, withinMs = 30_000
       const text = (await readBody(response, ANSWER_MAX_BYTES)).toString();
       return { status: response.status, text, fields: jsonFields(text) };
     } catch (error) {
-      // The client's own message has advice for registries, and the path, which is a secret at ECS.
+      // Avoid the HTTP client's own message. It contains advice for registries and the URL path, which is a secret on
+      // ECS.
       const cause = error instanceof Error ? error.cause : undefined;
       const why = signal.aborted
         ? `no answer within ${withinMs / 1_000} s`
@@ -39,13 +42,13 @@ export function exchangeBy(clock: Clock, options: HttpOptions, withinMs = 30_000
   };
 }
 
-/** The error for an answer that is no success, without the secrets that the request had. */
+/** Returns the error for an unsuccessful response, with the request's secrets redacted. */
 export function refusal(
   who: string,
   { status, text }: Answer,
   secrets: readonly string[],
 ): ShoalError {
-  // Some writers of JSON escape slashes.
+  // Some JSON encoders escape slashes, which would hide a secret from redact().
   const said = redact(text.replaceAll('\\/', '/'), secrets);
   return new ShoalError('unavailable', `${who} answered with status ${status}: ${said}`);
 }

@@ -8,7 +8,7 @@ import { type CloudHost, REJECTED } from './cloud-host.ts';
 import { refusal } from './exchange.ts';
 import type { GoogleAccount } from './google-account.ts';
 
-/** Docker's: queries and sinks that were made for it keep working. */
+/** The log name that Docker uses, so that existing queries and sinks keep working. */
 const LOG_NAME = 'gcplogs-docker-driver';
 
 export function gcplogs(
@@ -28,7 +28,7 @@ export function gcplogs(
     if (answer.status === 200) return;
     if (answer.status === 401 || answer.status === 403) account.token.forget();
     const error = refusal('Cloud Logging', answer, [token]);
-    // With this detail the valid entries were written.
+    // WriteLogEntriesPartialErrors means that the valid entries were written.
     if (answer.status !== 400 || !answer.text.includes('WriteLogEntriesPartialErrors')) throw error;
     host.log.warn(REJECTED, { error: error.message });
   };

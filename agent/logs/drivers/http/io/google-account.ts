@@ -8,7 +8,7 @@ import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
 import { type Answer, refusal } from './exchange.ts';
 
-/** A machine of Compute Engine. */
+/** A Compute Engine instance. */
 type Machine = Readonly<{
   project: string;
   instance: Readonly<{ zone: string; name: string; id: string }>;
@@ -21,7 +21,7 @@ export type GoogleAccount = Readonly<{
 const SCOPE = 'https://www.googleapis.com/auth/logging.write';
 const HOUR_S = 3_600;
 
-/** Google's application default credentials: a file, else the account of the machine. */
+/** Looks up Google's application default credentials, from a file or else from the instance's service account. */
 export function googleAccount(host: CloudHost): GoogleAccount {
   return {
     token: new Expiring(host.clock, () => findToken(host)),
@@ -81,7 +81,10 @@ async function byFile({ addresses, clock, remote }: CloudHost, path: string): Pr
   );
 }
 
-/** OAuth 2.0: a refresh token for a person (RFC 6749), a signed JWT for a service account (RFC 7523). */
+/**
+ * Returns the OAuth 2.0 grant, which is a refresh token for a user (RFC 6749) or a signed JWT for a service account
+ * (RFC 7523).
+ */
 function grantOf(file: JsonFields, aud: string, iat: number): Record<string, string> {
   if (file.type === 'authorized_user') {
     return {

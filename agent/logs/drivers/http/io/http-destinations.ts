@@ -12,12 +12,12 @@ import { splunk } from './splunk.ts';
 
 export type HttpDestinations = (driver: HttpLogDriver, config: ContainerConfig) => Destination;
 
-/** Outside of a cloud nothing answers at the address of the metadata service. */
+/** Timeout for metadata requests. It is short because the service does not exist outside a cloud. */
 const METADATA_MS = 5_000;
-/** Clouds have quotas of requests. */
+/** Delay after a small batch, because cloud services have request quotas. */
 const GATHER_MS = 1_000;
 
-/** Nothing is contacted before a container has printed a line. */
+/** Returns a factory for HTTP log destinations. No request is made until a container writes a line. */
 export function httpDestinations(given: HttpLogHost): HttpDestinations {
   const shared: CloudHost = {
     ...given,

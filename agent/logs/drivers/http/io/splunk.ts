@@ -26,7 +26,7 @@ export function splunk(
   let kept: Exchange | undefined;
   const post = async (events: Buffer): Promise<void> => {
     const exchange = kept ?? exchangeBy(clock, { proxies, tls: await tlsOf(options) });
-    kept = undefined; // after a failure the file of the authority is read again
+    kept = undefined; // After a failure, the CA file is read again.
     const answer = await exchange(url, {
       method: 'POST',
       headers: {
