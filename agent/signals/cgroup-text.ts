@@ -1,14 +1,14 @@
-// Single numbers out of the kernel's text files. Each is read once a second for each container, so nothing is
-// split and no table is made of what is not asked for.
+// Extracts numbers from the kernel's text files. Each file is read once per second for every container, so these
+// functions scan for the requested value instead of parsing the whole file.
 
 const ZERO = 48;
 
-/** The number of a file that has no other; undefined when it has none. */
+/** Parses a file that contains a single number. Returns undefined if there is none. */
 export function wholeNumber(text: string): number | undefined {
   return numberAt(text, 0);
 }
 
-/** The number after `name ` at the beginning of a line, as in cpu.stat and memory.stat. */
+/** Returns the number on the line that starts with `name `, as in cpu.stat and memory.stat. */
 export function keyedNumber(text: string, name: string): number | undefined {
   const key = `${name} `;
   let at = text.startsWith(key) ? 0 : text.indexOf(`\n${key}`);
@@ -17,9 +17,13 @@ export function keyedNumber(text: string, name: string): number | undefined {
   return numberAt(text, at + key.length);
 }
 
-/** Bytes received and sent, of /proc/PID/net/dev, without `lo`. Undefined for a text that is none. */
+/**
+ * Returns the total bytes received and sent in /proc/PID/net/dev, excluding `lo`. Returns undefined if the text is
+ * malformed.
+ */
 export function interfaceBytes(text: string): number | undefined {
-  // Two lines of headings, then one for each interface: `name: bytes packets ... (8 columns) bytes ...`.
+  // Two header lines are followed by one line per interface, of the form `name: bytes packets ... (8 columns) bytes
+  // ...`.
   let line = text.indexOf('\n', text.indexOf('\n') + 1) + 1;
   if (line <= 1) return undefined;
   let sum = 0;

@@ -1,7 +1,10 @@
 import { interfaceBytes, keyedNumber, wholeNumber } from './cgroup-text.ts';
 import type { Resources } from './types.ts';
 
-/** Which files tell what; `controller` only matters on v1, where each has a tree of its own. */
+/**
+ * The cgroup file for each metric, by cgroup version. `controller` only matters on v1, where each controller has its
+ * own hierarchy.
+ */
 export const CONTAINER_FILES = {
   1: {
     cpu: { controller: 'cpuacct', file: 'cpuacct.usage' },
@@ -19,12 +22,12 @@ export const CONTAINER_FILES = {
 
 export type ContainerFile = keyof (typeof CONTAINER_FILES)[1];
 
-/** Text by file; absent where the host has no such file. `network` is /proc/PID/net/dev. */
+/** The content of each file, omitting files that the host does not have. `network` is /proc/PID/net/dev. */
 export type ContainerTexts = Readonly<Partial<Record<ContainerFile | 'network', string>>>;
 
 const NS_PER_US = 1_000;
 
-/** What the texts say. A file that is absent or makes no sense leaves its part out: it is never 0. */
+/** Parses the files. If a file is missing or malformed, its metric is undefined, never 0. */
 export function resourcesOf(version: 1 | 2, texts: ContainerTexts): Resources {
   return {
     cpuNs: cpuNs(version, texts.cpu),
@@ -44,9 +47,9 @@ function cpuNs(version: 1 | 2, text: string | undefined): number | undefined {
 function workingSet(version: 1 | 2, { memory, memoryStat }: ContainerTexts): number | undefined {
   if (memory === undefined || memoryStat === undefined) return undefined;
   const used = wholeNumber(memory);
-  // On v1 the name without `total_` leaves out what is below.
+  // On v1, the key without `total_` excludes child cgroups.
   const inactive = keyedNumber(memoryStat, version === 1 ? 'total_inactive_file' : 'inactive_file');
   if (used === undefined || inactive === undefined) return undefined;
-  // Two files, not read in one moment.
+  // The two files are not read atomically, so the difference can be negative.
   return Math.max(0, used - inactive);
 }

@@ -4,7 +4,10 @@ import type { Knock, TaskSamples } from '../../shared/gen/shoal/v1/autoscale.ts'
 import type { Log } from '../../shared/log.ts';
 import type { Knocking, TrafficMeter } from '../network/types.ts';
 
-/** A client's kernel tries again after a second: a task that shall answer then has to be asked for early in it. */
+/**
+ * A client retransmits its SYN after one second. The wake-up must be reported early in that second for a task to be
+ * ready in time.
+ */
 const POLL_MS = 200;
 
 export type KnockWatchDeps = Readonly<{
@@ -15,8 +18,9 @@ export type KnockWatchDeps = Readonly<{
 }>;
 
 /**
- * Tells at once when somebody tries to reach a service that has no task. Looks only while some service is held;
- * each look costs 0.3 to 1.4 ms of CPU, idle or busy machine, for the host and for each network with such a service.
+ * Reports connection attempts to services that have no tasks, so that the managers can wake them up. It polls only
+ * while connections to some service are being held. Each poll costs 0.3 ms (idle machine) to 1.4 ms (busy machine) of
+ * CPU time for the host and for each network with such a service.
  */
 export class KnockWatch {
   readonly #deps: KnockWatchDeps;
@@ -28,7 +32,7 @@ export class KnockWatch {
     this.#deps = deps;
   }
 
-  /** To be called when other services may be held. */
+  /** Starts polling if necessary. Call it when the set of held services may have changed. */
   refresh(): void {
     if (this.#loop !== undefined || this.#ending.signal.aborted) return;
     if (!this.#deps.meter.isHolding) return;
@@ -56,7 +60,7 @@ export class KnockWatch {
       try {
         await sleep(clock, POLL_MS, signal);
       } catch {
-        break; // closed
+        break; // close() was called.
       }
     }
     this.#totals = new Map();
@@ -64,8 +68,8 @@ export class KnockWatch {
 }
 
 /**
- * Tries since the last look, by service. A total that was not there counts whole, and so does one that is less than
- * it was: it was made anew.
+ * Returns the connection attempts per service since the last poll. A counter that is new or has decreased (because it
+ * was recreated) counts in full.
  */
 export function fresh(
   before: ReadonlyMap<string, number>,

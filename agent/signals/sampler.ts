@@ -7,14 +7,14 @@ import { TaskSeries } from './series.ts';
 import type { MeasuredTask, ResourceReader, Resources } from './types.ts';
 
 const PERIOD_MS = 1_000;
-/** Containers read before others get a turn: about 4 ms. */
+/** Number of containers to read before yielding to the event loop. This takes about 4 ms. */
 const READ_AT_ONCE = 64;
 
 export type SamplerDeps = Readonly<{
-  /** What is to be measured now. */
+  /** Returns the tasks that should currently be sampled. */
   measured(): readonly MeasuredTask[];
   reader: ResourceReader;
-  /** The first process of a container that runs; undefined when it does not. */
+  /** Returns the PID of a container's main process, or undefined if it is not running. */
   pidOf(containerId: string): Promise<number | undefined>;
   meter: Pick<TrafficMeter, 'count' | 'traffic'>;
   send(samples: TaskSamples): void;
@@ -22,7 +22,7 @@ export type SamplerDeps = Readonly<{
   log: Log;
 }>;
 
-/** Once a second what the tasks that are to be measured use. Does nothing at all when none is. */
+/** Samples the resource usage of the monitored tasks once per second. It is idle when there are none. */
 export class Sampler {
   readonly #deps: SamplerDeps;
   readonly #ending = new AbortController();
@@ -34,7 +34,7 @@ export class Sampler {
     this.#deps = deps;
   }
 
-  /** To be called when it may be others that are to be measured. */
+  /** Starts sampling if necessary. Call it when the set of monitored tasks may have changed. */
   refresh(): void {
     if (this.#loop !== undefined || this.#ending.signal.aborted) return;
     if (this.#deps.measured().length === 0) return;
@@ -61,17 +61,17 @@ export class Sampler {
         log.warn('cannot measure tasks', { error: messageOf(error) });
       }
       const nowMs = clock.monotonicMs();
-      // A round that came late does not make the next ones come in a heap.
+      // After a late round, do not run a burst of rounds to catch up.
       dueMs = Math.max(dueMs + PERIOD_MS, nowMs);
       try {
         await sleep(clock, dueMs - nowMs, signal);
       } catch {
-        break; // closed
+        break; // close() was called.
       }
     }
     this.#series.clear();
     this.#deps.reader.keepOnly(new Set());
-    // Who only stops leaves the kernel as it is.
+    // On shutdown, leave the kernel's counting rules in place.
     if (!signal.aborted) this.#count([]);
   }
 

@@ -2,7 +2,7 @@ import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { TaskTraffic } from '../network/types.ts';
 import type { Resources } from './types.ts';
 
-/** What was read of one task at one time; `atMs` is monotonic. */
+/** One reading of a task's counters. `atMs` is monotonic time. */
 export type Reading = Readonly<{
   atMs: number;
   resources?: Resources | undefined;
@@ -12,17 +12,17 @@ export type Reading = Readonly<{
 export type Rates = Omit<TaskSample, 'taskId' | 'serviceId'>;
 
 const NS_PER_MS = 1e6;
-/** What is left of a write that waits for its counterpart, after each further second. */
+/** Decay factor per second for writes that have no matching write in the other direction. */
 const KEPT = 0.5;
 
-/** One task's readings become rates, each over the time since the one before. */
+/** Converts the readings of one task to rates over the interval since the previous reading. */
 export class TaskSeries {
   #last: Reading | undefined;
   #unmatched: Unmatched = NONE;
 
   /**
-   * Undefined for the first reading, and for one that says nothing. A part that was not read this time or the last
-   * has no rate. A counter that went back was made anew: it counts from there on.
+   * Returns the rates since the previous reading, or undefined for the first reading or one without data. A metric has
+   * no rate if either reading lacks it. A counter that decreased was reset, and its new value becomes the baseline.
    */
   next(reading: Reading): Rates | undefined {
     const last = this.#last;
@@ -64,9 +64,9 @@ type Unmatched = Readonly<{ asked: number; answered: number }>;
 const NONE: Unmatched = { asked: 0, answered: 0 };
 
 /**
- * Requests of one window: the lesser of what clients wrote and what the task wrote, as a large body is many writes of
- * one side. What was asked at the end of one window is answered in the next: writes without a counterpart wait, whole
- * for one window and then ever less, so that a stream's do not pile up.
+ * Estimates the requests in one window as the smaller of the client's and the task's write counts, because a large body
+ * causes many writes on one side only. A request at the end of a window is answered in the next one, so unmatched
+ * writes carry over in full for one window. After that they decay, so that a stream's writes do not accumulate.
  */
 export function match(
   waiting: Unmatched,

@@ -2,7 +2,7 @@ import type { TrafficMeter } from '../network/types.ts';
 import { KnockWatch } from './knock-watch.ts';
 import { Sampler, type SamplerDeps } from './sampler.ts';
 
-/** All that this host tells of the load on its services. */
+/** Reports the load on this host's tasks to the managers. */
 export class Signals {
   readonly #sampler: Sampler;
   readonly #knocks: KnockWatch;
@@ -12,7 +12,7 @@ export class Signals {
     this.#knocks = new KnockWatch(deps);
   }
 
-  /** To be called when the assignments changed, and when the data plane has carried them out. */
+  /** Call this when the assignments change, and again after the data plane has applied them. */
   refresh(): void {
     this.#sampler.refresh();
     this.#knocks.refresh();

@@ -1,32 +1,35 @@
-/** A task of this host whose service is to be measured. */
+/** A local task whose service is being monitored. */
 export type MeasuredTask = Readonly<{
   taskId: string;
   serviceId: string;
-  /** Undefined until its container is made. */
+  /** Undefined until the task's container is created. */
   containerId: string | undefined;
-  /** CPU, memory, network, pids. */
+  /** Whether to sample CPU, memory, network traffic and process count. */
   resources: boolean;
-  /** Requests and connections. */
+  /** Whether to count requests and connections. */
   requests: boolean;
 }>;
 
-/** Counters and gauges of one container; what could not be read is absent. Counters only grow in a container's life. */
+/**
+ * The counters and gauges of one container. Values that could not be read are absent. Counters only increase during a
+ * container's lifetime.
+ */
 export type Resources = Readonly<{
   cpuNs?: number | undefined;
-  /** The working set: without the page cache that the kernel would drop first. */
+  /** The working set, which excludes inactive page cache. */
   memoryBytes?: number | undefined;
-  /** Received and sent, by all interfaces but `lo`. */
+  /** Bytes received and sent on all interfaces except `lo`. */
   networkBytes?: number | undefined;
   pids?: number | undefined;
 }>;
 
-/** Reads what the kernel counts of containers. Synchronous: nothing of it waits for a disk. */
+/** Reads the kernel's counters for containers. It is synchronous because these reads never touch a disk. */
 export interface ResourceReader {
   knows(containerId: string): boolean;
-  /** `pid` is the first process of the running container. */
+  /** Opens a container's counter files. `pid` is its main process. */
   open(containerId: string, pid: number): void;
-  /** Undefined when the container is gone; it is forgotten then. */
+  /** Returns the current values. If the container is gone, closes its files and returns undefined. */
   read(containerId: string): Resources | undefined;
-  /** Closes what is open of all others. */
+  /** Closes the files of all other containers. */
   keepOnly(containerIds: ReadonlySet<string>): void;
 }

@@ -12,9 +12,9 @@ import type { ResourceReader, Resources } from '../types.ts';
 const FILES = Object.keys(CONTAINER_FILES[1]) as ContainerFile[];
 
 /**
- * Containers' cgroups and interfaces. Descriptors stay open, five for each container: a reading costs a third of what
- * it does with opening and closing. An open /proc/PID/net/dev keeps the container's network in the kernel: until the
- * next round, when its cgroup is found gone.
+ * Reads the cgroup and network counters of containers. It keeps five descriptors open per container, which cuts the
+ * cost of a reading to a third. An open /proc/PID/net/dev keeps the container's network namespace alive until the next
+ * reading finds that its cgroup is gone.
  */
 export class ContainerReader implements ResourceReader {
   readonly #mounts: CgroupMounts;
@@ -22,7 +22,7 @@ export class ContainerReader implements ResourceReader {
   readonly #opened = new Map<string, ReadonlyMap<keyof ContainerTexts, number>>();
   readonly #buffer = Buffer.allocUnsafe(64 << 10);
 
-  /** `cgroupOf` is a container's, relative to each hierarchy. */
+  /** `cgroupOf` returns a container's cgroup path, relative to the root of each hierarchy. */
   constructor(mounts: CgroupMounts, cgroupOf: (containerId: string) => string | undefined) {
     this.#mounts = mounts;
     this.#cgroupOf = cgroupOf;
@@ -53,7 +53,7 @@ export class ContainerReader implements ResourceReader {
     try {
       for (const [name, descriptor] of opened) texts[name] = this.#text(descriptor);
     } catch {
-      // ENODEV: the cgroup was removed while its files were open.
+      // ENODEV means that the cgroup was removed while its files were open.
       this.#close(containerId, opened);
       return undefined;
     }
@@ -86,11 +86,14 @@ function tryOpen(path: string): number | undefined {
   try {
     return openSync(path, 'r');
   } catch {
-    return undefined; // a controller that this host lacks, or a container that has ended
+    return undefined; // The host lacks this controller, or the container has exited.
   }
 }
 
-/** Of one that shares the host's, the host's traffic would be taken for its own. */
+/**
+ * Reports whether a process has its own network namespace. Otherwise, the host's traffic would be attributed to the
+ * container.
+ */
 function hasOwnNetwork(pid: number): boolean {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net');
