@@ -1,2 +1,2 @@
-/** Said in the TLS handshake by managers that want to reach a task, on the port by which hosts fetch images. */
+/** The ALPN protocol that managers use for relayed calls, which share a port with image transfers between hosts. */
 export const TASKS_PROTOCOL = 'shoal-tasks';

@@ -1,11 +1,14 @@
 import type { TaskContainer } from '../../shared/gen/shoal/v1/control.ts';
 
-/** Number of execs that are remembered; a host keeps as many of its own. */
+/** Maximum number of relayed execs to track. A host keeps the same number of local execs. */
 const KEPT = 1_024;
 
 type Entry = { readonly place: TaskContainer; readers: number };
 
-/** Hosts of execs that clients made through this one. Execs without a client are forgotten, oldest first. */
+/**
+ * Tracks the node of each exec that was created through this host. When full, it evicts the oldest exec that has no
+ * attached client.
+ */
 export class RelayedExecs {
   readonly #entries = new Map<string, Entry>();
 
@@ -18,7 +21,7 @@ export class RelayedExecs {
     return this.#entries.get(id)?.place;
   }
 
-  /** Keeps the exec until what is returned is called. */
+  /** Protects an exec from eviction until the returned function is called. */
   hold(id: string): () => void {
     const entry = this.#entries.get(id);
     if (entry === undefined) return () => undefined;
@@ -28,7 +31,10 @@ export class RelayedExecs {
     };
   }
 
-  /** Each that is held has a connection of the API, whose number is bounded. */
+  /**
+   * Evicts the oldest exec that is not held. Held execs cannot grow without bound, because each needs an API connection
+   * and those are limited.
+   */
   #forgetOne(): void {
     for (const [id, { readers }] of this.#entries) {
       if (readers > 0) continue;

@@ -10,34 +10,34 @@ import type { Container, Runtime } from '../runtime/types.ts';
 import { RelayedExecs } from './relayed-execs.ts';
 import { isOfExec, STREAM_CALLS, TASK_CALLS } from './task-calls.ts';
 
-/** A call of the Engine API for another host. */
+/** An Engine API call to send to another host. */
 export type RelayedCall = Readonly<{
   caller: Caller;
   method: string;
-  /** Path and query. */
+  /** The request path and query string. */
   target: string;
-  /** Text of JSON, or bytes of files as they come. */
+  /** A JSON string, or a function that streams an archive. */
   body: string | (() => AsyncIterable<Uint8Array>) | undefined;
-  /** Asks for a stream of bytes both ways. */
+  /** Whether to upgrade the connection to a bidirectional stream. */
   isStream: boolean;
   signal: AbortSignal;
 }>;
 
-/** Other hosts of the cluster. */
+/** Sends calls to other hosts in the cluster. */
 export interface TaskHosts {
-  /** Throws ShoalError `unavailable`, and `unimplemented` for a host of an earlier version. */
+  /** Throws ShoalError `unavailable` if the host is unreachable, or `unimplemented` if it runs an older version. */
   send(place: TaskContainer, call: RelayedCall): Promise<Reply>;
 }
 
 export type RelayDeps = Readonly<{
   runtime: Pick<Runtime, 'get' | 'list'>;
-  /** The manager of this host; undefined where it is none. */
+  /** Returns a client for the local manager, or undefined if this host is not a manager. */
   control: (caller: Caller) => Pick<ControlClient, 'findTaskContainer'> | undefined;
   hosts: TaskHosts;
   log: Log;
 }>;
 
-/** The routes of a host, whose calls about containers reach those of tasks on other hosts too, where this host is a manager. */
+/** Wraps the routes so that, on a manager, container calls also reach the containers of tasks on other hosts. */
 export function relayedRoutes(routes: readonly Route[], deps: RelayDeps): Route[] {
   const execs = new RelayedExecs();
   return routes.map(([pattern, handler]): Route => {
@@ -61,7 +61,7 @@ async function atExec(
   const body = call.method === 'POST' ? await call.optionalJson() : undefined;
   const reply = await hosts.send(place, relayed(call, pattern, call.path, textOf(body)));
   if (reply.kind !== 'hijack') return reply;
-  // A client that is connected asks for its size and its exit code later.
+  // An attached client will later resize the exec and request its exit code.
   const release = execs.hold(id);
   return { ...reply, run: (duplex) => reply.run(duplex).finally(release) };
 }
@@ -80,7 +80,7 @@ async function atContainer(
   const isOwn = here !== undefined && (action === '' || here.config.standalone !== undefined);
   if (control === undefined || isOwn) return handler(original);
   const body = action === 'exec' ? await original.json() : undefined;
-  // It can be read once.
+  // The body can only be read once.
   const call = body === undefined ? original : { ...original, json: async () => body };
   const container = here?.config.id ?? named;
   const request = { container, action, command: detailOf(call, body) };
@@ -101,13 +101,15 @@ async function localContainer(
   try {
     return await findContainer(runtime, named);
   } catch {
-    return undefined; // why not is said by the route itself, if no other host has it
+    return undefined; // If no other host has the container, the local route reports the error.
   }
 }
 
 /**
- * Containers of this host are there also while its manager is not. `docker inspect` asks for a container first, whatever it is
- * about, and goes on when there is none: only who wants to do something in a container is told that the manager is away.
+ * Handles a failure to locate a container through the manager, by either rethrowing or falling back to the local route.
+ * Local containers stay usable while the manager is down. Read-only calls also fall back, because `docker inspect`
+ * looks up every name as a container first and needs a 404 to continue. Only actions on a remote container report that
+ * the manager is unavailable.
  */
 function withoutPlace(
   { log }: RelayDeps,
@@ -116,7 +118,7 @@ function withoutPlace(
   error: unknown,
 ): undefined {
   if (isShoalError(error, 'not-found')) return;
-  // A manager that an earlier shoald left running knows nothing of it.
+  // A manager left running by an older shoald does not support this call.
   const isOld = isShoalError(error, 'unimplemented');
   const isNeeded = here === undefined && action !== '';
   if (!isOld && (isNeeded || isShoalError(error, 'permission-denied'))) throw error;
@@ -127,7 +129,7 @@ function withoutPlace(
 /** The newest API version that every release accepts. The relayed routes have not changed since. */
 const RELAYED_API = 48;
 
-/** The same call as another host gets it. */
+/** Converts a call to the form that is sent to another host. */
 export function relayed(
   { caller, method, api, query, signal }: Call,
   pattern: string,
@@ -140,7 +142,7 @@ export function relayed(
 
 const textOf = (body: unknown) => (body === undefined ? undefined : JSON.stringify(body));
 
-/** The command of an exec, the path of a copy, or the port. */
+/** Returns the detail for the audit log, which is the exec command, the copy path or the port. */
 function detailOf({ params, query }: Call, body: unknown): string {
   const { Cmd: command } = (body ?? {}) as { Cmd?: unknown };
   if (Array.isArray(command)) return command.join(' ');
@@ -148,7 +150,7 @@ function detailOf({ params, query }: Call, body: unknown): string {
   return params.port ?? query.get('path') ?? '';
 }
 
-/** The answer to a new exec has its id, by which later calls ask for it. */
+/** Records the node of a new exec under the id in the reply, so that later calls can be routed to it. */
 async function remembered(execs: RelayedExecs, place: TaskContainer, reply: Reply): Promise<Reply> {
   if (reply.kind !== 'stream' || reply.status !== 201) return reply;
   const parts: Uint8Array[] = [];

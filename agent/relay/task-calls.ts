@@ -1,7 +1,7 @@
 /**
- * Calls of the Engine API that reach containers of tasks on any host, and what each does there, in the words of the audit log.
- * Calls without a word only read. All others, as those that start and stop containers, are for the container's own host: a
- * service is changed in the cluster.
+ * The Engine API calls that can be relayed to a task's container on any host, mapped to their audit log action. Calls
+ * with an empty action are not audited. Other calls, such as start and stop, only work on the container's own host,
+ * because tasks are managed through their service.
  */
 export const TASK_CALLS: Readonly<Record<string, string>> = {
   'GET /containers/{id}/json': '',
@@ -18,7 +18,7 @@ export const TASK_CALLS: Readonly<Record<string, string>> = {
   'GET /containers/{id}/attach/ws': 'attach',
   'GET /containers/{id}/ports/{port}': 'port-forward',
   'POST /containers/{id}/exec': 'exec',
-  // The exec was written down when it was made.
+  // The exec was already audited when it was created.
   'POST /exec/{id}/start': '',
   'GET /exec/{id}/ws': '',
   'POST /exec/{id}/resize': '',
@@ -26,7 +26,7 @@ export const TASK_CALLS: Readonly<Record<string, string>> = {
   'GET /exec/{id}/json': '',
 };
 
-/** Calls whose connection becomes a stream of bytes both ways. */
+/** Calls that upgrade their connection to a bidirectional stream. */
 export const STREAM_CALLS: ReadonlySet<string> = new Set([
   'POST /containers/{id}/attach',
   'GET /containers/{id}/attach/ws',
@@ -35,7 +35,7 @@ export const STREAM_CALLS: ReadonlySet<string> = new Set([
   'GET /exec/{id}/ws',
 ]);
 
-/** True for calls that name an exec, not a container. */
+/** Reports whether a route refers to an exec instead of a container. */
 export function isOfExec(pattern: string): boolean {
   return pattern.includes(' /exec/');
 }

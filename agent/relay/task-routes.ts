@@ -3,7 +3,10 @@ import type { Route } from '../engine/router.ts';
 import type { Runtime } from '../runtime/types.ts';
 import { isOfExec, TASK_CALLS } from './task-calls.ts';
 
-/** Calls that managers may make to this host: those that reach into containers of its tasks, and nothing else. */
+/**
+ * Returns the routes that managers can call on this host. They are restricted to TASK_CALLS and to the containers of
+ * tasks.
+ */
 export function taskRoutes(routes: readonly Route[], runtime: Pick<Runtime, 'get'>): Route[] {
   const execJson = new Map(routes).get('GET /exec/{id}/json');
   const containerOf = async (pattern: string, call: Call): Promise<string> => {

@@ -5,7 +5,7 @@ import type { Route } from '../engine/router.ts';
 import type { ControlClient } from '../engine/types.ts';
 import { type RelayDeps, relayed } from './relayed-routes.ts';
 
-/** Calls about a host's volumes that managers may make to it, and what each does there, in the words of the audit log. */
+/** The volume calls that managers can relay to a host, mapped to their audit log action. */
 const VOLUME_CALLS: Readonly<Record<string, string>> = {
   'GET /volumes/{name}/state': '',
   'GET /volumes/{name}/archive': 'copy-from',
@@ -16,7 +16,7 @@ const VOLUME_CALLS: Readonly<Record<string, string>> = {
 export type VolumeRelayDeps = Pick<RelayDeps, 'hosts'> &
   Readonly<{
     control: (caller: Call['caller']) => Pick<ControlClient, 'findVolumeHost'> | undefined;
-    /** The id of this node; empty in no cluster. */
+    /** Returns the id of this node, or '' if it is not in a cluster. */
     nodeId: () => string;
   }>;
 
@@ -24,7 +24,7 @@ export function volumeRoutes(routes: readonly Route[]): Route[] {
   return routes.filter(([pattern]) => Object.hasOwn(VOLUME_CALLS, pattern));
 }
 
-/** The same calls for any node of the cluster, on managers: `/nodes/{node}/volumes/...`. */
+/** Returns the routes `/nodes/{node}/volumes/...`, through which a manager relays volume calls to any node. */
 export function volumeRoutesOfNodes(routes: readonly Route[], deps: VolumeRelayDeps): Route[] {
   return volumeRoutes(routes).map(([pattern, handler]) => [
     pattern.replace(' ', ' /nodes/{node}'),

@@ -13,26 +13,29 @@ import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../engine/htt
 import { TASKS_PROTOCOL } from '../protocol.ts';
 import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
 
-// An import of node:http reads all its names, and so loads the whole of fetch and WebSocket: 1 MiB.
+// Importing node:http evaluates all of its exports, which loads fetch and WebSocket and costs 1 MiB.
 const { request } = process.getBuiltinModule('node:http');
 
-/** Hosts of one cluster are near each other. */
+/** The timeout is short because latency within a cluster is low. */
 const CONNECT_WITHIN_MS = 10_000;
-/** A host that loses its power closes no connection. */
+/** TCP keepalive detects a host that lost power without closing its connections. */
 const KEEP_ALIVE_AFTER_MS = 15_000;
 const PASSED_HEADERS = ['x-docker-container-path-stat'];
 
-/** Other hosts by mutual TLS, each call on a connection of its own: a slow client slows down its own stream alone. */
+/**
+ * Sends calls to other hosts over mutual TLS. Each call has its own connection, so a slow client delays only its own
+ * stream.
+ */
 export class RemoteTaskHosts implements TaskHosts {
   readonly #identity: () => IdentitySource | undefined;
 
-  /** `identity`: of this node while it is in a cluster. */
+  /** `identity` returns this node's identity, or undefined if it is not in a cluster. */
   constructor(identity: () => IdentitySource | undefined) {
     this.#identity = identity;
   }
 
   async send(place: TaskContainer, call: RelayedCall): Promise<Reply> {
-    call.signal.throwIfAborted(); // it is not told again
+    call.signal.throwIfAborted(); // An aborted signal does not fire its event again.
     const socket = await this.#connect(place, call.signal);
     const abort = () => socket.destroy();
     call.signal.addEventListener('abort', abort, { once: true });
@@ -42,7 +45,7 @@ export class RemoteTaskHosts implements TaskHosts {
     } catch (error) {
       socket.destroy();
       call.signal.throwIfAborted();
-      // Of the client's own files, as those that stall.
+      // An HttpError concerns the client's request, such as a stalled upload, and not the remote node.
       if (error instanceof HttpError) throw error;
       throw unreachable(place, messageOf(error), error);
     }
@@ -100,7 +103,7 @@ function connected(socket: TLSSocket, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     signal.addEventListener('abort', abort, { once: true });
-    socket.on('error', reject); // also later ones, which are told where the stream is read
+    socket.on('error', reject); // This also absorbs later errors, which the stream's reader reports.
     socket.once('secureConnect', () => {
       signal.removeEventListener('abort', abort);
       resolve();
@@ -155,14 +158,17 @@ function replyOf(method: string, response: IncomingMessage): Reply {
   return { kind: 'stream', status, contentType, headers, chunks: response };
 }
 
-/** Copies bytes both ways until the other host ends. Passes on the end of the client's input, and its loss. */
+/**
+ * Copies data in both directions until the remote host closes the stream. Forwards the client's end of input or
+ * disconnection.
+ */
 async function join(socket: TLSSocket, client: Duplex, gone: AbortSignal): Promise<void> {
   const typed = pipeline(Readable.from(client.input()), socket, { end: true });
   typed.catch(() => socket.destroy());
   try {
     for await (const data of socket) await client.write(data);
   } catch (error) {
-    if (!gone.aborted) throw error; // clients may leave at any time
+    if (!gone.aborted) throw error; // A client can disconnect at any time.
   } finally {
     socket.destroy();
   }

@@ -6,10 +6,10 @@ import type { Client } from '../../engine/clients.ts';
 import type { Dispatch } from '../../engine/dispatch.ts';
 import { EngineServer } from '../../engine/io/server.ts';
 
-/** A manager that loses its power closes no connection: its terminals end after this and some seconds. */
+/** TCP keepalive detects a manager that lost power. Its terminal sessions close a few seconds after this delay. */
 const KEEP_ALIVE_AFTER_MS = 15_000;
 
-/** Serves calls of managers about tasks of this host. Nothing of it is there before the first one. */
+/** Serves the calls that managers relay to this host's tasks. The HTTP server is created on the first connection. */
 export class TaskServer {
   readonly #log: Log;
   #dispatch: Dispatch | undefined;
@@ -19,22 +19,22 @@ export class TaskServer {
     this.#log = log;
   }
 
-  /** Begins to serve. Connections that come before are closed: the host is starting. */
+  /** Starts serving. Connections that arrive earlier, while the host is starting, are closed. */
   open(dispatch: Dispatch): void {
     this.#dispatch = dispatch;
   }
 
-  /** The other end has proved to be a manager of this cluster. */
+  /** Serves a connection. The peer must already be authenticated as a manager of this cluster. */
   accept(socket: TLSSocket): void {
     if (this.#dispatch === undefined) {
       socket.destroy();
       return;
     }
-    socket.allowHalfOpen = true; // output goes on after the end of the input
+    socket.allowHalfOpen = true; // Output continues after the end of the input.
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
     this.#http ??= new EngineServer(this.#dispatch, {
-      socketPath: '', // it never listens
+      socketPath: '', // This server never listens on a socket.
       identify: callerFor,
       log: this.#log,
     });
@@ -47,7 +47,7 @@ export class TaskServer {
   }
 }
 
-/** The manager has judged what the caller may do; here the name counts, for events. */
+/** Identifies the original caller for event attributes. The manager has already authorized the call. */
 function callerFor({ address }: Client, authorization: string | undefined) {
   if (authorization === undefined) return { ...SOCKET_CALLER, from: address };
   const { name, way, from } = parseClaim(authorization);
