@@ -6,7 +6,7 @@ import type { ContainerConfig, Runtime } from '../runtime/types.ts';
 import type { EventBus, NewEvent } from './events.ts';
 import { networkEvent } from './network-events.ts';
 
-/** An event of a container in Docker's form: its image, name and labels go with it. */
+/** Returns a container event in Docker's format, with the image, name and labels as attributes. */
 export function containerEvent(
   config: Pick<ContainerConfig, 'id' | 'name' | 'image' | 'labels'>,
   action: string,
@@ -20,12 +20,15 @@ export function containerEvent(
   };
 }
 
-/** Name and address of a caller who did not use this host's own socket. Docker's events lack them. */
+/**
+ * Returns event attributes with the name and address of a caller that did not use the local socket. Docker's events do
+ * not have them.
+ */
 export function doneBy({ name, way, from }: Caller): Readonly<Record<string, string>> {
   return way === 'socket' && from === '' ? {} : { by: name, from };
 }
 
-/** Tells that a container became healthy or unhealthy, as Docker words it. */
+/** Publishes Docker's `health_status` event for a container. */
 export async function publishHealth(
   deps: Readonly<{ runtime: Pick<Runtime, 'get'>; events: EventBus; log: Log }>,
   containerId: string,
@@ -41,7 +44,10 @@ export async function publishHealth(
   }
 }
 
-/** Publishes starts and ends of containers: only the runtime knows their order. Runs until the signal aborts. */
+/**
+ * Publishes container start and exit events until the signal aborts. They come from the runtime, which is the only
+ * source of their correct order.
+ */
 export async function publishContainerLives(
   { runtime, events }: Readonly<{ runtime: Pick<Runtime, 'events'>; events: EventBus }>,
   signal: AbortSignal,

@@ -2,7 +2,10 @@ import type { Runtime } from '../runtime/types.ts';
 import { containerEvent } from './container-events.ts';
 import type { EventBus } from './events.ts';
 
-/** The runtime as tasks use it, with an event for each step; `publishContainerLives` has starts and ends. */
+/**
+ * Wraps the runtime that tasks use so that container operations publish events. Start and exit events come from
+ * `publishContainerLives`.
+ */
 export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
   const tell = async (id: string, action: string, extra: Readonly<Record<string, string>> = {}) => {
     const container = await runtime.get(id);

@@ -1,6 +1,6 @@
 import type { Clock } from '../../shared/clock.ts';
 
-/** Something that happened on this host or in the cluster, as `docker events` shows it. */
+/** A host or cluster event, as shown by `docker events`. */
 export type EngineEvent = Readonly<{
   type: string; // container, image, volume, network, service, node, secret, config, daemon
   action: string;
@@ -8,7 +8,7 @@ export type EngineEvent = Readonly<{
   attributes: Readonly<Record<string, string>>;
   scope: 'local' | 'swarm';
   atMs: number;
-  /** `atMs` in nanoseconds; later events have greater ones. */
+  /** The event time in nanoseconds. It strictly increases from one event to the next. */
   atNs: bigint;
 }>;
 
@@ -19,16 +19,16 @@ export type NewEvent = Readonly<{
   attributes?: Readonly<Record<string, string>>;
 }>;
 
-/** Where this host's happenings are told and heard. */
+/** Distributes this host's events to subscribers. */
 export interface EventBus {
   publish(event: NewEvent): void;
-  /** Past events that are still kept, oldest first. */
+  /** Returns the buffered past events, oldest first. */
   past(): readonly EngineEvent[];
-  /** Called synchronously for each event from now on. Returns how to stop it. */
+  /** Calls `listener` synchronously for each future event. Returns a function that unsubscribes. */
   subscribe(listener: (event: EngineEvent) => void): () => void;
 }
 
-/** Docker keeps 256. */
+/** Number of past events to keep. Docker keeps 256. */
 const KEPT_EVENTS = 1024;
 
 export class LocalEventBus implements EventBus {
@@ -45,7 +45,7 @@ export class LocalEventBus implements EventBus {
     const stamped = stamp(event, 'local', this.#clock.now(), this.#lastNs);
     this.#lastNs = stamped.atNs;
     this.#ring.push(stamped);
-    // A shift of 1024 references costs less than a ring's index arithmetic is worth.
+    // Shifting 1024 references is cheap enough that a real ring buffer is not worth the complexity.
     if (this.#ring.length > KEPT_EVENTS) this.#ring.shift();
     for (const listener of this.#listeners) listener(stamped);
   }
@@ -62,7 +62,7 @@ export class LocalEventBus implements EventBus {
   }
 }
 
-/** Gives an event its time: later than the event before it, so that clients can resume after one. */
+/** Assigns a timestamp that is later than the previous event's, so that clients can resume after any event. */
 export function stamp(
   event: NewEvent,
   scope: EngineEvent['scope'],
@@ -80,7 +80,10 @@ export function stamp(
   };
 }
 
-/** One line of `GET /events`. The nanoseconds do not fit a JavaScript number: they are spliced in. */
+/**
+ * Formats an event as one line of `GET /events`. `timeNano` is appended as text because it does not fit in a JavaScript
+ * number.
+ */
 export function eventLine(event: EngineEvent): string {
   const hasShortForm = event.type === 'container' || event.type === 'image';
   const head = {

@@ -4,7 +4,7 @@ import type { NewEvent } from './events.ts';
 type NamedChange = Pick<NetworkChange, 'action' | 'containerId'> &
   Readonly<{ network: Readonly<{ id: string; name: string; driver: string }> }>;
 
-/** An event of a network in Docker's form. */
+/** Returns a network event in Docker's format. */
 export function networkEvent({ action, network, containerId }: NamedChange): NewEvent {
   const container = containerId === undefined ? {} : { container: containerId };
   const attributes = { ...container, name: network.name, type: network.driver };
