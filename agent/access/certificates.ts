@@ -4,8 +4,8 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 
 /**
- * Caller with a certificate of this name. Without users the authority of certificates says who is an administrator, as it did before
- * there were any. Throws ShoalError `permission-denied` for a name that no user has.
+ * Returns the caller for a client certificate with this name. If the cluster has no users, any certificate from the
+ * trusted CA belongs to an administrator. Otherwise, throws ShoalError `permission-denied` if no user has the name.
  */
 export function callerWithCertificate(
   known: HostUsers | undefined,

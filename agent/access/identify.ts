@@ -7,8 +7,8 @@ import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { callerWithCertificate } from './certificates.ts';
 
 /**
- * Finds the caller behind a request by TCP: by its token if it has one, else by its certificate. While the cluster has no users the
- * header means nothing, as before.
+ * Returns a function that authenticates a TCP request by its bearer token, or by its client certificate if it has no
+ * token. Tokens are ignored while the cluster has no users.
  */
 export function identifyBy(
   authenticator: Pick<Authenticator, 'identify'>,

@@ -8,7 +8,7 @@ const INTERVAL_MS = 2_000;
 const MAX_PORTS = 1_024;
 
 export type ListenerReportDeps = Readonly<{
-  /** Without users every caller is an administrator, and no report is needed. */
+  /** Reports whether the cluster has users. Without users, every caller is an administrator and no report is needed. */
   hasUsers: () => boolean;
   /** Returns the ports on which the host listens, as `tcp/22`. */
   read: () => Promise<readonly string[]>;

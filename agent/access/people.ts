@@ -9,7 +9,7 @@ import type {
 } from '../../shared/gen/shoal/v1/access.ts';
 import type { User } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** Administration of users, as one caller may use it. Errors are ShoalErrors with the manager's words. */
+/** User administration on behalf of one caller. Methods throw ShoalError with the manager's error message. */
 export interface People {
   list(signal?: AbortSignal): Promise<ListUsersResponse>;
   createUser(request: CreateUserRequest, signal?: AbortSignal): Promise<User>;

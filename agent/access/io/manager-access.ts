@@ -25,16 +25,16 @@ import type { People } from '../people.ts';
 
 export type ManagerAccessOptions = Readonly<{
   socketPath: string;
-  /** Whether this host is a manager: others know no secrets of users. */
+  /** Reports whether this host is a manager. Only managers store user credentials. */
   isManager: () => boolean;
-  /** Told by the managers last. */
+  /** Returns the last user list received from the managers. */
   hostUsers: () => HostUsers | undefined;
 }>;
 
-/** The slowest call hashes a password, and may wait for others that do. */
+/** The deadline is long because a call may have to hash a password and queue behind other such calls. */
 const ANSWER_WITHIN_MS = 30_000;
 
-/** Users of the cluster, through the manager of this host. Connects when first used. */
+/** Authenticates and administers cluster users through the local manager. Connects on first use. */
 export class ManagerAccess implements Authenticator {
   readonly #options: ManagerAccessOptions;
   readonly #link: LinkClient;
