@@ -17,28 +17,34 @@ import { revalidate } from '../access/revalidate.ts';
 import { type Dispatch, engineDispatch, type RawRequest } from '../engine/dispatch.ts';
 import { type Call, errorAnswer, HttpError, json, type Reply } from '../engine/http.ts';
 
-/** Where another manager serves this page. */
+/** The dashboard URL of another manager. */
 export type OtherDashboard = Readonly<{ nodeId: string; url: string }>;
 
 export type DashboardDeps = Readonly<{
   /** The Engine API. */
   api: Dispatch;
   authenticator: Authenticator;
-  /** A file of the page, whose scripts may ask `others` whether they are there; undefined: there is none. */
+  /**
+   * Returns a static file, or undefined if it does not exist. `others` are the URLs that its scripts are allowed to
+   * probe.
+   */
   file: (name: string, others: readonly string[]) => Promise<PageFile | undefined>;
   hostname: string;
   others: () => readonly OtherDashboard[];
   clock: Clock;
 }>;
 
-/** All that is shown to people who are not signed in. */
+/** The sign-in page and its assets are the only files served without a session. */
 const SIGN_IN = 'sign-in.html';
 const OPEN_FILES = new Set([SIGN_IN, 'web/sign-in.js', 'web/sign-in.css', 'web/icon.svg']);
 
-/** Headers that calls of the page need; credentials stay here. */
+/** The only request headers that are passed to the Engine API. Credentials are not forwarded. */
 const PASSED_HEADERS = ['content-type', 'content-length', 'transfer-encoding'];
 
-/** Serves the page, and its calls in the name of whoever signed in. `caller.from` of a request is the client's address. */
+/**
+ * Serves the dashboard's files, and its API calls on behalf of the signed-in user. A request's `caller.from` must be
+ * the client's address.
+ */
 export function dashboardDispatch(deps: DashboardDeps): Dispatch {
   const own = engineDispatch([
     ['POST /sign-in', (call) => slowed(signIn(deps, call))],
@@ -71,15 +77,15 @@ async function answer(
   const mark = target.indexOf('?');
   const path = mark < 0 ? target : target.slice(0, mark);
   const query = mark < 0 ? '' : target.slice(mark + 1);
-  // Other managers' pages ask whether somebody is here.
+  // The dashboards of other managers probe this path to check that this one is available.
   if (path === '/ready') return { reply: READY };
-  // People come by links: what they get then is the page without anything in it.
+  // Allow cross-site navigation to the entry pages, because users follow links. These pages contain no cluster data.
   const isEntry = method === 'GET' && (path === '/' || path === BACK);
   const { host, origin, 'sec-fetch-site': site } = headers;
   if (!isEntry && !isFromOwnPage({ method, host, origin, site })) {
     throw new HttpError(403, 'requests from other pages are not allowed');
   }
-  // These judge for themselves who is signed in.
+  // These routes do their own authentication.
   if (OWN.has(path))
     return own({ ...request, caller: { ...SOCKET_CALLER, from: request.caller.from } });
   const route = routeOf(method, path.slice(1), query);
@@ -106,7 +112,7 @@ async function answer(
   }
 }
 
-/** Where a provider of identities sends the browser back to: it is registered there. */
+/** The redirect URI that is registered with the identity provider. */
 const BACK = '/sign-in/back';
 const OWN: ReadonlySet<string> = new Set([
   '/sign-in',
@@ -133,7 +139,10 @@ async function file(deps: DashboardDeps, name: string, request: RawRequest): Pro
   return { kind: 'text', status: 200, contentType, body, headers };
 }
 
-/** False also while no manager can tell: signing in then says why. */
+/**
+ * Reports whether the request has a valid session. Also returns false while no manager is available, and signing in
+ * then reports the reason.
+ */
 async function isSignedIn(deps: DashboardDeps, request: RawRequest): Promise<boolean> {
   try {
     await callerOf(deps, request);
@@ -153,7 +162,7 @@ async function callerOf(
   return authenticator.identify({ kind: 'session', secret }, caller.from, signal);
 }
 
-/** Who guesses has to wait; with the status that clients know for it. */
+/** Maps a rate-limited password attempt to HTTP 429. */
 async function slowed(reply: Promise<Reply>): Promise<Reply> {
   try {
     return await reply;
@@ -183,7 +192,7 @@ const passwordChange = struct<{ current: string; wanted: string }>({
   wanted: ['wanted', text],
 });
 
-/** Of whoever is signed in, under that name alone. */
+/** Changes the password of the signed-in user. The user name always comes from the session. */
 async function changePassword(deps: DashboardDeps, call: Call): Promise<Reply> {
   const { authenticator, clock } = deps;
   const { name, from } = await callerOf(deps, call);
@@ -192,7 +201,7 @@ async function changePassword(deps: DashboardDeps, call: Call): Promise<Reply> {
   const { secret, expiresAtMs } = await authenticator
     .changePassword(change, from, call.signal)
     .catch((error: unknown) => {
-      // The page takes 401 for the end of its session.
+      // Do not return 401, which the dashboard treats as an expired session.
       if (isShoalError(error, 'unauthenticated')) {
         throw new HttpError(403, 'the current password is wrong');
       }
@@ -210,7 +219,10 @@ async function beginAtProvider({ authenticator }: DashboardDeps, call: Call): Pr
   return { kind: 'json', status: 200, body: { url: page.url }, headers };
 }
 
-/** The page goes on by itself: the browser sends no cookie of this site to where another one sent it. */
+/**
+ * Completes a sign-in through the identity provider. It returns a page that refreshes instead of redirecting, because
+ * browsers omit the session cookie during a cross-site navigation.
+ */
 async function backFromProvider(
   { authenticator, clock }: DashboardDeps,
   call: Call,

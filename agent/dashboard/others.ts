@@ -1,7 +1,7 @@
 import type { NodeStanding } from '../engine/types.ts';
 import type { OtherDashboard } from './dispatch.ts';
 
-/** The other managers, which serve the dashboard on the same port if they serve it. */
+/** Returns the dashboard URLs of the other managers, assuming that they use the same port. */
 export function otherDashboards(
   { nodeId, remoteManagers }: Pick<NodeStanding, 'nodeId' | 'remoteManagers'>,
   port: number,

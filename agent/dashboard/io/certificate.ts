@@ -4,10 +4,10 @@ import { filesVersion, readServerCredentials } from '../../engine/io/tls-credent
 
 export type ServerCredentials = Readonly<{ cert: string | Buffer; key: string | Buffer }>;
 
-/** Gives what the next connections are served by: the same object while it is the same. */
+/** Returns the certificate and key for new connections. It returns the same object until they change. */
 export type CertificateSource = () => Promise<ServerCredentials>;
 
-/** The operator's files; read again once they are replaced. */
+/** Returns a source for the operator's certificate files, which are reloaded when they change. */
 export function certificateOfFiles(
   files: Readonly<{ cert: string; key: string }>,
 ): CertificateSource {
@@ -23,10 +23,13 @@ export function certificateOfFiles(
   };
 }
 
-/** Certificates are valid for months; a new one in time also follows a root that was replaced. */
+/** Certificates are valid for months. Renewing daily also picks up a rotated root CA. */
 const RENEW_AFTER_MS = 24 * 3_600_000;
 
-/** By the cluster's root, for this host; `issue` asks the manager here. The key never leaves memory. */
+/**
+ * Returns a source for a certificate signed by the cluster's root CA. `issue` requests it from the local manager. The
+ * private key is only kept in memory.
+ */
 export function certificateOfCluster(
   issue: (csrPem: string, names: readonly string[]) => Promise<string>,
   names: () => readonly string[],
@@ -44,7 +47,7 @@ export function certificateOfCluster(
     const before = made;
     madeAtMs = nowMs;
     made = make().catch((error: unknown) => {
-      // The old one goes on while there is no manager to ask.
+      // Keep using the old certificate while the manager is unavailable.
       made = before;
       if (before === undefined) throw error;
       return before;

@@ -4,12 +4,12 @@ import type { Log } from '../../../shared/log.ts';
 import type { TcpAddress } from '../../engine/tcp-host.ts';
 import type { DashboardServerOptions } from './server.ts';
 
-/** Beside them the Engine API has its own. */
+/** Maximum number of dashboard connections. The Engine API has a separate limit. */
 const MOST_CONNECTIONS = 512;
 
 /**
- * Opens the port of the dashboard. Everything else is loaded with the first connection: most managers never have one.
- * Port 0 takes a free one. Throws ShoalError `failed-precondition` when the address cannot be used.
+ * Listens on the dashboard's port. The server code is loaded on the first connection, because most managers never
+ * receive one. Port 0 selects a free port. Throws ShoalError `failed-precondition` if it cannot listen on the address.
  */
 export async function openDashboard(
   { address, port }: TcpAddress,

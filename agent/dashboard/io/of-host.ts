@@ -13,7 +13,7 @@ export type HostDashboardDeps = Readonly<{
   api: Dispatch;
   authenticator: Authenticator;
   membership: Pick<Membership, 'standing'>;
-  /** The manager of this host. */
+  /** Returns a client for the local manager. */
   control: () => Pick<ControlClient, 'issueServerCertificate'>;
   hostname: string;
   clock: Clock;
@@ -22,12 +22,15 @@ export type HostDashboardDeps = Readonly<{
 
 const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
 
-/** Serves the dashboard of this host while it is a manager; throws as `openDashboard` does, also for files that do not fit. */
+/**
+ * Serves the dashboard while this host is a manager. Throws the errors of `openDashboard`, and also if the certificate
+ * files are invalid.
+ */
 export async function openHostDashboard(at: DashboardAddress, deps: HostDashboardDeps) {
   const { membership, control, hostname, clock } = deps;
   const log = deps.log.with({ part: 'dashboard' });
   const ofFiles = at.files && certificateOfFiles(at.files);
-  await ofFiles?.(); // what is wrong with them is said at the start
+  await ofFiles?.(); // Report invalid files at startup.
   const names = () => {
     const { nodeAddress } = membership.standing();
     return [...new Set([hostname, nodeAddress, at.address, ...LOOPBACK])].filter(

@@ -10,10 +10,10 @@ import type { CertificateSource, ServerCredentials } from './certificate.ts';
 export type DashboardServerOptions = Omit<DashboardDeps, 'file'> &
   Readonly<{ certificate: CertificateSource; log: Log }>;
 
-/** A client that has not ended the handshake by then is cut off. */
+/** A client that has not completed the TLS handshake within this time is disconnected. */
 const HANDSHAKE_WITHIN_MS = 10_000;
 
-/** A visitor who has not signed in yet: nothing is in its scope. */
+/** The caller for unauthenticated requests. Its scope matches nothing. */
 const VISITOR: Caller = {
   name: '',
   role: 'viewer',
@@ -24,7 +24,7 @@ const VISITOR: Caller = {
   from: '',
 };
 
-/** Ends TLS, and gives connections to HTTP with the bounds that the Engine API has. */
+/** Terminates TLS and passes connections to an HTTP server with the same limits as the Engine API. */
 export class DashboardServer {
   readonly #options: DashboardServerOptions;
   readonly #http: EngineServer;
@@ -35,7 +35,7 @@ export class DashboardServer {
     this.#options = options;
     const { log, clock } = options;
     this.#http = new EngineServer(dashboardDispatch({ ...options, file: pageFile }), {
-      socketPath: '', // it never listens
+      socketPath: '', // This server never listens on a socket.
       identify: ({ address }) => ({ ...VISITOR, from: address }),
       log,
       clock,
@@ -49,7 +49,7 @@ export class DashboardServer {
     );
   }
 
-  /** Throws while there is no certificate. */
+  /** Starts the TLS handshake on a connection. Throws if no certificate is available. */
   async accept(socket: Socket): Promise<void> {
     const credentials = await this.#options.certificate();
     if (credentials !== this.#credentials) {
