@@ -1,9 +1,9 @@
-/** One path that a container has changed of its image. */
+/** A path that a container has changed relative to its image. */
 export type Change = Readonly<{ kind: 'changed' | 'added' | 'deleted'; path: string }>;
 
 const KINDS: Readonly<Record<string, Change['kind']>> = { C: 'changed', A: 'added', D: 'deleted' };
 
-/** Reads the file tool's list: for each a letter, the path and a zero byte. */
+/** Parses the output of the file tool's `changes` command. Each record is a letter, the path and a NUL byte. */
 export function parseChanges(text: string): Change[] {
   return text
     .split('\0')

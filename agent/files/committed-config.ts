@@ -17,8 +17,9 @@ const KEPT = [
 ] as const satisfies readonly (keyof RawImageConfig)[];
 
 /**
- * The configuration of an image that is made of a container: the container's own, changed. A client may `give` another one
- * in its place: then the container's fills what that leaves open. All are Docker's JSON.
+ * Returns the image configuration for `docker commit`, which is the container's configuration with `changes` applied.
+ * If the client supplies a configuration in `given`, that takes precedence and the container's provides the defaults.
+ * Both use Docker's JSON format.
  */
 export function committedConfig(
   container: DockerJson,
@@ -42,7 +43,7 @@ export function committedConfig(
   };
 }
 
-/** What of a container's configuration an image has, without what is empty. */
+/** Returns the non-empty fields of a container configuration that belong in an image. */
 function imagePart(config: DockerJson): RawImageConfig {
   const filled = KEPT.map((key) => [key, config[key]] as const).filter(
     ([, value]) => !isEmpty(value),

@@ -14,17 +14,18 @@ export type ContainerFilesOptions = Readonly<{
   layers: Pick<ContainerLayers, 'folders' | 'user'>;
 }>;
 
-/** How an archive is unpacked. */
+/** Options for extracting an archive. */
 export type UnpackOptions = Readonly<{
-  /** A folder is never replaced by another kind of file, nor the other way round. */
+  /** Whether to reject replacing a directory with a non-directory, or the reverse. */
   keepKinds: boolean;
-  /** All files belong to the container's user, where it has one, and not to those that the archive names. */
+  /** Whether the container's user, if one is configured, owns all files instead of the owners in the archive. */
   asUser: boolean;
 }>;
 
 /**
- * Files of containers, running or not, as their processes see them. Errors are ShoalError: `not-found` for a path that is
- * not there, `permission-denied` for what is read-only, `invalid-argument` for a wrong path or archive.
+ * Accesses the files of running and stopped containers as their processes see them. Methods throw ShoalError
+ * `not-found` for a missing path, `permission-denied` for a read-only destination, and `invalid-argument` for an
+ * invalid path or archive.
  */
 export class ContainerFiles {
   readonly #runtime: ContainerFilesOptions['runtime'];
@@ -45,7 +46,10 @@ export class ContainerFiles {
     return parsePathStat(text.subarray(0, -1).toString());
   }
 
-  /** The path as a tar stream, below its last name. To be read to its end, or left by `signal`. */
+  /**
+   * Returns a tar stream of the path, with entries under its base name. The caller must read it to the end or abort
+   * `signal`.
+   */
   async pack(
     id: string,
     path: string,
@@ -60,7 +64,7 @@ export class ContainerFiles {
     });
   }
 
-  /** Unpacks a tar stream into a folder of the container. */
+  /** Extracts a tar stream into a directory of the container. */
   async unpack(
     id: string,
     path: string,
@@ -79,13 +83,16 @@ export class ContainerFiles {
     });
   }
 
-  /** What it changed of its image, parents before their children. */
+  /** Returns the container's changes relative to its image, with parents before their children. */
   async changes(id: string, signal: AbortSignal): Promise<Change[]> {
     const folders = await this.#layers.folders(id);
     return parseChanges((await this.#tool.read(['changes', ...folders], signal)).toString());
   }
 
-  /** The root file system as a tar stream, with what mounts cover and without what is in them. */
+  /**
+   * Returns the root file system as a tar stream. It includes the files that mounts hide, but not the contents of the
+   * mounts.
+   */
   async export(id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const state = (await this.#runtime.get(id))?.state;
     const isUp = state?.status === 'running' || state?.status === 'paused';
@@ -98,7 +105,10 @@ export class ContainerFiles {
     );
   }
 
-  /** Gives what `open` makes of the tool's output, and keeps the container's root in place until all of it was read. */
+  /**
+   * Runs the file tool and returns the result of `open`. The container's root stays mounted until all output has been
+   * read.
+   */
   async #stream<T>(
     id: string,
     args: (root: string) => readonly string[],
@@ -111,13 +121,13 @@ export class ContainerFiles {
       opened.resolve(await open(output));
       await ended;
     });
-    // After the beginning the error comes at the end of the stream.
+    // Once the stream has been returned, errors surface at the end of the stream instead.
     work.catch(opened.reject);
     return opened.promise;
   }
 }
 
-/** Docker's words for a path that is not there. */
+/** Converts a `not-found` error to Docker's message for a missing path. */
 export function fileMissing(error: unknown, path: string, container: string): unknown {
   if (!isShoalError(error, 'not-found')) return error;
   const message = `Could not find the file ${path} in container ${container}`;

@@ -1,8 +1,8 @@
 import { ShoalError } from '../../shared/errors.ts';
 
 /**
- * A path of the API as Docker reads it: from the container's root on, without `..`. What comes after the last name
- * stays: `/a/` and `/a/.` follow a link at the end, and `/a/.` means what is in the folder.
+ * Normalizes an API path like Docker does, to an absolute path without `..`. A trailing `/` or `/.` is preserved. Both
+ * follow a final symlink, and `/.` selects the contents of the directory.
  */
 export function absolutePath(path: string): string {
   if (path === '')
@@ -19,7 +19,7 @@ export function absolutePath(path: string): string {
   return path.endsWith('/') && names.length > 0 ? `${clean}/` : clean;
 }
 
-/** Go's `filepath.Base`: `/` for the root, `.` for the content of a folder. */
+/** Equivalent to Go's `filepath.Base`. Returns `/` for the root and `.` for a path that ends in `/.`. */
 export function baseName(absolute: string): string {
   return /([^/]+)\/*$/.exec(absolute)?.[1] ?? '/';
 }

@@ -1,18 +1,18 @@
-/** What a path of a container is. */
+/** File information for a path in a container. */
 export type PathStat = Readonly<{
-  /** As the kernel has it: kind and permissions. */
+  /** The file type and permissions, as in `st_mode`. */
   mode: number;
   sizeBytes: number;
   /** RFC 3339, with nanoseconds. */
   modifiedAt: string;
-  /** Where a symbolic link leads to in the end, from the container's root on; empty for all else. */
+  /** The fully resolved target of a symlink, as an absolute path in the container. Empty for other files. */
   linkTarget: string;
 }>;
 
 const KIND = 0o170000;
-/** Go's bits for what the kernel's mode has in others. */
+/** Maps the kernel's mode bits to those of Go's `os.FileMode`. */
 const GO_KINDS: ReadonlyMap<number, number> = new Map([
-  [0o040000, 2 ** 31], // folder
+  [0o040000, 2 ** 31], // directory
   [0o120000, 2 ** 27], // symbolic link
   [0o060000, 2 ** 26], // block device
   [0o020000, 2 ** 26 + 2 ** 21], // character device
@@ -25,7 +25,7 @@ const GO_BITS = [
   [0o1000, 2 ** 20], // sticky
 ] as const;
 
-/** Reads what the file tool writes: MODE SIZE SECONDS NANOSECONDS TARGET. */
+/** Parses the file tool's stat output, which has the format `MODE SIZE SECONDS NANOSECONDS TARGET`. */
 export function parsePathStat(line: string): PathStat {
   const [, mode = '', size = '', seconds = '', nanoseconds = '', linkTarget = ''] =
     /^([0-7]+) (\d+) (-?\d+) (\d+) ([\s\S]*)$/.exec(line) ?? [];
@@ -40,7 +40,7 @@ export function parsePathStat(line: string): PathStat {
   };
 }
 
-/** The value of the header `X-Docker-Container-Path-Stat`. */
+/** Returns the value for the `X-Docker-Container-Path-Stat` header. */
 export function pathStatJson(name: string, stat: PathStat): object {
   const { mode, sizeBytes, modifiedAt, linkTarget } = stat;
   const special = GO_BITS.reduce((sum, [bit, go]) => sum + ((mode & bit) === 0 ? 0 : go), 0);

@@ -5,7 +5,7 @@ import type { ContainerdClient } from '../../containerd/io/containerd.ts';
 import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import type { OciSpec } from '../../runtime/oci.ts';
 
-/** What containerd knows of a container's files. */
+/** Looks up a container's layers and user in containerd. */
 export class ContainerLayers {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
@@ -15,13 +15,13 @@ export class ContainerLayers {
     this.#snapshotter = snapshotter;
   }
 
-  /** Folders of its layers: its own first, then the image's from the top down. */
+  /** Returns the container's layer directories, topmost first, starting with its writable layer. */
   async folders(id: string): Promise<readonly string[]> {
     const request = { snapshotter: this.#snapshotter, key: id };
     return layerFolders((await this.#client.call(SnapshotsService.mounts, request)).mounts);
   }
 
-  /** Whom its first process runs as. */
+  /** Returns the user and group of the container's main process. */
   async user(id: string): Promise<{ uid: number; gid: number }> {
     const { container } = await this.#client.call(ContainersService.get, { id });
     if (container?.spec === undefined) {

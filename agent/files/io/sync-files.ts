@@ -1,7 +1,10 @@
 import { syncFileSystem } from '../../../shared/io/tree-sync.ts';
 import type { ContainerMount } from '../../runtime/types.ts';
 
-/** Makes files that were copied into a container survive a power loss. Through links, an archive can reach any writable mount. */
+/**
+ * Flushes files that were copied into a container so that they survive a power loss. It syncs every writable mount,
+ * because an archive can reach any of them through symlinks.
+ */
 export async function syncContainerFiles(
   root: string,
   mounts: readonly ContainerMount[],
