@@ -169,3 +169,14 @@ test('a page that Docker does not have either is not found', async (t) => {
     t.regex(body, /page not found/);
   }
 });
+
+test('POST /commit rejects a configuration with wrong types', async (t) => {
+  for (const body of ['{"Env":5}', '{"User":5}', '{"Labels":{"a":5}}', '[]']) {
+    const head = `POST /commit?container=nope HTTP/1.1\r\nHost: d\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n`;
+    t.regex(
+      await rawExchange(t.context.host.socketPath, head + body),
+      /^HTTP\/1\.1 400 .*invalid JSON/s,
+      body,
+    );
+  }
+});
