@@ -7,12 +7,12 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
-  rmdirSync,
   statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
+import { rmdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -560,7 +560,8 @@ test.serial(
     mkdirSync(join(cgroup, 'busy'));
     stop.abort(new Error('left'));
     await delay(2_000);
-    rmdirSync(join(cgroup, 'busy'));
+    // The OCI runtime may have removed the whole cgroup itself by now.
+    await rmdir(join(cgroup, 'busy')).catch((error) => t.is(error.code, 'ENOENT'));
     await cancelled;
     t.false(existsSync(cgroup));
     t.is(sleepers(), '');
