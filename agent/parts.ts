@@ -382,6 +382,11 @@ container.register(HOST_NETWORKS, {
       random: systemRandom,
       log: c.resolve(LOG).with({ part: 'networks of this host' }),
       settings: c.resolve(FLAGS).networks,
+      overlaySubnets: () =>
+        c
+          .resolve(MEMBERSHIP)
+          .networks()
+          .flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)),
       forwarding: new HostForwarding(c.resolve(FLAGS).forwarding, c.resolve(FLAGS).runDir),
       ports: c.resolve(HOST_PORTS),
       rules: c.resolve(RULE_WATCH),

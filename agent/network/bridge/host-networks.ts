@@ -57,6 +57,8 @@ export type HostNetworksDeps = Readonly<{
   random: Random;
   log: Log;
   settings?: NetworkSettings | undefined;
+  /** Returns the subnets of the overlays on this host. A new bridge avoids them, so that a container can join both. */
+  overlaySubnets?: (() => readonly string[]) | undefined;
   /** Who may ask for which names now. */
   onNames: (containers: readonly NamedContainer[]) => Promise<void>;
   onChange: (change: NetworkChange) => void;
@@ -285,7 +287,9 @@ export class HostNetworkController implements HostNetworks {
   async #make(id: string, spec: HostNetworkSpec): Promise<HostNetwork> {
     const { kernel, clock } = this.#deps;
     const state = await kernel.read();
-    const network = await this.#networks.add(spec, { id, nowMs: clock.now(), state });
+    const subnets = [...state.subnets, ...(this.#deps.overlaySubnets?.() ?? [])];
+    const context = { id, nowMs: clock.now(), state: { ...state, subnets } };
+    const network = await this.#networks.add(spec, context);
     if (network.configOnly) return network;
     try {
       if (isOnParent(network)) await this.#wirer.makeParent(network, state);

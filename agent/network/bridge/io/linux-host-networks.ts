@@ -19,6 +19,7 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
     /** Without it, changes that other programs make to packet filters are found once a minute. */
     rules?: RuleChanges | undefined;
     settings?: NetworkSettings | undefined;
+    overlaySubnets?: (() => readonly string[]) | undefined;
     /** For the networks that users make. */
     definitionFile: string;
     /** Receives the names of the containers. The data plane reads it too. */
@@ -44,6 +45,7 @@ export class LinuxHostNetworks extends HostNetworkController {
       random,
       log,
       settings: options.settings,
+      overlaySubnets: options.overlaySubnets,
       onChange: options.onChange,
       onNames: async (containers) => {
         names.update(containers);

@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { NamedContainer } from '../../../../agent/network/bridge/container-names.ts';
 import { HostNetworkController } from '../../../../agent/network/bridge/host-networks.ts';
+import type { HostNetworkSpec } from '../../../../agent/network/bridge/types.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { FakeBridgeKernel } from '../../../support/fake-bridge-kernel.ts';
@@ -26,6 +27,7 @@ function controller(
     clock: systemClock,
     random: systemRandom,
     log: silentLog,
+    overlaySubnets: () => ['172.18.0.0/24'],
     onNames,
     onChange: () => undefined,
   });
@@ -227,6 +229,23 @@ test('a node-local network comes with its first task, and goes with its last', a
     kernel.commands.filter((line) => line.startsWith('netns ')),
     [],
     'the data plane owns the namespace',
+  );
+  await networks.close();
+});
+
+test("a new bridge avoids an overlay's subnet unless the user asks for it", async (t) => {
+  const { networks } = controller();
+  await networks.adopt([]);
+  const subnetOf = async (name: string, pools: HostNetworkSpec['pools']) => {
+    const spec = { name, labels: {}, options: {}, internal: false, ipv6: false, pools };
+    return (await networks.create({ ...spec, driver: 'bridge' })).pools[0]?.subnet;
+  };
+  t.is(await subnetOf('chosen', []), '172.19.0.0/16');
+  t.is(
+    await subnetOf('asked', [
+      { subnet: '172.18.0.0/16', gateway: '', range: '', auxAddresses: {} },
+    ]),
+    '172.18.0.0/16',
   );
   await networks.close();
 });
