@@ -28,16 +28,16 @@ import { chooseSubnet, defaultGateway } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
 import { FIRST_DYNAMIC_PORT, isIngress, LAST_DYNAMIC_PORT } from './ports.ts';
 
-/** Swarm's: numbers below are used by others on the same wires. */
+/** The first VXLAN id (VNI), as in Swarm. Lower ids are left to other users of the same physical network. */
 const FIRST_VNI = 4096;
 const LAST_VNI = 2 ** 24 - 1;
-/** Networks every host has of its own: nothing is allocated on them. */
+/** Predefined node-local networks. The allocator assigns nothing on them. */
 const LOCAL_NETWORKS = new Set(['host', 'bridge', 'none']);
 
-/** What an object needs and cannot have; says what would help. */
+/** An allocation failure. The message says what is missing and how to fix it. */
 export class Refusal {
   readonly message: string;
-  /** The network whose release would help; undefined: something else would. */
+  /** The network on which a released address could resolve the failure. Undefined if the cause is something else. */
   readonly networkId: string | undefined;
   constructor(message: string, networkId?: string) {
     this.message = message;
@@ -45,7 +45,7 @@ export class Refusal {
   }
 }
 
-/** Where subnets come from, and addresses that must not be hidden behind one. */
+/** The cluster's address pools, and the host addresses that a new subnet must not shadow. */
 export type Surroundings = Readonly<{
   cluster: Cluster | undefined;
   hostAddresses: readonly IpAddress[];
@@ -61,7 +61,7 @@ export function networkNeedsAllocation(network: Network): boolean {
   return !isNodeLocal(network.spec) && (network.ipam.length === 0 || network.vni === 0);
 }
 
-/** Gives the network a number, subnets and gateways. The ledger remembers them tentatively. */
+/** Assigns a VNI, subnets and gateways to the network, and reserves them tentatively in the ledger. */
 export function allocateNetwork(
   ledger: Ledger,
   network: Network,
@@ -92,7 +92,10 @@ export function allocateNetwork(
   return allocated;
 }
 
-/** What the spec asks for; where it says nothing, one subnet of the pools, and one of IPv6 if enabled. */
+/**
+ * Returns the spec's IPAM configs. Adds an IPv4 subnet from the pools if there is none, and likewise an IPv6 subnet if
+ * enabled.
+ */
 function wantedIpam({ spec }: Network, vni: number): IpamConfig[] {
   const wanted = [...(spec?.ipam ?? [])];
   const isIpv6 = ({ subnet }: IpamConfig) => parseCidr(subnet)?.family === 6;
@@ -102,8 +105,8 @@ function wantedIpam({ spec }: Network, vni: number): IpamConfig[] {
 }
 
 /**
- * A private IPv6 subnet (RFC 4193) that no other network of the cluster has, because its number is
- * in it: fd53:686f:61 and the 24 bits of the VXLAN network number, then 64 bits of host.
+ * Returns a unique local IPv6 /64 (RFC 4193). The prefix is fd53:686f:61 followed by the 24-bit VNI, which makes it
+ * unique within the cluster.
  */
 function uniqueLocalSubnet(vni: number): string {
   const base = (0xfd53686f61n << 88n) | (BigInt(vni) << 64n);
@@ -176,7 +179,7 @@ function contains(outer: Cidr, inner: Cidr): boolean {
 function nextVni(ledger: Ledger): number | undefined {
   const count = LAST_VNI - FIRST_VNI + 1;
   const start = Math.max(0, ledger.lastVni - FIRST_VNI + 1);
-  // Rotates, like addresses; looks at no more numbers than there are networks.
+  // VNIs are assigned round-robin, like addresses. The search needs at most one step per existing network.
   for (let step = 0; step <= Math.min(ledger.networks.size, count - 1); step++) {
     const vni = FIRST_VNI + ((start + step) % count);
     if (!ledger.vniTaken(vni)) return vni;
@@ -187,8 +190,8 @@ function nextVni(ledger: Ledger): number | undefined {
 // ---- services -------------------------------------------------------------------------------
 
 /**
- * The service with the ports and virtual addresses its spec asks for; what it has and still needs
- * stays as it is. Undefined when it has them all already.
+ * Returns the service with the ports and virtual IPs that its spec requires, keeping existing allocations that are
+ * still needed. Returns undefined if nothing changes.
  */
 export function allocateService(ledger: Ledger, service: Service): Service | Refusal | undefined {
   const ports = allocatePorts(ledger, service);
@@ -205,7 +208,7 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal
   const ports: PortConfig[] = [];
   for (const wanted of service.spec?.endpoint?.ports ?? []) {
     const port: PortConfig = { ...wanted, protocol: wanted.protocol || 'tcp' };
-    // A number given out before stays, whatever else changed: clients know it.
+    // Keep a previously assigned port number across updates, because clients depend on it.
     const at = mine.findIndex((held) => answers(held, port));
     const [held] = at < 0 ? [] : mine.splice(at, 1);
     if (held !== undefined) {
@@ -234,7 +237,10 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal
   return ports;
 }
 
-/** Whether a port held answers what the spec asks for: all equal, a number only where one is asked. */
+/**
+ * Reports whether an allocated port satisfies a requested one. A request for a dynamic ingress port matches any
+ * published number.
+ */
 function answers(held: PortConfig, wanted: PortConfig): boolean {
   const { publishedPort } = held;
   const number =
@@ -274,7 +280,7 @@ function allocateVips(ledger: Ledger, service: Service, publishes: boolean): Vir
   return vips;
 }
 
-/** Cluster networks of a spec, each once. */
+/** Returns the ids of the cluster networks in a spec, without duplicates. */
 function networkTargets(networks: readonly Readonly<{ target: string }>[]): Set<string> {
   const targets = networks.map(({ target }) => target).filter((target) => !isLocalNetwork(target));
   return new Set(targets);
@@ -283,8 +289,8 @@ function networkTargets(networks: readonly Readonly<{ target: string }>[]): Set<
 // ---- tasks ----------------------------------------------------------------------------------
 
 /**
- * The task with its addresses and its service's ports, PENDING: ready to be scheduled. All its
- * addresses or none are taken.
+ * Returns the task in state PENDING, with its addresses and its service's ports. Allocates either all addresses or
+ * none.
  */
 export function allocateTask(
   ledger: Ledger,
@@ -299,7 +305,8 @@ export function allocateTask(
   const asked = new Map<string, string[]>();
   for (const { target, aliases: given, driverOptions } of task.spec?.networks ?? []) {
     if (isLocalNetwork(target)) continue;
-    // Options of a service are its user's text: they choose no address.
+    // Only standalone containers can request an address. A service's driver options are user input and are ignored
+    // here.
     const options = isAttachment(task) ? driverOptions : {};
     const { [ADDRESS_OPTION]: address, [ADDRESS6_OPTION]: address6 } = options;
     asked.set(
@@ -318,7 +325,7 @@ export function allocateTask(
     networks.push({ networkId, addresses, aliases: names });
   }
   const ports = service?.endpoint?.ports ?? [];
-  // A container without a service has its host already, and starts once it has its address.
+  // A standalone container already has a node, so it needs no scheduling and starts as soon as it has its address.
   const isPlaced = isAttachment(task);
   const status = {
     ...(task.status ?? { container: undefined, ports: [], healthy: false }),
@@ -331,7 +338,7 @@ export function allocateTask(
   return { ...task, networks, ports: filledPorts(task.ports, ports), status };
 }
 
-/** The task's own ports, as they were when it was made, with the numbers that its service got. */
+/** Fills the ports that the task was created with, using the published numbers that were allocated to its service. */
 function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[]): PortConfig[] {
   const left = [...allocated];
   return own.map((port) => {
@@ -343,7 +350,9 @@ function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[
   });
 }
 
-/** One address of each family that the network has; `asked`: what those of their families shall be. */
+/**
+ * Allocates one address for each IP family of the network. `asked` lists specific addresses to use for their families.
+ */
 function takeAddresses(
   ledger: Ledger,
   networkId: string,
@@ -373,7 +382,7 @@ function takeAddresses(
   return addresses;
 }
 
-/** In CIDR form, or in Docker's words why it cannot be had. */
+/** Allocates a specific address and returns it in CIDR form. Failures use Docker's messages where they exist. */
 function takeWanted(ledger: Ledger, known: NetworkPools, wanted: IpAddress): string | Refusal {
   const { id } = known.network;
   const address = formatIp(wanted);
@@ -398,7 +407,7 @@ function outside({ network }: NetworkPools, address: string): Refusal {
   );
 }
 
-/** In CIDR form, from the first subnet of the family that has one left. */
+/** Allocates an address from the first subnet of the family that is not full, and returns it in CIDR form. */
 function takeAddress(ledger: Ledger, known: NetworkPools, family: 4 | 6): string | Refusal {
   const networkId = known.network.id;
   const pools = known.pools.filter((pool) => pool.subnet.family === family);

@@ -1,22 +1,21 @@
 import { bitsOf, type Cidr, cidrContains, type IpAddress } from '../../shared/model/cidr.ts';
 
-/** Addresses of a pool beyond this many are not given out: a network of that size has other worries. */
+/** Maximum number of addresses that are used from one pool. No practical network needs more. */
 const MAX_ADDRESSES = 2 ** 20;
 
 export type AddressPoolConfig = Readonly<{
   subnet: Cidr;
-  /** Only addresses in here are given out; within the subnet. Default: all of it. */
+  /** The part of the subnet from which addresses are allocated. Defaults to the whole subnet. */
   range?: Cidr | undefined;
-  /** Never given out: the gateway, addresses of machines outside of the cluster. */
+  /** Addresses that are never allocated, such as the gateway and machines outside the cluster. */
   reserved?: readonly bigint[];
 }>;
 
 /**
- * The addresses of one subnet. Gives out the lowest free one after the one given out last and starts
- * again at the bottom when the top is reached: an address just freed is the last to come again, so
- * that a host whose view is a moment old does not send a service's traffic to somebody else.
+ * Allocates the addresses of one subnet in round-robin order. A released address is not reused until the search wraps
+ * around, so a node with a slightly stale view does not send a service's traffic to the wrong container.
  *
- * One bit per address; finding a free one looks at 32 addresses at a time.
+ * The pool uses one bit per address and searches 32 addresses at a time.
  */
 export class AddressPool {
   readonly subnet: Cidr;
@@ -35,7 +34,7 @@ export class AddressPool {
     for (const value of [...unusable(subnet), ...reserved]) this.#mark(value);
   }
 
-  /** How many more `take` can give. */
+  /** Number of addresses that are still available. */
   get free(): number {
     return this.#count - this.#taken.size;
   }
@@ -49,8 +48,8 @@ export class AddressPool {
   }
 
   /**
-   * Takes a certain address, as found on an object. False when it is not free or not in the pool.
-   * What comes next follows it, so that rotation goes on where another leader left it.
+   * Marks a specific address as used. Returns false if it is taken or outside the pool. Advances the cursor past the
+   * address, so that a new leader continues the rotation where the previous one stopped.
    */
   claim(value: bigint): boolean {
     const offset = this.#offsetOf(value);
@@ -80,13 +79,13 @@ export class AddressPool {
   }
 }
 
-/** The address that the subnet's hosts send to when they do not know better: its first. */
+/** Returns the default gateway of a subnet, which is its first usable address. */
 export function defaultGateway(subnet: Cidr): IpAddress {
   const offset = subnet.prefix >= bitsOf(subnet.family) - 1 ? 0n : 1n;
   return { family: subnet.family, value: subnet.base + offset };
 }
 
-/** The network's own address and IPv4's broadcast; a subnet of one or two addresses has neither. */
+/** Returns the network address and, for IPv4, the broadcast address. A subnet of one or two addresses has neither. */
 function unusable(subnet: Cidr): bigint[] {
   const hostBits = bitsOf(subnet.family) - subnet.prefix;
   if (hostBits <= 1) return [];
@@ -96,19 +95,19 @@ function unusable(subnet: Cidr): bigint[] {
 
 export type SubnetQuestion = Readonly<{
   pools: readonly Cidr[];
-  /** Prefix length of the subnets to cut, e.g. 24. */
+  /** Prefix length of the subnet to allocate, for example 24. */
   prefix: number;
   taken: readonly Cidr[];
-  /** Addresses that must stay reachable as they are: hosts have them. */
+  /** Addresses of hosts, which the subnet must not contain. */
   avoid: readonly IpAddress[];
-  /** The subnet given out last, to go on after it. */
+  /** The most recently allocated subnet. The search starts after it. */
   after?: Cidr | undefined;
 }>;
 
 /**
- * The next subnet of the pools that overlaps with nothing in use; undefined when none is left.
- * Rotates as addresses do. Looks at each subnet in use once per candidate, and past a whole subnet
- * in use at a time.
+ * Returns the next subnet in the pools that overlaps nothing in use, or undefined if there is none. Subnets are
+ * assigned round-robin, like addresses. Each candidate is compared with every used subnet, and an overlap skips that
+ * whole subnet.
  */
 export function chooseSubnet(question: SubnetQuestion): Cidr | undefined {
   const { pools, prefix, after } = question;
@@ -160,7 +159,7 @@ function firstFree(
   return undefined;
 }
 
-/** One past the last address. */
+/** Returns the first address after the subnet. */
 function endOf(cidr: Cidr): bigint {
   return cidr.base + (1n << BigInt(bitsOf(cidr.family) - cidr.prefix));
 }
@@ -173,7 +172,7 @@ function alignUp(value: bigint, step: bigint): bigint {
   return ((value + step - 1n) / step) * step;
 }
 
-/** Numbers below `limit`; grows with the highest of them, not with the limit. */
+/** A set of integers below `limit`. Its memory use grows with the highest member, not with the limit. */
 class BitSet {
   size = 0;
   readonly #limit: number;
@@ -188,7 +187,7 @@ class BitSet {
     return (((this.#words[index >>> 5] ?? 0) >>> (index & 31)) & 1) === 1;
   }
 
-  /** False when it was there before. */
+  /** Returns false if the index was already in the set. */
   add(index: number): boolean {
     if (this.has(index)) return false;
     const word = index >>> 5;
@@ -205,7 +204,7 @@ class BitSet {
     this.size -= 1;
   }
 
-  /** The lowest number not in the set from `from` on, else from 0 on. */
+  /** Returns the lowest number at or after `from` that is not in the set, wrapping around to 0. */
   nextClear(from: number): number | undefined {
     if (this.size >= this.#limit) return undefined;
     return this.#clearIn(from, this.#limit) ?? this.#clearIn(0, from);

@@ -6,14 +6,14 @@ import type { Change, ReadView } from '../store/types.ts';
 import { AddressPool } from './ipam.ts';
 import { PortRegistry } from './ports.ts';
 
-/** An allocated network: where its addresses come from. */
+/** An allocated network and its address pools. */
 export type NetworkPools = Readonly<{
   network: Network;
-  /** IPv4 before IPv6, else as in `network.ipam`. */
+  /** IPv4 pools come first. Within a family, the order is that of `network.ipam`. */
   pools: readonly AddressPool[];
 }>;
 
-/** What became free, so that those who wait for it are tried again. */
+/** The resources that were released. Allocations that wait for them are retried. */
 export type Released = { networks: Set<string>; ports: boolean; subnets: boolean };
 
 export function nothingReleased(): Released {
@@ -23,20 +23,20 @@ export function nothingReleased(): Released {
 type Undo = (released: Released) => void;
 
 /**
- * Everything in use, derived from the objects and never stored: networks hold subnets and numbers,
- * services VIPs and ports, tasks addresses (until their observed state says that they ended).
+ * Tracks all allocated resources. The ledger is derived from the stored objects and is never stored itself. Networks
+ * hold subnets and VNIs, services hold VIPs and ports, and tasks hold addresses until their observed state is terminal.
  *
- * What a round hands out is *tentative* until the commit that shows it comes by. After a write that
- * failed it is given back; after one with an unknown outcome it is kept aside until a later write
- * has been applied, because by then the earlier one has been too, or never will.
+ * A round's allocations are tentative until their commit is applied. If the write fails, they are released. If its
+ * outcome is unknown, they stay reserved until a later write is applied. By then, the earlier write has either been
+ * applied or never will be.
  */
 export class Ledger {
   readonly networks = new Map<string, NetworkPools>();
-  /** Ids of networks whose addresses each host gives out. */
+  /** Ids of node-local networks, whose addresses each node allocates. */
   readonly nodeLocal = new Set<string>();
   readonly ports = new PortRegistry();
   ingressId: string | undefined;
-  /** What the network allocated last got. */
+  /** The subnet and VNI of the most recently allocated network. */
   lastSubnet: Cidr | undefined;
   lastVni = 0;
   readonly #vnis = new Map<number, string>();
@@ -52,7 +52,7 @@ export class Ledger {
     for (const task of view.all('task')) this.#hold(taskHoldings(task));
   }
 
-  /** Follows one committed change; `released` notes what it made free. */
+  /** Applies one committed change, and adds the resources that it frees to `released`. */
   apply(change: Change, released: Released): void {
     switch (change.table) {
       case 'network':
@@ -71,7 +71,7 @@ export class Ledger {
         );
         return;
       case 'task': {
-        // Most changes are reports of tasks that keep their addresses.
+        // Fast path for status reports, which are most changes and do not affect addresses.
         const before = change.previous;
         const after = change.action === 'remove' ? undefined : change.object;
         if (before && after && sameHold(before, after)) return;
@@ -80,7 +80,7 @@ export class Ledger {
     }
   }
 
-  /** Takes an allocated network's subnets and number; nothing while it is not allocated. */
+  /** Registers a network and marks its subnets and VNI as used, if it has been allocated. */
   addNetwork(network: Network): void {
     this.#tentative.delete(`network/${network.id}`);
     this.#limbo.delete(`network/${network.id}`);
@@ -119,7 +119,7 @@ export class Ledger {
     return [...this.networks.values()].flatMap(({ pools }) => pools.map((pool) => pool.subnet));
   }
 
-  // ---- what a round takes, until its commit is seen ------------------------------------------
+  // ---- tentative allocations, until their commit is applied ----------------------------------
 
   tryNetwork(network: Network): void {
     this.addNetwork(network);
@@ -129,7 +129,7 @@ export class Ledger {
     });
   }
 
-  /** `wanted`: this one or none. */
+  /** Tentatively allocates an address. If `wanted` is given, allocates exactly that address or fails. */
   tryAddress(networkId: string, pool: AddressPool, wanted?: bigint): bigint | undefined {
     const value = wanted === undefined || pool.claim(wanted) ? (wanted ?? pool.take()) : undefined;
     if (value === undefined) return undefined;
@@ -140,13 +140,13 @@ export class Ledger {
     return value;
   }
 
-  /** Takes back one that the same round does not need after all. */
+  /** Releases a tentative address that the current round no longer needs. */
   untryAddress(networkId: string, pool: AddressPool, value: bigint): void {
     if (this.#tentative.delete(addressKey(networkId, value))) pool.release(value);
   }
 
   tryPort(port: PortConfig, serviceId: string): void {
-    // What the service holds already is not to be given back should the write fail.
+    // A port that the service already holds must not be released if the write fails.
     if (port.publishedPort === 0 || this.ports.holds(port, serviceId)) return;
     this.ports.claim(port, serviceId);
     this.#tentative.set(portKey(port, serviceId), (released) => {
@@ -155,7 +155,10 @@ export class Ledger {
     });
   }
 
-  /** `wrote`: something was, so what was proposed before is settled. Returns what is free again. */
+  /**
+   * Ends a successful round and returns the released resources. If `wrote` is true, all earlier unknown outcomes are
+   * settled.
+   */
   committed(wrote: boolean): Released {
     const released = nothingReleased();
     if (wrote) {
@@ -166,7 +169,7 @@ export class Ledger {
     return released;
   }
 
-  /** Returns what is free again. */
+  /** Ends a failed round and returns the released resources. */
   failed(outcomeUnknown: boolean): Released {
     const released = nothingReleased();
     if (outcomeUnknown) {
@@ -183,7 +186,7 @@ export class Ledger {
     this.#tentative.clear();
   }
 
-  // ---- what objects hold ---------------------------------------------------------------------
+  // ---- committed allocations -----------------------------------------------------------------
 
   #swap(
     before: readonly Holding[] | undefined,

@@ -1,7 +1,7 @@
 import type { PortConfig } from '../../shared/gen/shoal/v1/objects.ts';
 import { portKey } from '../../shared/model/port-key.ts';
 
-/** Where ingress ports without a published number come from: Swarm's range. */
+/** Range for ingress ports that specify no published port. It is the same as in Swarm. */
 export const FIRST_DYNAMIC_PORT = 30_000;
 export const LAST_DYNAMIC_PORT = 32_767;
 
@@ -10,16 +10,16 @@ export type PortConflict = Readonly<{ serviceId: string; mode: 'ingress' | 'host
 export const isIngress = (port: PortConfig): boolean => port.publishMode !== 'host';
 
 /**
- * Which service published which port. An ingress port is taken on every host, so one service has it;
- * host-mode ports of several services may be equal (their tasks then run on different hosts), but
- * not equal to an ingress port.
+ * Tracks which service publishes each port. An ingress port is used on every node, so only one service can have it.
+ * Several services can share a host-mode port, because their tasks run on different nodes, but it cannot also be an
+ * ingress port.
  */
 export class PortRegistry {
   readonly #ingress = new Map<string, string>();
   readonly #host = new Map<string, Set<string>>();
   readonly #cursors = new Map<string, number>();
 
-  /** Who is in the way of `serviceId` publishing this port; nobody is in the way of number 0. */
+  /** Returns the service that prevents `serviceId` from publishing the port, if any. Port 0 never conflicts. */
   conflict(port: PortConfig, serviceId: string): PortConflict | undefined {
     if (port.publishedPort === 0) return undefined;
     const key = portKey(port);
@@ -62,7 +62,7 @@ export class PortRegistry {
     if (services?.size === 0) this.#host.delete(key);
   }
 
-  /** A free number of the dynamic range, not one given out lately; undefined when none is left. */
+  /** Returns the next free port of the dynamic range in round-robin order, or undefined if the range is full. */
   dynamic(protocol: string): number | undefined {
     const count = LAST_DYNAMIC_PORT - FIRST_DYNAMIC_PORT + 1;
     const start = this.#cursors.get(protocol) ?? 0;

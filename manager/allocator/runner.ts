@@ -27,17 +27,18 @@ import {
 } from './allocate.ts';
 import { Ledger, nothingReleased, type Released } from './ledger.ts';
 
-/** Tasks looked at in one round: what is left comes in the next one, so that others get the thread. */
+/** Maximum number of tasks per round, so that the allocator does not block the event loop. */
 const SLICE = 2000;
 
-/** The leader's allocator; resolves when `signal` aborts. */
+/** Runs the allocator on the leader until `signal` aborts. */
 export function runAllocator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Allocator(deps), signal);
 }
 
 /**
- * Keeps lists of what is to be allocated and of what waits: networks and services until something
- * they could use is released, tasks until their service or one of their networks can serve them.
+ * Tracks the objects that need allocation and those whose allocation failed. A failed network or service is retried
+ * when a resource that it could use is released. A failed task is retried when its service or one of its networks
+ * changes.
  */
 class Allocator implements LoopBody {
   readonly name = 'allocator';
@@ -47,7 +48,7 @@ class Allocator implements LoopBody {
   readonly #services = new Set<string>();
   readonly #tasks = new Set<string>();
   readonly #waitingNetworks = new Set<string>();
-  /** Services that were refused, and why. */
+  /** Services whose allocation failed, with the reason. */
   readonly #waitingServices = new Map<string, Refusal>();
   readonly #waitingTasks = new Waiting();
   #round: { networks: string[]; services: string[]; tasks: string[] } = emptyRound();
@@ -80,7 +81,7 @@ class Allocator implements LoopBody {
   decide(): Round {
     this.#round = emptyRound();
     const units: Unit[] = [];
-    // In this order: services need networks, tasks need both, and all may come in one round.
+    // The order matters. Services depend on networks and tasks depend on both, and all three can be new in one round.
     const allocatedServices = new Map<string, Service>();
     this.#decideNetworks(units);
     this.#decideServices(units, allocatedServices);
@@ -94,7 +95,7 @@ class Allocator implements LoopBody {
   }
 
   failed(code: ErrorCode | undefined): void {
-    // Anything but a plain refusal may have been committed all the same.
+    // Unless the write was definitely rejected, it may have been committed.
     const refused = code !== undefined && code !== 'unknown-outcome' && code !== 'internal';
     this.#retry(this.#ledger.failed(!refused));
     for (const id of this.#round.networks) this.#networks.add(id);
@@ -103,7 +104,7 @@ class Allocator implements LoopBody {
     this.#round = emptyRound();
   }
 
-  // ---- what there is to do -------------------------------------------------------------------
+  // ---- pending work --------------------------------------------------------------------------
 
   #note(change: Change): boolean {
     const { store } = this.#deps;
@@ -114,7 +115,7 @@ class Allocator implements LoopBody {
         this.#waitingNetworks.delete(id);
         if (change.action === 'remove') return false;
         if (networkNeedsAllocation(change.object)) {
-          // Our own note why not is no reason to try again.
+          // Writing the allocation error must not trigger another attempt.
           if (isRefusalNote(change)) this.#waitingNetworks.add(id);
           else this.#networks.add(id);
         } else {
@@ -255,13 +256,13 @@ class Allocator implements LoopBody {
   }
 
   #tryTask(task: Task, service: Service | undefined, nowMs: number): Task | Refusal {
-    // Woken by the service's next change: `#note` puts its tasks back on the list.
+    // The task waits for its service. `#note` requeues it when the service changes.
     const refusal = this.#waitingServices.get(task.serviceId);
     if (refusal !== undefined) return refusal;
     return allocateTask(this.#ledger, task, service, nowMs);
   }
 
-  /** One bad object must not keep all others from being served. */
+  /** Converts an exception to a `Refusal`, so that one invalid object cannot block the allocation of all others. */
   #guarded<T>(what: string, id: string, allocate: () => T): T | Refusal {
     try {
       return allocate();
@@ -291,7 +292,7 @@ class Allocator implements LoopBody {
   }
 }
 
-/** Tasks that were refused, by the network that would help. */
+/** Tasks whose allocation failed, indexed by the network that they wait for. */
 class Waiting {
   readonly #byNetwork = new Map<string, Set<string>>();
   readonly #networkOf = new Map<string, string>();
@@ -337,7 +338,7 @@ function isNew(task: Task): boolean {
   return (task.status?.state ?? TaskState.NEW) === TaskState.NEW && isWanted(task.desiredState);
 }
 
-/** Whether all that changed is our own note why the object could not be served. */
+/** Reports whether the change is the allocator's own update of `allocationError`. */
 function isRefusalNote(change: Change): boolean {
   if (change.table !== 'service' && change.table !== 'network') return false;
   const { object, previous } = change;

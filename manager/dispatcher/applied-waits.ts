@@ -1,38 +1,43 @@
 import type { LaggingNode } from '../../shared/gen/shoal/v1/peer.ts';
 
-/** How far a node's kernel is, and what its data plane last failed at; empty: it is at work. */
+/**
+ * The revision that a node has applied to its kernel, and its last data plane error, which is empty if there is none.
+ */
 export type NodeProgress = Readonly<{ revision: number; fault: string }>;
 
-/** Somebody who waits for nodes to carry a revision into their kernels. */
+/** A wait for a set of nodes to apply a revision to their kernels. */
 export type AppliedWait = Readonly<{
   revision: number;
-  /** Resolves when no node is worth waiting for any more; never rejects. */
+  /** Resolves when every node has caught up, is lost, or has been given up on. Never rejects. */
   done: Promise<void>;
 }>;
 
 type Waiting = AppliedWait & {
-  /** All that are not there yet. */
+  /** Nodes that have not applied the revision yet. */
   readonly behind: Set<string>;
-  /** Those of them that are waited for. */
+  /** The subset of `behind` that has not been given up on. */
   readonly awaited: Set<string>;
   readonly resolve: () => void;
 };
 
-/** A host whose data plane reports errors may mend itself at its next tries; these come within a second. */
+/** How long to wait for a node whose data plane reports an error. The node retries within a second and may recover. */
 const FAULTY_MS = 1_500;
-/** A host that is alive and reports no error is busy. Its tools are ended after 30 s, which then is an error. */
+/**
+ * How long to wait for a live node that reports no error. Its network tools time out after 30 s, which produces an
+ * error.
+ */
 const STUCK_MS = 40_000;
 
 /**
- * The leader's list of who waits for which nodes. How long a node is waited for goes by its state, and counts from the
- * first revision that it owes: one broken host costs one time-out, not one for each step of an update.
+ * Tracks, on the leader, the waits for nodes to apply a revision. The timeout depends on the node's state and starts at
+ * the first revision that it missed. A broken node therefore delays a rolling update once, not at every step.
  */
 export class AppliedWaits {
   readonly #waits = new Set<Waiting>();
-  /** Nodes that let somebody wait: the first revision they did not reach, and since when. */
+  /** For each lagging node, the first revision that it missed and the time at which the wait began. */
   readonly #owing = new Map<string, Readonly<{ revision: number; sinceMs: number }>>();
 
-  /** Waits for those of the nodes that are not known to be there. */
+  /** Starts a wait for the given nodes, except those that have already reported the revision. */
   open(
     revision: number,
     nodeIds: Iterable<string>,
@@ -53,20 +58,20 @@ export class AppliedWaits {
     return wait;
   }
 
-  /** The node's kernel shows the revision. */
+  /** Records that the node has applied the revision. */
   reached(nodeId: string, revision: number): void {
     const owed = this.#owing.get(nodeId);
     if (owed !== undefined && owed.revision <= revision) this.#owing.delete(nodeId);
     for (const wait of this.#waits) if (wait.revision <= revision) found(wait, nodeId);
   }
 
-  /** The node is down or removed: nobody waits for it. */
+  /** Stops waiting for a node that is down or removed. */
   lost(nodeId: string): void {
     this.#owing.delete(nodeId);
     for (const wait of this.#waits) found(wait, nodeId);
   }
 
-  /** Ends a wait, at whatever point it is; gives the nodes that are still behind. */
+  /** Ends a wait, finished or not, and returns the nodes that are still behind. */
   close(
     wait: AppliedWait,
     progress: (nodeId: string) => NodeProgress,

@@ -24,21 +24,22 @@ import { itemOf } from './item-of.ts';
 import { getOrMake, Needs } from './needs.ts';
 import { Samplings } from './samplings.ts';
 
-/** Who is told that an item may have changed for a node; called within the commit. */
+/** Receives notifications that an item may have changed for a node. Called synchronously while a commit is applied. */
 export interface TouchSink {
   touch(nodeId: string, key: string): void;
-  /** The same for every node there is. */
+  /** Like `touch`, for every node. */
   touchAll(key: string): void;
 }
 
 /**
- * What each node must know, derived from the store: the tasks on it, the secrets and configs these
- * use, and the networks it follows (those its tasks attach to, and the ingress network) with all their
- * VIPs, endpoints and hosts.
+ * Derives from the store which items each node receives:
+ * - its tasks, and the secrets and configs that they use
+ * - the networks that it follows, with all their VIPs, endpoints and hosts. A node follows the networks of its tasks
+ *   and the ingress network.
  *
- * Items themselves are not kept: a key and the store give the item at any time, so one pending change
- * or a hundred of the same key cost the same. What is kept is who follows what, so that a commit costs
- * as much as it changes. `apply` must see every commit, in order, while the view is at its index.
+ * Items are built on demand from a key and the store, so repeated changes of one key cost no more than a single change.
+ * The index only tracks which node follows what, which makes the cost of a commit proportional to its size. `apply`
+ * must be called for every commit, in order, while the view is at that commit's index.
  */
 export class AssignmentIndex {
   readonly #view: ReadView;
@@ -54,8 +55,9 @@ export class AssignmentIndex {
   readonly #encoded = new EncodedItems();
 
   /**
-   * `drainWaitsFor`: of tasks that shall stop, which hosts may still send them connections (empty: they take no longer
-   * than usual); undefined: none. Who knows it sees to it that the task is touched when that changes.
+   * `drainWaitsFor` returns the nodes that may still send connections to a stopping task. It returns an empty string
+   * while the drain is not delayed, and undefined if the task is not draining. The caller must touch the task when the
+   * result changes.
    */
   constructor(
     view: ReadView,
@@ -76,14 +78,14 @@ export class AssignmentIndex {
     for (const task of view.all('task')) if (isHeld(task)) this.#hold(task, undefined);
   }
 
-  /** The item as this node sees it now; undefined when it is none of its business, or gone. */
+  /** Returns the current item for a key, or undefined if it does not exist or is not visible to this node. */
   item(nodeId: string, key: string): AssignmentItem | undefined {
     const parsed = parseKey(key);
     const item = this.#isSeenBy(nodeId, parsed) ? itemOf(this.#view, parsed) : undefined;
     return item === undefined ? undefined : this.#assignment(item);
   }
 
-  /** Nodes that are shown the endpoints of one of the networks. */
+  /** Returns the nodes that receive the endpoints of any of the networks. */
   followers(networkIds: readonly string[]): ReadonlySet<string> {
     const nodes = new Set<string>();
     if (networkIds.some((id) => this.#ingress.has(id))) {
@@ -95,13 +97,13 @@ export class AssignmentIndex {
   }
 
   /**
-   * The change that gives this node the item as it is now, encoded; undefined when there is no item.
-   * Items that several nodes see are encoded once.
+   * Returns the current item as an encoded `AssignmentChange`, or undefined if the node has no such item. Items that
+   * several nodes share are encoded only once.
    */
   encodedChange(nodeId: string, key: string): Uint8Array | undefined {
     const parsed = parseKey(key);
     if (!this.#isSeenBy(nodeId, parsed)) return undefined;
-    // A task is sent to one node only, and its status changes without a touch: never kept.
+    // Tasks are not cached, because each is sent to only one node and its status changes without a touch.
     const known = this.#encoded.get(key);
     if (known !== undefined) return known;
     const item = itemOf(this.#view, parsed);
@@ -111,7 +113,7 @@ export class AssignmentIndex {
     return bytes;
   }
 
-  /** Keys of all items this node shall have, each once; of some of them there may be no item. */
+  /** Yields the key of every item for this node, without duplicates. Some keys may have no item. */
   *keysOf(nodeId: string): Generator<string> {
     for (const task of this.#view.tasksOfNode(nodeId)) if (isKnown(task)) yield keyOf.task(task.id);
     for (const id of this.#secrets.thingsOf(nodeId)) yield keyOf.secret(id);
@@ -155,13 +157,13 @@ export class AssignmentIndex {
         this.#usersTouched(this.#configs, id, keyOf.config(id));
         break;
       case 'cluster':
-        break; // no item: it goes with the session's update
+        break; // Cluster settings are sent in the session update, not as an item.
       case 'autoscaling':
       case 'sink':
       case 'alert':
       case 'user':
       case 'credential':
-        break; // the leader's own memory: no host needs it
+        break; // Only managers use these tables.
       default:
         unreachable(change);
     }
@@ -220,7 +222,7 @@ export class AssignmentIndex {
     const before = known !== undefined && isHeld(known) ? known : undefined;
     const after = knows !== undefined && isHeld(knows) ? knows : undefined;
     if (!sameNeeds(before, after)) {
-      // Taken before released: or a task that changed would let its node forget and relearn a network.
+      // Acquire before releasing. Otherwise a changed task would make its node drop and reload a network.
       if (after !== undefined) this.#hold(after, this.#sink);
       if (before !== undefined) this.#release(before, after);
     }
@@ -243,7 +245,7 @@ export class AssignmentIndex {
     }
   }
 
-  /** `now`: the same task as it is held from now on, if it still is. */
+  /** Releases what the task needed. `now` is the new version of the task, if the node still holds it. */
   #release(task: Task, now: Task | undefined): void {
     const needs = needsOf(task);
     const still = now === undefined ? undefined : needsOf(now).networks;
@@ -261,9 +263,9 @@ export class AssignmentIndex {
     }
   }
 
-  /** The node began or ceased to have tasks on the network. */
+  /** Handles a node getting its first task on a network, or losing its last one. */
   #followChanged(nodeId: string, networkId: string): void {
-    if (this.#ingress.has(networkId)) return; // seen by all anyway
+    if (this.#ingress.has(networkId)) return; // Every node already follows the ingress network.
     for (const key of this.#keysOn(networkId)) this.#sink.touch(nodeId, key);
     for (const otherId of this.#networks.nodesOf(networkId)) {
       this.#sink.touch(nodeId, keyOf.host(otherId));
@@ -278,7 +280,7 @@ export class AssignmentIndex {
     for (const { networkId } of after?.networks ?? []) networks.add(networkId);
     const taskId = after?.id ?? before?.id ?? '';
     for (const networkId of networks) {
-      // Both judged with the node as it is now: if that changed too, it touches its endpoints itself.
+      // Use the node's current state for both versions. `#nodeChanged` handles a change of the node itself.
       const face = (task: Task | undefined) =>
         task && endpointOf(task, networkId, this.#takesTraffic(task.nodeId));
       if (sameValue(face(before), face(after))) continue;
@@ -315,7 +317,7 @@ export class AssignmentIndex {
       return;
     }
     this.#networkTouched(id, keyOf.network(id));
-    // A network comes and goes with its VIPs in any order; names in aliases resolve by it.
+    // A network and its VIPs can be created and removed in any order, and aliases are resolved through the network.
     for (const serviceId of this.#servicesOn.get(id) ?? []) {
       this.#networkTouched(id, keyOf.vip(id, serviceId));
     }
@@ -332,8 +334,8 @@ export class AssignmentIndex {
       }
     }
     if (sameValue(before && hostOf(before), after && hostOf(after))) return;
-    // All, also those that do not see it: who saw it may have changed in the same commit, and hosts
-    // come, go and move rarely.
+    // Notify all nodes, because the set of nodes that see this host may have changed in the same commit. Hosts rarely
+    // change, so this is cheap.
     this.#allTouched(keyOf.host(id));
   }
 

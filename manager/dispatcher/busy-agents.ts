@@ -2,26 +2,28 @@ import type { Clock } from '../../shared/clock.ts';
 import type { DispatcherSession } from './session.ts';
 import { peerKey } from './tcp-table.ts';
 
-/** What the kernel knows of the connections of this host. */
+/** Reads the kernel's state of this host's TCP connections. */
 export interface Connections {
-  /** Far ends (`peerKey`) that have acknowledged all they were sent. */
+  /** Returns the peers, in `peerKey` format, that have acknowledged all data sent to them. */
   acknowledged(): Promise<ReadonlySet<string>>;
 }
 
-/** An agent that is silent for so many periods is asked for a sign by other ways. */
+/** Number of heartbeat periods of silence after which an agent's connection is probed. */
 const SUSPECT_PERIODS = 1.5;
-/** Time for a kernel to acknowledge: networks of one cluster are quicker by far. */
+/** Time allowed for the TCP acknowledgement of a probe. Latency within a cluster is normally far lower. */
 const ACKNOWLEDGED_WITHIN_MS = 300;
-/** An agent that says nothing for longer hangs: nobody would start or stop its containers. */
+/** An agent that is silent for longer is considered hung, because it no longer starts or stops containers. */
 export const BUSY_MOST_MS = 15_000;
 
 type Sign = { askedAtMs: number | undefined; atMs: number | undefined };
 
 /**
- * Tells agents that are busy from hosts that are lost. An agent answers the API, reads logs and imports images on the
- * thread that sends its heartbeats. When that is busy, its kernel goes on: it acknowledges what the manager sends, and
- * closes the connection of a process that dies. So a connection that stays open and acknowledges is a sign of life of
- * the host, and of its containers. A second thread in the agent for nothing but heartbeats would take 10 MiB.
+ * Distinguishes a busy agent from a lost node.
+ *
+ * An agent sends heartbeats on the same thread that serves the API, reads logs and imports images. While that thread is
+ * blocked, the node's kernel still acknowledges TCP data, and it closes the connection if the process dies. An open
+ * connection that acknowledges data therefore shows that the node and its containers are alive. A separate heartbeat
+ * thread in the agent would cost 10 MiB.
  */
 export class BusyAgents {
   readonly #clock: Clock;
@@ -33,7 +35,10 @@ export class BusyAgents {
     this.#connections = connections;
   }
 
-  /** Looks after those that were silent for too long; to be called before each digest. `silentMs`: since their last word. */
+  /**
+   * Probes the sessions that have been silent for too long. Call it before each digest. `silentMs` returns the time
+   * since a session's last message.
+   */
   async look(
     sessions: Iterable<DispatcherSession>,
     silentMs: (session: DispatcherSession) => number,
@@ -54,7 +59,7 @@ export class BusyAgents {
       const key = session.peer === undefined ? undefined : peerKey(session.peer);
       const hadTime =
         sign.askedAtMs !== undefined && nowMs - sign.askedAtMs >= ACKNOWLEDGED_WITHIN_MS;
-      // On the socket of this host an open connection is a live process.
+      // On the local Unix socket, an open connection is enough to show that the process is alive.
       const lives = session.peer === undefined || (hadTime && acknowledged.has(key ?? ''));
       if (lives) sign.atMs = nowMs;
       if (sign.askedAtMs === undefined || hadTime) {
@@ -64,7 +69,7 @@ export class BusyAgents {
     }
   }
 
-  /** Since the last sign of the host; undefined: there was none but words. */
+  /** Returns the time since the last successful probe, or undefined if there has been none. */
   silentMs(session: DispatcherSession): number | undefined {
     const atMs = this.#signs.get(session)?.atMs;
     return atMs === undefined ? undefined : this.#clock.monotonicMs() - atMs;

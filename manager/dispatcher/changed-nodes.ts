@@ -3,8 +3,9 @@ import type { ReadView } from '../store/types.ts';
 import type { NodeChange } from './liveness.ts';
 
 /**
- * The nodes that these changes make different. A host that joined again, under another id, has another WireGuard key: the
- * key of its former node goes, or others would encrypt by it what they send to this address.
+ * Returns the node objects that result from the changes. Also clears the WireGuard key of a down node whose address a
+ * live node now uses. This happens when a host rejoins with a new id and key, and peers would otherwise encrypt its
+ * traffic with the old key.
  */
 export function changedNodes(view: ReadView, changes: readonly NodeChange[]): Node[] {
   const changed = new Map<string, Node>();

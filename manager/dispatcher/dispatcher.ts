@@ -36,45 +36,45 @@ import { SampleRelay } from './sample-relay.ts';
 import { DispatcherSession } from './session.ts';
 import { StatusRelay } from './status-relay.ts';
 
-/** The way to whoever leads; this manager itself when it does. Bounded in time by its own deadlines. */
+/** Connection to the current leader, which can be this manager. Every call has its own deadline. */
 export interface LeaderLink {
-  /** Resolves once committed. Repeating is safe: statuses only move forward. */
+  /** Resolves when the statuses are committed. Retrying is safe, because task states only move forward. */
   reportTaskStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
   reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<void>;
   reportSamples(batch: SampleBatch, signal: AbortSignal): Promise<void>;
-  /** Answered when all live nodes that follow the networks show the revision, or when its time is over. */
+  /** Resolves when all live nodes that follow the networks have applied the revision, or when the request times out. */
   awaitApplied(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse>;
 }
 
 export type DispatcherDeps = Readonly<{
-  /** This manager's node. */
+  /** Id of this manager's node. */
   nodeId: string;
   store: WatchableStore;
   consensus: Pick<Consensus, 'status' | 'readBarrier'>;
   leader: LeaderLink;
-  /** Without it an agent that is busy counts as lost. */
+  /** Used to detect busy agents. If omitted, a busy agent is treated as lost. */
   connections?: Connections;
-  /** Whether a shoald runs on this host, also one that starts and has no session yet. */
+  /** Reports whether a shoald process is running on this host, even if it is still starting and has no session. */
   isAgentAlive?: () => boolean;
   clock: Clock;
   random: Random;
   log: Log;
 }>;
 
-/** Without a leader for this long, this manager's agents are better off with another one. */
+/** After this long without a leader, the manager closes its sessions so that agents connect to another manager. */
 export const LEADER_LEASE_MS = 3_000;
-/** Sessions are looked after when the leader's lease may be over, and no more often than this. */
+/** Minimum interval between checks of the sessions. A check runs when the leader lease could have expired. */
 const SUPERVISE_MS = 500;
 const HELLO_WITHIN_MS = 5_000;
 const BARRIER_RETRY_MS = 200;
-/** The leader knows of a new session within half a second. */
+/** How long a new session waits for its node to be marked as up. The leader normally learns of it within 0.5 s. */
 const UP_WITHIN_MS = 3_000;
-/** Silent for so many times the window in which a node goes down: nobody will come back on this stream. */
+/** A session is closed as abandoned after being silent for this multiple of the node-down timeout. */
 const ABANDONED_WINDOWS = 3;
 
 /**
- * The sessions of this manager: assignments out, from its own replica; statuses and signs of life in,
- * to the leader. One session per node: a new one ends the old.
+ * Serves the agent sessions of this manager. Sends assignments from the local replica, and relays task statuses and
+ * liveness to the leader. Each node has at most one session, and a new session closes the previous one.
  */
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
@@ -133,8 +133,9 @@ export class Dispatcher {
   }
 
   /**
-   * Serves one agent; the caller has made sure who it is. Takes the stream's incoming messages and gives
-   * the outgoing ones, encoded. `peer`: where it is connected from, undefined on this host. Throws what the agent is to be told when the session does not end well.
+   * Serves the session of an agent that the caller has authenticated. Consumes the incoming messages and yields the
+   * encoded outgoing ones. `peer` is the remote address, or undefined for the local agent. If the session fails, throws
+   * the error to send to the agent.
    */
   async *session(
     nodeId: string,
@@ -158,7 +159,7 @@ export class Dispatcher {
     }
   }
 
-  /** Hands a log subscription to the node's agent; false: the node has no session here. */
+  /** Sends a log subscription to the node's agent. Returns false if the node has no session on this manager. */
   sendLogs(nodeId: string, change: LogSubscriptionChange): boolean {
     const session = this.#sessions.get(nodeId);
     if (session?.hello === undefined) return false;
@@ -166,23 +167,25 @@ export class Dispatcher {
     return true;
   }
 
-  /** Nodes with a session here. */
+  /** Returns the ids of the nodes that have a session on this manager. */
   nodes(): readonly string[] {
     return [...this.#sessions.keys()];
   }
 
-  /** Told when a node's session begins (after its hello) and ends. Returns how to stop it. */
+  /**
+   * Calls the listener when a session opens (after its hello) and when it closes. Returns a function that unsubscribes.
+   */
   onSession(listener: (nodeId: string, isOpen: boolean) => void): () => void {
     this.#sessionListeners.add(listener);
     return () => this.#sessionListeners.delete(listener);
   }
 
-  /** Nodes that are shown the endpoints of one of the networks. */
+  /** Returns the nodes that receive the endpoints of any of the networks. */
   followers(networkIds: readonly string[]): ReadonlySet<string> {
     return this.#index.followers(networkIds);
   }
 
-  /** Everything that goes on beside the sessions; ends with the signal and takes the sessions with it. */
+  /** Runs the background loops until the signal aborts, and then closes all sessions. */
   async run(signal: AbortSignal): Promise<void> {
     try {
       await Promise.all([
@@ -200,7 +203,9 @@ export class Dispatcher {
 
   // ---- one session ----
 
-  /** A replica that is behind may not have the node yet; to be told that it was removed ends a node. */
+  /**
+   * Throws if the node is not in the cluster. Catches up first, because that error makes the node leave permanently.
+   */
   async #mustKnow(nodeId: string, signal: AbortSignal): Promise<void> {
     const { store, consensus } = this.#deps;
     if (store.get('node', nodeId) === undefined) await consensus.readBarrier(signal);
@@ -245,7 +250,7 @@ export class Dispatcher {
     try {
       for await (const { message } of requests) {
         session.lastHeardMs = clock.monotonicMs();
-        if (message === undefined) continue; // of a later version: still a sign of life
+        if (message === undefined) continue; // An unknown message type from a newer version still proves liveness.
         if (message.$case === 'hello') late.cancel();
         this.#received(session, message);
         if (session.isClosed) return;
@@ -271,7 +276,7 @@ export class Dispatcher {
         this.#liveness.tellSoon(session);
         return;
       case 'heartbeat':
-        // The leader may be waiting for this node, whoever holds the session of the task that stops.
+        // Report progress promptly. The leader may be waiting for this node on behalf of any manager.
         if (session.beat(message.value) && this.#drains.isAnyDraining) {
           this.#liveness.tellSoon(session);
         }
@@ -297,9 +302,11 @@ export class Dispatcher {
   }
 
   /**
-   * A complete set is all that the agent goes by, so it must not come from a replica that is behind the
-   * one that served the agent before: tasks would be stopped that run rightly. Nor may it be from before the node is up
-   * again: its running tasks would be no back-ends, and a service that has no others would refuse its clients.
+   * Starts sending assignments once the replica is current and the node is marked as up.
+   *
+   * The agent treats the complete set as authoritative. A set from a lagging replica would make it stop valid tasks. In
+   * a set from while the node was down, its running tasks would not be backends, and a service without other backends
+   * would refuse connections.
    */
   async #feedWhenCurrent(session: DispatcherSession, signal: AbortSignal): Promise<void> {
     const { consensus, store, clock } = this.#deps;

@@ -11,28 +11,31 @@ import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { DRAIN_WAIT_MS, type DrainGroup, Drains } from './drains.ts';
 
 export type DrainReleaseDeps = Readonly<{
-  /** Whether this manager holds the node's session. */
+  /** Reports whether this manager has the node's session. */
   hasSession(nodeId: string): boolean;
-  /** The task is draining, or not any more, or waits for something else: its node is to be told. */
+  /** Called when a task starts or stops draining, or waits for different nodes, so that its node is notified. */
   changed(nodeId: string, taskId: string): void;
   awaitApplied(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse>;
-  /** A node's name for people. */
+  /** Returns the display name of a node. */
   nameOf(nodeId: string): string;
   clock: Clock;
   log: Log;
 }>;
 
-/** Tasks that stop at about the same time are asked about together. */
+/** Delay for batching tasks that stop at about the same time into one request. */
 const GATHER_MS = 10;
 const RETRY_MS = 100;
-/** The leader is asked again after this time, and says whom it still waits for. */
+/**
+ * Timeout of one request to the leader. The response lists the nodes that are still behind, and the request is
+ * repeated.
+ */
 const ROUND_MS = 1_800;
-/** How often a manager looks whether a session came over to it meanwhile. */
+/** Interval at which a manager checks whether the agent of a draining task has connected to it. */
 const LOOK_MS = 1_000;
 
 /**
- * Holds back the stop of back-ends until every host that may send them connections knows, or the leader has given it
- * up. One call at a time per group of tasks and manager; nothing is written.
+ * Delays stopping a backend until every node that could send it connections has removed it, or the leader has given up
+ * on that node. Each manager has at most one request in flight per group of tasks. Nothing is written to the store.
  */
 export class DrainRelease {
   readonly #deps: DrainReleaseDeps;
@@ -45,22 +48,25 @@ export class DrainRelease {
 
   committed(batch: ChangeBatch, view: ReadView): void {
     const begun = this.#drains.committed(batch, view);
-    // A change of its status alone is not sent to a task's node.
+    // Notify the node explicitly, because a change of only the task's status is not sent to it.
     for (const { nodeId, taskId } of begun) this.#deps.changed(nodeId, taskId);
     if (begun.length > 0) this.#bell.ring();
   }
 
-  /** At the start of this manager: what was in the midst of a drain goes on with it. */
+  /** Resumes the drains that were in progress when this manager started. */
   resume(view: ReadView): void {
     if (this.#drains.resume(view)) this.#bell.ring();
   }
 
-  /** Hosts that a draining task waits for, empty as long as they take no longer than usual; undefined: it is not. */
+  /**
+   * Returns the nodes that a draining task waits for. Returns an empty string while the drain is not delayed, and
+   * undefined if the task is not draining.
+   */
   waitsFor(taskId: string): string | undefined {
     return this.#drains.waitsFor(taskId);
   }
 
-  /** True while hosts' progress matters to somebody, here or at another manager. */
+  /** True while any task is draining, whichever manager has the session of its node. */
   get isAnyDraining(): boolean {
     return this.#drains.isAnyOpen;
   }
@@ -94,7 +100,7 @@ export class DrainRelease {
     }
   }
 
-  /** Also ends when the tasks have, or the signal aborts. */
+  /** Waits until the nodes have applied the group's revision, the tasks have terminated, or the signal aborts. */
   async #allApplied(group: DrainGroup, signal: AbortSignal): Promise<void> {
     const { drains, revision, networkIds, isResumed } = group;
     const { clock, log, hasSession } = this.#deps;
@@ -102,14 +108,14 @@ export class DrainRelease {
     let isLong = false;
     while (!signal.aborted && drains.some(({ taskId }) => this.#drains.has(taskId))) {
       if (!isResumed && !drains.some(({ nodeId }) => hasSession(nodeId))) {
-        // Other managers ask, as long as no agent of these tasks comes over.
+        // The manager that has the session asks the leader. Keep checking in case the agent reconnects here.
         await sleep(clock, LOOK_MS, signal).catch(() => undefined);
         continue;
       }
       const { behind, lagging } = await this.#ask(request, signal);
       const awaited = lagging.filter(({ givenUp }) => !givenUp);
       if (awaited.length === 0) {
-        const nodes = (lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind) // an older leader
+        const nodes = (lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind) // An older leader only sets `behind`.
           .join(', ');
         if (nodes !== '') {
           log.warn('tasks stop though some hosts may still send them connections', { nodes });
@@ -130,7 +136,7 @@ export class DrainRelease {
     return fault === '' ? name : `${name} (${fault})`;
   }
 
-  /** Repeated until a leader answers or the signal aborts. */
+  /** Sends the request, retrying until a leader responds or the signal aborts. */
   async #ask(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse> {
     const { clock, log, awaitApplied } = this.#deps;
     while (!signal.aborted) {

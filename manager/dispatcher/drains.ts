@@ -4,40 +4,48 @@ import { endpointOf, takesTraffic } from '../model/items.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 
 /**
- * How long a stop waits for hosts to take the task out of their back-ends, whatever the leader says. They do within 0.2 s;
- * the leader gives up those that are dead or broken much earlier, so this ends only what nobody can tell.
+ * Upper limit on how long a stop waits for nodes to remove the task from their backends. Nodes normally take under 0.2
+ * s, and the leader gives up on dead or broken ones well before this limit. It is only a fallback for when the outcome
+ * is unknown.
  */
 export const DRAIN_WAIT_MS = 60_000;
 
-/** A task that was a back-end until `revision`, and shall stop, or is about to stop itself. */
+/**
+ * A task that was a backend until `revision`, and that has been asked to stop or is about to be stopped by its agent.
+ */
 export type Drain = Readonly<{
   taskId: string;
   nodeId: string;
-  /** Store index of the commit that took it out of the back-ends. */
+  /** Store index of the commit that removed the task from the backends. */
   revision: number;
   networkIds: readonly string[];
 }>;
 
-/** Drains that wait for the same word of the leader. */
+/** Drains that share one request to the leader. */
 export type DrainGroup = Readonly<{
   drains: readonly Drain[];
   revision: number;
   networkIds: readonly string[];
-  /** Begun by an earlier process of this manager: whose sessions they are is not known yet. */
+  /**
+   * True if the drains began before this manager restarted, so it is not yet known which manager has their sessions.
+   */
   isResumed: boolean;
 }>;
 
 /**
- * The tasks whose stop waits for the hosts' acknowledgement. Every manager that saw the commit knows the same
- * ones, so an agent that changes sides meanwhile is told the same.
+ * Tracks the tasks that cannot stop until the nodes have acknowledged their removal. Every manager derives the same set
+ * from the commits, so an agent that reconnects to another manager receives the same state.
  */
 export class Drains {
-  /** What each waits for, for people; empty as long as it is no longer than usual. */
+  /**
+   * Open drains by task id. `waitsFor` names the lagging nodes for display, and is empty while the drain is not
+   * delayed.
+   */
   readonly #open = new Map<string, { waitsFor: string; revision: number }>();
   #gathered: Drain[] = [];
   #isResumed = false;
 
-  /** Takes note of the tasks that cease to be back-ends, and returns them. The view is at the batch. */
+  /** Records and returns the tasks that stop being backends in this batch. The view must be at the batch's index. */
   committed(batch: ChangeBatch, view: ReadView): readonly Drain[] {
     const begun: Drain[] = [];
     for (const change of batch.changes) {
@@ -57,8 +65,9 @@ export class Drains {
   }
 
   /**
-   * At the start: back-ends that shall stop and still run may be in the midst of it. The commit that stopped one is
-   * no later than its last change, so a drain that was over is found to be so at once. True when there are any.
+   * Reopens, at startup, a drain for each backend that has been asked to stop but still runs. Returns true if there are
+   * any. The task's version is at least the index of the commit that stopped it, and a drain that had already finished
+   * completes immediately.
    */
   resume(view: ReadView): boolean {
     for (const task of view.all('task')) {
@@ -75,7 +84,7 @@ export class Drains {
     return this.#isResumed;
   }
 
-  /** What came since the last call, to be asked for together; undefined when nothing did. */
+  /** Returns the drains that began since the last call as one group, or undefined if there are none. */
   take(): DrainGroup | undefined {
     const drains = this.#gathered;
     if (drains.length === 0) return undefined;
@@ -94,12 +103,12 @@ export class Drains {
     return this.#open.has(taskId);
   }
 
-  /** Undefined: the task is not draining. */
+  /** Returns the nodes that the task waits for, or undefined if it is not draining. */
   waitsFor(taskId: string): string | undefined {
     return this.#open.get(taskId)?.waitsFor;
   }
 
-  /** True when the task is still waiting, and for something else than before. */
+  /** Records the nodes that a task waits for. Returns true if the task is still draining and the value changed. */
   explain(taskId: string, waitsFor: string): boolean {
     const known = this.#open.get(taskId);
     if (known === undefined || known.waitsFor === waitsFor) return false;
@@ -107,21 +116,21 @@ export class Drains {
     return true;
   }
 
-  /** True while hosts' progress matters to somebody. */
+  /** True while any task is draining. */
   get isAnyOpen(): boolean {
     return this.#open.size > 0;
   }
 
-  /** True when the task was still waiting, and for nothing later. */
+  /** Ends a drain. Returns false if it has already ended or a later drain of the same task has replaced it. */
   close({ taskId, revision }: Drain): boolean {
     return this.#open.get(taskId)?.revision === revision && this.#open.delete(taskId);
   }
 }
 
 /**
- * The networks on which a task was a back-end that shall stop from now on, or is healthy no more: then its agent stops
- * it. None, so that it stops at once: of a task that never got ready or ended, and of one whose service is gone, for
- * nobody may ask it any more.
+ * Returns the networks on which a task stops being a backend, because it was asked to stop or became unhealthy (in
+ * which case its agent stops it). Returns no networks, so that the task stops immediately, if it was never ready, has
+ * terminated, or belongs to a removed service.
  */
 export function drainedNetworks(before: Task, after: Task, view: ReadView): readonly string[] {
   if (!isWanted(before.desiredState)) return [];

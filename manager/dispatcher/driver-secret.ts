@@ -8,7 +8,10 @@ import { isWanted } from '../../shared/model/task-state.ts';
 import { isHeld } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** Calls a plugin of this host. Throws ShoalError `not-found`, `unavailable`, or `failed-precondition` with its refusal. */
+/**
+ * Calls a plugin on this host. Throws ShoalError `not-found`, `unavailable`, or `failed-precondition` with the plugin's
+ * error.
+ */
 export type PluginCall = (
   name: string,
   method: string,
@@ -18,13 +21,15 @@ export type PluginCall = (
 
 const ACTIVATE_MS = 5_000;
 const ANSWER_MS = 30_000;
-/** In the order of their numbers in the protocol. */
+/** Indexed by the protocol's numeric value in the plugin API. */
 const PROTOCOLS = ['tcp', 'udp', 'sctp'];
 
 /**
- * Asks a secret's driver for the value that a task gets, by Docker's protocol for secret providers. Nothing is kept. Throws
- * ShoalError `permission-denied` unless the task shall run on the node with that secret, `unavailable` when another manager or
- * a later try may succeed, `failed-precondition` when the driver refuses.
+ * Fetches a secret's value for a task from its driver, using Docker's secret provider protocol. The value is not
+ * cached. Throws ShoalError:
+ * - `permission-denied` unless the task is meant to run on this node and uses the secret
+ * - `unavailable` if a retry or another manager could succeed
+ * - `failed-precondition` if the driver rejects the request
  */
 export async function driverSecret(
   view: ReadView,
@@ -80,7 +85,7 @@ async function ask(call: PluginCall, plugin: string, request: JsonFields): Promi
 function requestOf(view: ReadView, { name, labels }: SecretSpec, task: Task): JsonFields {
   const endpoint = view.get('service', task.serviceId)?.spec?.endpoint;
   return {
-    // Drivers look values up by this name: the versions that a stack makes must not change it.
+    // Drivers look up values by name, so use the original name, not the versioned one that a stack generates.
     SecretName: labels[FIRST_NAME_LABEL] ?? name,
     SecretLabels: labels,
     ServiceID: task.serviceId,

@@ -1,9 +1,9 @@
-/** Past this the cache starts anew. */
+/** The cache is cleared when it exceeds this size. */
 const MAX_BYTES = 64 * 1024 * 1024;
-/** What an entry takes beside its bytes: key, view and place in the map. */
+/** Estimated overhead per entry for the key, the array view and the map slot. */
 const ENTRY_BYTES = 256;
 
-/** Items as they are sent, by key, for the next session that needs them: those that many nodes see are encoded once. */
+/** Caches encoded items by key, so that an item that many nodes receive is encoded only once. */
 export class EncodedItems {
   readonly #items = new Map<string, Uint8Array>();
   #bytes = 0;

@@ -8,15 +8,15 @@ import { type Random, randomInt } from '../../shared/random.ts';
 import { isHeld, takesTraffic } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** Enough for one to be up, few enough for a small answer. */
+/** Maximum number of holders to return. A few make it likely that one is reachable, and keep the response small. */
 const MAX_HOLDERS = 4;
 
 export type FoundSources = Omit<ImageSources, 'ticket'> & Readonly<{ digest: string | undefined }>;
 
 /**
- * Where a node gets the image of its task `taskId`, as far as the store knows. Looks at the tasks of the same service
- * only. All managers name the same `puller` at the same index. Throws `permission-denied` unless the task is the
- * node's and shall run.
+ * Returns the peers from which a node can fetch the image of a task. Considers only tasks of the same service. All
+ * managers choose the same `puller` at the same store index. Throws ShoalError `permission-denied` unless the task is
+ * meant to run on this node.
  */
 export function imageSources(
   view: ReadView,
@@ -69,20 +69,20 @@ function imageOf(task: Task): string {
   return task.spec?.container?.image ?? '';
 }
 
-/** Once its container is made. */
+/** Reports whether the task's container has been created, which implies that its node has the image. */
 function hadImage({ status }: Task): boolean {
   const state = status?.state ?? TaskState.NEW;
   return state >= TaskState.READY && state <= TaskState.FAILED;
 }
 
-/** Undefined: it is down, or serves no images, as hosts of earlier versions. */
+/** Returns the address of the node's image server, or undefined if the node is down or too old to serve images. */
 function addressOf(node: Node | undefined): string | undefined {
   const port = node?.description?.imagePort ?? 0;
   const host = node?.status?.address ?? '';
   return port === 0 || host === '' || !takesTraffic(node) ? undefined : joinHostPort(host, port);
 }
 
-/** Neighbours in the list from a place of chance on: so that those who ask spread. */
+/** Returns up to `MAX_HOLDERS` consecutive entries from a random offset, to spread the load. */
 function some(all: readonly string[], random: Random): string[] {
   const start = randomInt(random, 0, Math.max(1, all.length));
   return [...all.slice(start), ...all.slice(0, start)].slice(0, MAX_HOLDERS);

@@ -10,7 +10,10 @@ import {
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** What a key stands for now, the same for every node that sees it; undefined: there is no such item. */
+/**
+ * Returns the current item for a key, or undefined if there is none. The item is the same for every node that receives
+ * it.
+ */
 export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item | undefined {
   switch (kind) {
     case 'task': {

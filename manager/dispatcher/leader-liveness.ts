@@ -24,16 +24,19 @@ export type LeaderLivenessDeps = Readonly<{
   log: Log;
 }>;
 
-/** Pause after a write that failed: another writer was quicker, or there is no quorum. */
+/** Delay before retrying a write that failed because of a conflict or a lost quorum. */
 const RETRY_MS = 50;
-/** Agents wait no shorter for their manager. */
+/**
+ * A pause of the leader that is at least this long is a stall. This is the minimum time that agents wait for their
+ * manager.
+ */
 const STALL_MS = 1_000;
-/** Whatever a caller asks for: nobody waits here longer for nodes. */
+/** Upper limit on the timeout of `awaitApplied`, regardless of the request. */
 const WAIT_MOST_MS = 10_000;
 
 /**
- * The leader's part: takes the digests of all managers and keeps the nodes' status and description in
- * the store. Digests are taken only while `run` is under way.
+ * Receives the liveness digests of all managers on the leader, and keeps each node's status and description current in
+ * the store. Accepts digests only while `run` is active.
  */
 export class LeaderLiveness {
   readonly #deps: LeaderLivenessDeps;
@@ -50,7 +53,7 @@ export class LeaderLiveness {
     this.#ownTime = ownTime(deps.clock);
   }
 
-  /** Throws NotLeaderError while this manager is not at it: then the digest counts for nothing. */
+  /** Processes a digest. Throws NotLeaderError, and ignores the digest, if `run` is not active. */
   report(digest: LivenessDigest): void {
     const liveness = this.#liveness;
     if (liveness === undefined) throw new NotLeaderError(undefined);
@@ -63,10 +66,9 @@ export class LeaderLiveness {
   }
 
   /**
-   * Resolves when the kernels of all nodes named by `nodeIds` that are up are known to show the revision, or those that
-   * do not are given up, or after `withinMs`; with those that are behind. `nodeIds` is asked when this replica is at the
-   * revision.
-   * Throws NotLeaderError as `report` does.
+   * Waits until every live node in `nodeIds` has applied the revision to its kernel or has been given up on, for at
+   * most `withinMs`. Returns the nodes that are still behind. `nodeIds` is called once this replica has reached the
+   * revision. Throws NotLeaderError like `report`.
    */
   async awaitApplied(
     revision: number,
@@ -95,13 +97,13 @@ export class LeaderLiveness {
     }
   }
 
-  /** What nodes use, by id. Throws NotLeaderError as `report` does. */
+  /** Returns the resource usage of each node, by node id. Throws NotLeaderError like `report`. */
   loads(): { [nodeId: string]: NodeLoad } {
     if (this.#liveness === undefined) throw new NotLeaderError(undefined);
     return this.#liveness.loads();
   }
 
-  /** Store index that the node's kernel is known to be at; undefined: not known. */
+  /** Returns the store index that the node has applied to its kernel, or undefined if it is unknown. */
   appliedRevision(nodeId: string): number | undefined {
     return this.#liveness?.appliedRevision(nodeId);
   }
@@ -111,7 +113,7 @@ export class LeaderLiveness {
     return { revision: this.appliedRevision(nodeId) ?? 0, fault };
   }
 
-  /** A leader loop: from the beginning of leadership to its end. */
+  /** Runs the liveness loop for as long as this manager is the leader. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, log } = this.#deps;
     const clock = this.#ownTime;
@@ -161,13 +163,13 @@ export class LeaderLiveness {
     this.#lostMs = lostMs;
   }
 
-  /** The host's manager takes part in Raft, in a thread that is seldom held up. */
+  /** Reports whether the node's manager is active in Raft. Raft runs on its own thread, which is rarely blocked. */
   #answers(nodeId: string): boolean {
     const { members } = this.#deps.consensus.status();
     return members.some(({ member, active }) => active && member.nodeId === nodeId);
   }
 
-  /** All nodes in one write. False: to be decided again. */
+  /** Writes all node changes together. Returns false if the write failed and the decision must be repeated. */
   async #write(changes: readonly NodeChange[], signal: AbortSignal): Promise<boolean> {
     const { store, writer, log } = this.#deps;
     const actions = changedNodes(store, changes).map((node) => updateAction('node', node));
@@ -185,7 +187,7 @@ export class LeaderLiveness {
   }
 }
 
-/** When the view is at the index, or the signal aborts. */
+/** Resolves when the store has reached the index or the signal aborts. */
 async function reached(
   store: Pick<WatchableStore, 'index' | 'onCommit'>,
   index: number,
@@ -201,7 +203,10 @@ function isUp(node: Node | undefined): boolean {
   return node?.status?.state === NodeState.READY;
 }
 
-/** New and removed nodes, and periods that changed; what this loop wrote itself is of no interest. */
+/**
+ * Reports whether a batch adds or removes a node or can change the heartbeat period. Ignores node updates, such as this
+ * loop's own.
+ */
 function concernsNodes(batch: ChangeBatch): boolean {
   return batch.changes.some(
     ({ table, action }) => table === 'cluster' || (table === 'node' && action !== 'update'),

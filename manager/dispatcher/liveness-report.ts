@@ -10,25 +10,29 @@ import { BusyAgents, type Connections } from './busy-agents.ts';
 import type { DispatcherSession } from './session.ts';
 
 /**
- * How often the leader is told who lives, at most. It is told with a heartbeat that came in, so that no thread wakes
- * for it alone, and knows of that node at the moment it was heard.
+ * Minimum interval between full digests to the leader. An incoming heartbeat triggers the digest, which saves a
+ * separate wake-up and reports that node without delay.
  */
 const DIGEST_PERIOD_MS = 500;
-/** A manager whose own host is all it has to tell of waits so long for the next heartbeat: there is one each second. */
+/**
+ * Maximum interval between digests if the only session is the local agent's. It is just over the 1 s heartbeat period.
+ */
 const ALONE_PERIOD_MS = 1_100;
-/** A session that comes or goes is told sooner; several of them together. */
+/** Delay before reporting a session that opened or closed, so that several changes share one digest. */
 const DIGEST_SOON_MS = 20;
 const DIGEST_RETRY_MS = 100;
 /**
- * The agent of this very host that goes without a goodbye is being restarted, and its containers run on: while this
- * manager lives, so does the host. When the host dies, this manager's digests end with it.
+ * How long this manager reports its own node as alive after the local agent disconnects without a goodbye. The agent is
+ * assumed to be restarting while its containers keep running. If the host dies, this manager's digests stop as well.
  */
 const AGENT_RESTART_MS = 15_000;
-/** The same while its process lives: on a slow or busy host the start of one takes longer. */
+/**
+ * Replaces `AGENT_RESTART_MS` while the agent's process exists, because startup takes longer on a slow or busy host.
+ */
 const AGENT_START_MS = 120_000;
 
 export type LivenessReportDeps = Readonly<{
-  /** This manager's node. */
+  /** Id of this manager's node. */
   nodeId: string;
   store: Readonly<{ index: number }>;
   consensus: Pick<Consensus, 'status'>;
@@ -46,23 +50,23 @@ export type LivenessReportDeps = Readonly<{
 
 type DescribedTo = Readonly<{ leader: string; description: unknown }>;
 
-/** Tells the leader which nodes have a session at this manager, and how they are. */
+/** Sends the leader periodic digests that list the nodes with a session on this manager, and their state. */
 export class LivenessReport {
   readonly #deps: LivenessReportDeps;
   readonly #bell = new Bell();
   readonly #busy: BusyAgents | undefined;
-  /** Said goodbye, and the leader was not told yet. */
+  /** Nodes whose goodbye has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
-  /** Have something to tell before the next digest of all. */
+  /** Sessions with changes to report before the next full digest. */
   readonly #news = new Set<DispatcherSession>();
-  /** Descriptions the present leader has, by session. */
+  /** The node description that the current leader has already received, by session. */
   readonly #described = new WeakMap<DispatcherSession, DescribedTo>();
   readonly #toLeader = new RoundTrip();
   #allAtMs = 0;
-  /** When the last digest of all sessions went out that the leader took. */
+  /** Send time of the last full digest that the leader accepted. */
   #toldAtMs = 0;
   #isAllDue = false;
-  /** A heartbeat came since the last digest, and too soon after it to set off the next. */
+  /** Timer for the next full digest. It is set if a heartbeat arrived too early to trigger one. */
   #behind: Timer | undefined;
   #ownAgent: { address: string; endedAtMs: number } | undefined;
 
@@ -80,7 +84,7 @@ export class LivenessReport {
     this.#bell.ring();
   }
 
-  /** A heartbeat came in. */
+  /** Handles a heartbeat by sending or scheduling a full digest. */
   beat(): void {
     const { clock } = this.#deps;
     const waitMs = this.#allAtMs - clock.monotonicMs();
@@ -95,7 +99,7 @@ export class LivenessReport {
     this.#bell.ring();
   }
 
-  /** The node said goodbye. */
+  /** Records that the node has sent a goodbye. */
   departed(nodeId: string): void {
     this.#departed.add(nodeId);
     if (nodeId === this.#deps.nodeId) this.#ownAgent = undefined;
@@ -106,14 +110,14 @@ export class LivenessReport {
     this.#news.delete(session);
   }
 
-  /** It was its node's session, and no other took its place. */
+  /** Handles the end of a session that no newer session of the same node has replaced. */
   ended(session: DispatcherSession): void {
     const { nodeId, clock } = this.#deps;
     if (session.nodeId !== nodeId || !session.hello || session.isDeparting) return;
     this.#ownAgent = { address: session.hello.address, endedAtMs: clock.monotonicMs() };
   }
 
-  /** Tells the leader, until the signal aborts. */
+  /** Sends digests to the leader until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, leader, log } = this.#deps;
     let latestMs = clock.monotonicMs() + this.#periodMs();

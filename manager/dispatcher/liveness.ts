@@ -13,59 +13,62 @@ import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Overdue, Verdicts } from './verdicts.ts';
 
-/** What shall stand in a node's object, because it differs from what does. */
+/** An update to write to a node object. */
 export type NodeChange = Readonly<{
   nodeId: string;
   status: NodeStatus;
-  /** Undefined: as it is. */
+  /** Undefined if the description is unchanged. */
   description: NodeDescription | undefined;
 }>;
 
 export type LivenessDecision = Readonly<{
   changes: readonly NodeChange[];
-  /** Monotonic time at which the next node may go down if nothing is heard until then. */
+  /** Monotonic time at which the next node could go down if no heartbeat arrives. */
   nextCheckMs: number | undefined;
 }>;
 
 type Seen = {
-  /** Monotonic: silence counts from here on at the earliest. */
+  /** Monotonic time at which the node was last granted a full timeout. Earlier silence does not count. */
   grantedAtMs: number;
-  /** The last sign of the node; undefined: no digest has named it. */
+  /** The node's last heartbeat, or undefined if no digest has listed the node. */
   heard: { atMs: number; managerId: string; session: NodeSession } | undefined;
-  /** It said goodbye then: what was heard before does not count any more. */
+  /** Time of the node's goodbye. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
   readonly rhythm: Rhythm;
   /** The last report of a slow link. A new session has none until its first heartbeat, so it is kept for a while. */
   slowLink: { roundTripMs: number; atMs: number } | undefined;
-  /** Not heard since this leader did not run for a while. */
+  /** True if the node was granted a new timeout after a stall of the leader, and has not been heard from since. */
   isExcused: boolean;
 };
 
-/** The next digest of a manager is overdue: what became of its nodes since the last one is not known. */
+/** A manager's digest is overdue after this time, and the state of its nodes is then unknown. */
 const DIGEST_LATE_MS = 650;
-/** A manager that has left out two digests counts as gone. */
+/** A manager that has missed two digests is considered gone. */
 const MANAGER_SILENT_MS = 1_250;
-/** Longer than a regular node is ever silent, and before it is down: who is lost at the same time is seen together. */
+/**
+ * Heartbeat periods after which a node counts as missing. This is longer than a healthy node's silence and shorter than
+ * the timeout, so nodes that fail together are detected together.
+ */
 const MISSING_PERIODS = 2;
 /** On a slow link, a heartbeat can be lost this many times in a row. The time also covers an agent that reconnects instead. */
 const TOLERATED_LOSSES = 4;
 const SLOW_LINK_KEPT_MS = 10_000;
 
 /**
- * Who is alive, as the leader concludes from the managers' digests.
+ * Decides on the leader which nodes are alive, based on the managers' digests.
  *
- * - A node is heard of when a digest names it, `silentMs` before the digest came.
- * - It is down when nothing was heard for three periods, or for up to six when its signs came late before. A node
- *   whose manager fell silent has time from that manager's last digest on, and one period more to find another. Not
- *   so the manager's own host: that one fell silent itself.
+ * - A node's last heartbeat is `silentMs` before the arrival of the digest that lists it.
+ * - A node is down after three heartbeat periods of silence, or up to six if its heartbeats have been late before.
+ * - If a manager stops sending digests, the timeout of its nodes starts at its last digest and includes one more period
+ *   to reconnect. This does not apply to the manager's own node.
  * - A node behind a slow link gets additional time for TCP retransmissions.
- * - A verdict that may be wrong waits for a second look (`verdicts.ts`).
- * - A leader that has just begun knows nothing, so every node has the full time from then on. Nodes that
- *   are down stay so until they are heard.
- * - Who says goodbye is down at once.
+ * - A doubtful decision is delayed and checked again (`verdicts.ts`).
+ * - A new leader gives every node the full timeout. Nodes that are down stay down until they send a heartbeat.
+ * - A node that sends a goodbye is down immediately.
  *
- * Times are milliseconds in which this leader ran (`shared/own-time.ts`): what it did not read is nobody's silence.
+ * Times count only the milliseconds in which the leader was running (`shared/own-time.ts`), so a stall of the leader
+ * does not count as silence of a node.
  */
 export class Liveness {
   readonly #nodes = new Map<string, Seen>();
@@ -73,7 +76,7 @@ export class Liveness {
   readonly #verdicts = new Verdicts();
   #periodMs = DEFAULT_HEARTBEAT_MS;
 
-  /** True when `decide` may have something to say that it did not before. */
+  /** Records a digest. Returns true if `decide` could now return new changes. */
   digest(digest: LivenessDigest, view: ReadView, nowMs: number): boolean {
     this.#digestAtMs.set(digest.managerId, nowMs);
     let isNews = false;
@@ -90,9 +93,9 @@ export class Liveness {
   }
 
   /**
-   * This leader did not run for longer than agents wait for a manager: those of this one, and of others that fell
-   * silent, are looking for another. Like after an election, every node has the full time from now on; but only once
-   * until it is heard, or a leader that is stalled again and again would find nobody dead.
+   * Restarts the timeout of every node, as after an election. Called when the leader has stalled for so long that
+   * agents are looking for another manager. A node gets only one restart until its next heartbeat, because a leader
+   * that stalls repeatedly would otherwise never detect a dead node.
    */
   returned(nowMs: number): void {
     for (const seen of this.#nodes.values()) {
@@ -102,7 +105,7 @@ export class Liveness {
     }
   }
 
-  /** Looks at every node of the store. `answers`: the host of a node is known to run, though the node is silent. */
+  /** Evaluates every node in the store. `answers` reports whether a silent node's host is known to be running. */
   decide(
     view: ReadView,
     periodMs: number,
@@ -143,17 +146,17 @@ export class Liveness {
     return { changes, nextCheckMs: Number.isFinite(nextCheckMs) ? nextCheckMs : undefined };
   }
 
-  /** Store index that the node's kernel is known to be at; undefined when nothing was heard of it. */
+  /** Returns the store index that the node has applied to its kernel, or undefined if it has not been heard from. */
   appliedRevision(nodeId: string): number | undefined {
     return this.#nodes.get(nodeId)?.heard?.session.appliedRevision;
   }
 
-  /** What the node's data plane last failed at; empty: nothing that is known. */
+  /** Returns the node's last data plane error, or an empty string if none is known. */
   networkFault(nodeId: string): string {
     return this.#nodes.get(nodeId)?.heard?.session.networkFault ?? '';
   }
 
-  /** What nodes use, by id: those that are heard and say it. */
+  /** Returns the resource usage of each node that has reported it, by node id. */
   loads(): { [nodeId: string]: NodeLoad } {
     const loads: { [nodeId: string]: NodeLoad } = {};
     for (const [nodeId, { heard, departedAtMs }] of this.#nodes) {
@@ -167,9 +170,9 @@ export class Liveness {
     const atMs = nowMs - Math.max(0, session.silentMs);
     const seen = this.#seen(session.nodeId, nowMs);
     const known = seen.heard;
-    // Two managers name a node for a while, when it changed sides and its old stream is not known dead.
+    // After a node switches managers, both list it until the old stream is detected as dead.
     if (known !== undefined && known.managerId !== managerId) {
-      // A session counts for more than the word of a manager that has lost it, however new that is.
+      // A real session takes precedence over a manager that only vouches for the node, even if that report is newer.
       if (session.vouched) return false;
       if (!known.session.vouched && atMs <= known.atMs) return false;
     }
@@ -231,7 +234,7 @@ function judge(
     return isDown ? undefined : down(node, 'the node said goodbye');
   }
   if (at.nowMs >= at.deadlineMs || seen.heard === undefined) return undefined;
-  // A leader that has just begun gives every node time; that alone brings no node back to life.
+  // The timeout that a new leader grants is not enough to mark a down node as ready.
   if (isDown && at.nowMs - seen.heard.atMs >= MISSED_HEARTBEATS * at.periodMs) return undefined;
   const address = seen.heard.session.address;
   const status: NodeStatus = { state: NodeState.READY, message: '', address };
@@ -240,7 +243,7 @@ function judge(
   return { nodeId: node.id, status, description: isNews ? seen.description : undefined };
 }
 
-/** Silence counts from here on. */
+/** Returns the time from which the node's silence is measured. */
 function lastSignMs(seen: Seen): number {
   return Math.max(seen.grantedAtMs, seen.heard?.atMs ?? seen.grantedAtMs);
 }

@@ -1,12 +1,12 @@
 /**
- * Which nodes need which things (networks, secrets, configs), counted by the tasks that bring the
- * need: the last task that goes takes the need with it. Looked up from both sides.
+ * Tracks which nodes need which objects (networks, secrets or configs), with a reference count per node that is the
+ * number of tasks using the object. Supports lookups in both directions.
  */
 export class Needs {
   readonly #nodesOf = new Map<string, Map<string, number>>();
   readonly #thingsOf = new Map<string, Set<string>>();
 
-  /** True when the node did not need it before. */
+  /** Adds a reference. Returns true if it is the node's first. */
   add(nodeId: string, thing: string): boolean {
     const nodes = getOrMake(this.#nodesOf, thing, () => new Map<string, number>());
     const count = nodes.get(nodeId) ?? 0;
@@ -16,7 +16,7 @@ export class Needs {
     return true;
   }
 
-  /** True when the node does not need it any more. */
+  /** Removes a reference. Returns true if it was the node's last. */
   remove(nodeId: string, thing: string): boolean {
     const nodes = this.#nodesOf.get(thing);
     const count = nodes?.get(nodeId) ?? 0;
@@ -45,7 +45,7 @@ export class Needs {
     return this.#thingsOf.get(nodeId) ?? [];
   }
 
-  /** Whether some thing is needed by both. */
+  /** Reports whether two nodes need at least one common object. */
   share(nodeId: string, otherId: string): boolean {
     const mine = this.#thingsOf.get(nodeId);
     const theirs = this.#thingsOf.get(otherId);

@@ -1,15 +1,15 @@
 import { encodeAssignments, encodeRemoval, sizeInMessage } from './wire.ts';
 
-/** Where an outbox takes its items from; an AssignmentIndex, seen by one node. */
+/** The source of an outbox's items. It is one node's view of an `AssignmentIndex`. */
 export interface ItemSource {
   keys(): Iterable<string>;
-  /** Undefined: there is no item of this key for the node now. */
+  /** Returns undefined if the node currently has no item with this key. */
   encodedChange(key: string): Uint8Array | undefined;
-  /** Store index the items are at now. */
+  /** Returns the store index that the items currently reflect. */
   revision(): number;
 }
 
-/** More pending keys than this are not worth remembering: the whole set is sent anew. */
+/** With more pending keys than this, the outbox discards them and resends the complete set. */
 const DIRTY_MAX_KEYS = 20_000;
 
 export type OutboxLimits = Readonly<{ chunkMaxBytes: number; dirtyMaxKeys?: number }>;
@@ -17,19 +17,19 @@ export type OutboxLimits = Readonly<{ chunkMaxBytes: number; dirtyMaxKeys?: numb
 type Listing = { readonly keys: readonly string[]; next: number; readonly revision: number };
 
 /**
- * What one session still has to be told. It holds keys, never messages: however long the other side
- * does not read, what waits is one set of keys, and what is sent is each item as it is then.
+ * Tracks the assignment changes that have not been sent to a session. It queues keys, not messages, so memory stays
+ * bounded however long the agent does not read. Each item is encoded in its current state when it is sent.
  */
 export class Outbox {
   readonly #source: ItemSource;
   readonly #chunkMaxBytes: number;
   readonly #dirtyMaxKeys: number;
   readonly #dirty = new Set<string>();
-  /** Keys of the complete set that are not sent yet; undefined when it is through. */
+  /** Progress through the complete set, or undefined once it has been sent. */
   #listing: Listing | undefined;
   #listAgain = false;
   #sequence = 0;
-  /** Everything up to this store index has been sent. */
+  /** All changes up to this store index have been sent. */
   #sentRevision = 0;
 
   constructor(source: ItemSource, limits: OutboxLimits) {
@@ -44,12 +44,12 @@ export class Outbox {
     return this.#listing !== undefined || this.#dirty.size > 0;
   }
 
-  /** True until the whole set went out once: that is never put off. */
+  /** True while the complete set is being sent. Unlike incremental changes, it is never delayed for batching. */
   get isListing(): boolean {
     return this.#listing !== undefined;
   }
 
-  /** Store index that the last message brings its reader to. */
+  /** Store index that the agent has reached after applying the last message. */
   get sentRevision(): number {
     return this.#sentRevision;
   }
@@ -57,13 +57,13 @@ export class Outbox {
   touch(key: string): void {
     this.#dirty.add(key);
     if (this.#dirty.size <= this.#dirtyMaxKeys) return;
-    // Never in the middle of a listing: its reader would join what is left of it to the next one.
+    // Never restart a listing midway, because the agent would merge the partial set with the next one.
     if (this.#listing === undefined) this.#list();
     else this.#listAgain = true;
     this.#dirty.clear();
   }
 
-  /** The next message, encoded; undefined when nothing is pending. */
+  /** Returns the next encoded message, or undefined if nothing is pending. */
   next(): Uint8Array | undefined {
     if (this.#listing !== undefined) return this.#nextChunk(this.#listing);
     if (this.#dirty.size === 0) return undefined;
@@ -72,13 +72,13 @@ export class Outbox {
       (key) => this.#source.encodedChange(key) ?? encodeRemoval(key),
       (key) => this.#dirty.delete(key),
     );
-    // Only with the last of them is the reader where the store is now.
+    // The agent reaches the current revision only with the last pending change.
     if (this.#dirty.size === 0) this.#sentRevision = this.#source.revision();
     return this.#encode(false, false, changes);
   }
 
   #list(): void {
-    // Changes from here on are told after the listing, so it counts as of now.
+    // Later changes are sent after the listing, so the listing carries the current revision.
     this.#dirty.clear();
     this.#listAgain = false;
     this.#listing = { keys: [...this.#source.keys()], next: 0, revision: this.#source.revision() };
@@ -101,7 +101,9 @@ export class Outbox {
     return this.#encode(true, more, changes);
   }
 
-  /** As many as fit into a message, at least one; `taken` is told of each before the next is asked for. */
+  /**
+   * Encodes as many changes as fit in a message, and at least one. Calls `taken` for each key before reading the next.
+   */
   #take(
     keys: Iterable<string>,
     encode: (key: string) => Uint8Array | undefined,

@@ -5,25 +5,28 @@ import type { NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts
 import type { Log } from '../../shared/log.ts';
 import { Bell } from '../model/bell.ts';
 
-/** Batches are at least this far apart, but for knocks: somebody waits for those. */
+/** Minimum interval between batches. Knocks bypass it, because a client is waiting. */
 const BATCH_PERIOD_MS = 500;
-/** Knocks that come together go together. */
+/** Delay for batching knocks that arrive together. */
 const GATHER_MS = 5;
-/** Of one call, with knocks: about half a megabyte. */
+/** Maximum number of samples and knocks per call, which is about 0.5 MB. */
 const BATCH_MAX_SAMPLES = 5_000;
-/** Of one node: seconds that the leader may be away without a loss. Beyond, the newest are kept. */
+/**
+ * Maximum number of queued messages per node. At one per second, it covers a short leader outage. The oldest are
+ * dropped.
+ */
 const NODE_MAX_MESSAGES = 4;
-/** Of one message; a node has some hundred tasks. */
+/** Maximum number of samples per message. A node runs a few hundred tasks. */
 const MESSAGE_MAX_SAMPLES = 2_000;
-/** Of one node, in one message and in all that wait. */
+/** Maximum number of knocks per node, both in one message and in the queue. */
 const NODE_MAX_KNOCKS = 1_000;
-/** Ids have 25 characters; what is much longer is none, and would make a batch too large to be sent. */
+/** Valid ids have 25 characters. Much longer ones are dropped, because they could make a batch too large to send. */
 const ID_MAX_LENGTH = 64;
-/** What is older says nothing about now, and of a service that was knocked at so long ago nobody waits. */
+/** Older samples and knocks are dropped. The samples are stale, and the clients behind the knocks have given up. */
 const TOO_OLD_MS = 10_000;
 
 export type SampleRelayDeps = Readonly<{
-  /** To the leader. */
+  /** Sends a batch to the leader. */
   send: (batch: SampleBatch, signal: AbortSignal) => Promise<void>;
   clock: Clock;
   log: Log;
@@ -32,14 +35,17 @@ export type SampleRelayDeps = Readonly<{
 type Received = Readonly<{ atMs: number; samples: readonly TaskSample[] }>;
 type Pending = {
   messages: Received[];
-  /** By service: connections, and since when the first of them waits. */
+  /** By service id, the number of held connections and the arrival time of the first. */
   knocks: Map<string, { connections: number; atMs: number }>;
 };
 type Taken = Readonly<{ nodeId: string; pending: Pending }>;
 
 /**
- * Carries what agents measured to the leader, in batches. Nothing is acknowledged, and what cannot be told in
- * time is dropped: there will be another sample in a second. Knocks are summed up until they are told.
+ * Relays the agents' resource samples and knocks to the leader in batches. A knock reports connections that a node
+ * holds for a service with no running tasks.
+ *
+ * Nothing is acknowledged. Samples that cannot be delivered in time are dropped, because new ones arrive every second.
+ * Knocks are summed until they are delivered.
  */
 export class SampleRelay {
   readonly #deps: SampleRelayDeps;
@@ -87,14 +93,14 @@ export class SampleRelay {
       } catch (error) {
         if (signal.aborted) return;
         log.debug('the leader is not told what was measured', { error: messageOf(error) });
-        // As long as a batch takes, also with knocks: what does not lead now does not in 5 ms either.
+        // Wait a full period even if knocks are pending, because a new leader will not be available within 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#putBack(taken.slice(sent));
       }
     }
   }
 
-  /** Until the next batch is due; not at all when somebody knocks. */
+  /** Waits until the next batch is due. A knock ends the wait early. */
   async #pause(untilMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const hurry = new AbortController();

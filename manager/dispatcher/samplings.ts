@@ -7,13 +7,13 @@ import type { ReadView } from '../store/types.ts';
 import { getOrMake } from './needs.ts';
 
 /**
- * Which nodes are to measure tasks of which services. Kept by task and not counted, so that it does not matter whether a
- * task is seen with its service or by itself: one commit may change both.
+ * Tracks which nodes must sample the tasks of which services. It stores task ids instead of counts, which makes `hold`
+ * idempotent. One commit can change both a task and its service, and the task is then added twice.
  */
 export class Samplings {
   readonly #view: Pick<ReadView, 'tasksOfService'>;
   readonly #touch: (nodeId: string, key: string) => void;
-  /** Tasks of services that are measured, by service and node. */
+  /** Task ids of sampled services, by service id and node id. */
   readonly #tasks = new Map<string, Map<string, Set<string>>>();
   readonly #servicesOf = new Map<string, Set<string>>();
 
@@ -33,10 +33,10 @@ export class Samplings {
     return this.#servicesOf.get(nodeId) ?? [];
   }
 
-  /** The task is held on its node from now on. */
+  /** Records that the task is on its node. */
   hold({ id, serviceId, nodeId }: Task): void {
     const nodes = this.#tasks.get(serviceId);
-    if (nodes === undefined) return; // not measured
+    if (nodes === undefined) return; // The service is not sampled.
     const known = nodes.get(nodeId);
     if (known !== undefined) {
       known.add(id);
@@ -55,7 +55,7 @@ export class Samplings {
     this.#forget(nodeId, serviceId);
   }
 
-  /** True when items of the service are others now. */
+  /** Handles a change of a service. Returns true if its sampling settings changed. */
   changed(serviceId: string, before: Service | undefined, after: Service | undefined): boolean {
     const was: Sampling | undefined = samplingOf(before);
     const is = samplingOf(after);

@@ -12,38 +12,38 @@ import { Bell } from '../model/bell.ts';
 import { type ItemSource, Outbox } from './outbox.ts';
 import { CHUNK_MAX_BYTES, encodeMessage } from './wire.ts';
 
-/** Changes go out when none has come for so long, so that those of one scheduling round go together… */
+/** Changes are sent after this long without a new change, so that one scheduling round produces one message. */
 const QUIET_MS = 10;
-/** …but never later than this after the first. */
+/** Maximum delay between the first pending change and sending it. */
 const MAX_DELAY_MS = 100;
-/** Agents wait one second at their end. */
+/** How long a departing session waits for its node to be marked as down. The agent waits for 1 s when it shuts down. */
 const GOODBYE_KNOWN_WITHIN_MS = 800;
 
 export type SessionDeps = Readonly<{
   id: string;
   nodeId: string;
-  /** `address:port` of the agent's end; undefined on this host's own socket. */
+  /** The agent's `address:port`, or undefined for the local Unix socket. */
   peer: string | undefined;
   clock: Clock;
-  /** What the agent is told of its node and the cluster, as it is now. */
+  /** Returns the current node and cluster settings to send to the agent. */
   update: () => SessionUpdate;
-  /** For how long the leader has not heard from this manager. */
+  /** Returns the time since this manager last reached the leader. */
   leaderSilentMs?: () => number;
 }>;
 
 /**
- * One agent's stream as the manager sees it: what was heard, and what is still to be said. Of each
- * kind of message at most one is pending, whatever happens while the other side does not read.
+ * The manager's side of one agent's stream. It holds the agent's last reported state and the messages still to send.
+ * Pending messages of the same kind are coalesced, so memory stays bounded if the agent stops reading.
  */
 export class DispatcherSession {
   readonly id: string;
   readonly nodeId: string;
   readonly peer: string | undefined;
-  /** Of the last message of any kind, in this thread's own time. */
+  /** Arrival time of the last message of any kind, on the `ownTime` clock. */
   lastHeardMs: number;
-  /** From the hello; undefined before it. */
+  /** The contents of the agent's hello, or undefined until it arrives. */
   hello: { address: string; description: NodeDescription | undefined } | undefined;
-  /** What the node uses, as it said last. */
+  /** The node's last reported resource usage. */
   load: NodeLoad | undefined;
   /** As the agent measures it. Undefined on a local link. */
   roundTripMs: number | undefined;
@@ -77,9 +77,9 @@ export class DispatcherSession {
     this.lastHeardMs = ownTime(deps.clock).monotonicMs();
   }
 
-  // ---- what came in ----
+  // ---- incoming ----
 
-  /** Resolves when the cluster counts the node as up, or the session ends. */
+  /** Resolves when the node is marked as up in the store, or when the session closes. */
   get up(): Promise<void> {
     return this.#up.promise;
   }
@@ -94,8 +94,8 @@ export class DispatcherSession {
   }
 
   /**
-   * Each beat is answered at once: that is how an agent knows that its manager lives. True when the agent has
-   * applied more than before, or cannot any more.
+   * Records a heartbeat and acknowledges it immediately, which shows the agent that its manager is alive. Returns true
+   * if the applied revision advanced or the network fault changed.
    */
   beat({ appliedRevision, networkFault, load, roundTripMs }: Heartbeat): boolean {
     const isNews = appliedRevision > this.#appliedRevision || networkFault !== this.#networkFault;
@@ -108,13 +108,13 @@ export class DispatcherSession {
     return isNews;
   }
 
-  /** Sends something that changes nothing, so that the agent's host has to acknowledge it. */
+  /** Sends a redundant ack as a probe, which the agent's kernel must acknowledge at the TCP level. */
   ask(): void {
     this.#owesAck = true;
     this.#bell.ring();
   }
 
-  /** All reports up to this number are committed. */
+  /** Acknowledges that all reports up to this sequence number are committed. */
   acknowledge(sequence: number): void {
     this.#acknowledged = Math.max(this.#acknowledged, sequence);
     this.#owesAck = true;
@@ -122,8 +122,9 @@ export class DispatcherSession {
   }
 
   /**
-   * It said goodbye. The stream's end tells the agent that the cluster knows, so it comes when the node is down in the
-   * store: a manager that leaves next could tell nobody any more. Without a leader it comes all the same.
+   * Handles the agent's goodbye. Closing the stream confirms to the agent that the cluster has recorded it, so the
+   * stream stays open until the node is down in the store. Otherwise a manager that stops next could lose the goodbye.
+   * If there is no leader, the stream closes after a timeout.
    */
   departs(isKnown: boolean): void {
     this.#isDeparting = true;
@@ -135,16 +136,16 @@ export class DispatcherSession {
     return this.#isDeparting;
   }
 
-  // ---- what is to go out ----
+  // ---- outgoing ----
 
-  /** From now on the items of `source` are kept up to date on the other side. */
+  /** Starts sending the items of `source` to the agent, and keeps them up to date. */
   feed(source: ItemSource): void {
     this.#outbox = new Outbox(source, { chunkMaxBytes: CHUNK_MAX_BYTES });
     this.#bell.ring();
   }
 
   touch(key: string): void {
-    if (this.#outbox === undefined) return; // the first listing will have it
+    if (this.#outbox === undefined) return; // The initial listing will include the key.
     this.#outbox.touch(key);
     this.#lastTouchMs = this.#clock.monotonicMs();
     if (this.#timer !== undefined || this.#isDue) return;
@@ -159,13 +160,13 @@ export class DispatcherSession {
 
   sendLogs(change: LogSubscriptionChange): void {
     const id = change.subscription?.id ?? '';
-    // Put at the end also when it replaces one: the order among subscriptions means nothing.
+    // A replaced entry moves to the end of the queue, which is fine because subscriptions are unordered.
     this.#logs.delete(id);
     this.#logs.set(id, change);
     this.#bell.ring();
   }
 
-  /** Ends the stream; with an error: that is what the agent is told. The first call counts. */
+  /** Closes the stream, and sends `error` to the agent if given. Only the first call sets the outcome. */
   close(error?: ShoalError): void {
     this.#end ??= { error };
     this.#departure?.cancel();
@@ -175,7 +176,7 @@ export class DispatcherSession {
     this.#bell.ring();
   }
 
-  /** Why the node's data plane is not where it should be, as it said last. */
+  /** The node's last reported data plane error. */
   get networkFault(): string | undefined {
     return this.#networkFault;
   }
@@ -185,8 +186,8 @@ export class DispatcherSession {
   }
 
   /**
-   * Store index the node's kernel is known to be at. An agent that has applied all it was sent is up to
-   * date with everything that happened since: none of it was its business.
+   * Returns the store index that the node has applied to its kernel. An agent that has applied everything it was sent
+   * is current as of `index`, because later commits did not affect it.
    */
   appliedRevision(index: number): number {
     const outbox = this.#outbox;
@@ -195,7 +196,10 @@ export class DispatcherSession {
     return isCurrent ? index : this.#appliedRevision;
   }
 
-  /** Messages as they become due, encoded; ends with the session. Taken one at a time. */
+  /**
+   * Yields encoded messages as they become due, until the session closes. Each message is built only when it is
+   * requested.
+   */
   async *messages(welcome: { heartbeatPeriodMs: () => number }): AsyncGenerator<Uint8Array> {
     while (this.hello === undefined && this.#end === undefined) await this.#bell.heard();
     if (this.#end === undefined) {

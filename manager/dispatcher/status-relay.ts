@@ -10,39 +10,42 @@ import { Bell } from '../model/bell.ts';
 import type { ReadView } from '../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 
-/** The first report after quiet waits this long for others… */
+/** Delay after the first report, so that others can join its batch. */
 const GATHER_MS = 10;
 /**
- * …and batches are at least this far apart: each is an entry of the log, on every manager's disk. While many
- * tasks start, entries cost more CPU than the statuses in them.
+ * Minimum interval between batches. Each batch is a Raft entry on every manager's disk, and when many tasks start, the
+ * overhead per entry costs more CPU than the statuses do.
  */
 const BATCH_PERIOD_MS = 80;
-/** Of one batch, which becomes one entry of the log. */
+/** Maximum number of changes per batch. */
 const BATCH_MAX_CHANGES = 1_000;
-/** A node has some hundred tasks. One that reports more unsent ones than this is out of its mind. */
+/**
+ * Maximum number of unsent changes per session. A node runs a few hundred tasks, so exceeding it indicates a faulty
+ * agent.
+ */
 const SESSION_MAX_CHANGES = 10_000;
 const RETRY = { firstMs: 100, lastMs: 2_000 };
 
 export type StatusRelayDeps = Readonly<{
   view: ReadView;
-  /** Resolves when the replica has all that was committed before. */
+  /** Resolves when the replica has applied everything that was committed before the call. */
   barrier: (signal: AbortSignal) => Promise<unknown>;
-  /** To the leader; resolves once committed. */
+  /** Sends a batch to the leader, and resolves when it is committed. */
   send: (batch: TaskStatusBatch, signal: AbortSignal) => Promise<void>;
   clock: Clock;
   random: Random;
   log: Log;
 }>;
 
-/** Of a status's texts: what a process printed before it died may be of any length. */
+/** Maximum length of a status message or error. These can contain process output of any length. */
 const TEXT_MAX_CHARACTERS = 2_048;
 
 type Pending = { sequence: number; changes: Map<string, TaskStatusChange> };
 type Taken = Readonly<{ session: DispatcherSession; pending: Pending }>;
 
 /**
- * Carries what agents report to the leader, in batches, and acknowledges it once committed. While it
- * waits only the last status of each task is kept. A node speaks for its own tasks only.
+ * Relays task statuses from agents to the leader in batches, and acknowledges them once they are committed. Queues only
+ * the latest status of each task. Ignores statuses for tasks of other nodes.
  */
 export class StatusRelay {
   readonly #deps: StatusRelayDeps;
@@ -69,7 +72,7 @@ export class StatusRelay {
     this.#bell.ring();
   }
 
-  /** What was not sent is reported again by the agent, to whoever serves it next. */
+  /** Drops the unsent statuses of a session. The agent reports them again in its next session. */
   forget(session: DispatcherSession): void {
     this.#pending.delete(session);
   }
@@ -101,7 +104,7 @@ export class StatusRelay {
     }
   }
 
-  /** Whole sessions, so that one number acknowledges all that is in it. */
+  /** Takes all pending changes of each chosen session, so that one sequence number acknowledges them all. */
   #take(): Taken[] {
     const taken: Taken[] = [];
     let count = 0;
@@ -124,7 +127,7 @@ export class StatusRelay {
   }
 
   async #relay(taken: readonly Taken[], signal: AbortSignal): Promise<void> {
-    // A task that this replica does not know yet may have been given to the node by another manager.
+    // An unknown task may have been sent to the node by a manager that is ahead of this replica.
     if (taken.some((one) => this.#own(one).length < one.pending.changes.size)) {
       await this.#deps.barrier(signal);
     }

@@ -1,11 +1,11 @@
 import { parseIp } from '../../shared/model/cidr.ts';
 
-/** ESTABLISHED, as the kernel's table of connections writes it. */
+/** The code for the ESTABLISHED state in /proc/net/tcp. */
 const ESTABLISHED = '01';
-/** IPv4 addresses on a socket for both families. */
+/** Prefix of IPv4-mapped addresses, which appear on dual-stack sockets. */
 const MAPPED = 0xffffn << 32n;
 
-/** Names the far end of a connection, however its address is written; undefined for what is none. */
+/** Returns a canonical key for an `address:port` string, or undefined if the address is invalid. */
 export function peerKey(peer: string): string | undefined {
   const colon = peer.lastIndexOf(':');
   const ip = parseIp(peer.slice(0, Math.max(0, colon)));
@@ -13,8 +13,8 @@ export function peerKey(peer: string): string | undefined {
 }
 
 /**
- * Far ends (as `peerKey` names them) of the connections in `/proc/net/tcp` or `tcp6` whose kernel has acknowledged all
- * that it was sent.
+ * Parses `/proc/net/tcp` or `tcp6`, and returns the `peerKey` of each established connection that has no unacknowledged
+ * data.
  */
 export function acknowledgedPeers(table: string): string[] {
   return table
@@ -29,7 +29,10 @@ export function acknowledgedPeers(table: string): string[] {
     });
 }
 
-/** The table has addresses as words of 32 bits in the order of this machine: little-endian, as all that Node runs on here. */
+/**
+ * Parses an address, which the table prints as 32-bit words in host byte order. All supported platforms are
+ * little-endian.
+ */
 function addressOf(hex: string): bigint {
   const words = hex.match(/.{8}/g) ?? [];
   const bytes = words.flatMap((word) => (word.match(/../g) ?? []).reverse());

@@ -1,37 +1,37 @@
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { MISSED_HEARTBEATS } from '../model/heartbeat.ts';
 
-/** A node that was silent for too long. */
+/** A node whose heartbeat timeout has expired. */
 export type Overdue = Readonly<{
   node: Node;
   deadlineMs: number;
-  /** Another program of its host answers: the host runs, and so do its containers. */
+  /** True if another process on the node's host responds, which shows that the host and its containers are running. */
   answers: boolean;
 }>;
 
 export type Sight = Readonly<{
-  /** Nodes that are not known to be down, and how many of them are missing at this moment. */
+  /** Number of nodes that are not marked as down. `missingCount` is how many of them are currently silent. */
   upCount: number;
   missingCount: number;
   periodMs: number;
   nowMs: number;
 }>;
 
-/** How soon a node on which judgement was suspended is looked at again. */
+/** Interval for rechecking a node whose verdict was postponed. */
 const RECHECK_MS = 250;
-/** Of a cluster that seems to vanish, so many nodes go down in each period: a tenth. */
+/** During a mass failure, at most 1/SLICE of the nodes are marked as down per heartbeat period. */
 const SLICE = 10;
 
 /**
- * Whose tasks move because the node is overdue. One node that is silent is lost at once. Two things make the leader
- * doubt, and wait as long again:
+ * Decides which overdue nodes are marked as down, which reschedules their tasks. A single silent node is marked
+ * immediately. In two cases the leader waits for a second timeout:
  *
- * - The host answers by other ways.
- * - More than half of the cluster is missing at the same time: the fault may as well be the leader's own link. When
- *   they stay away, they go down a few at a time, so that those left are not given everything in one moment.
+ * - Another process on the host still responds.
+ * - More than half of the nodes are missing at once, so the leader's own link could be at fault. If they do not return,
+ *   they are marked a few at a time, so that the remaining nodes do not receive all tasks at once.
  *
- * A host that answers and is the only node left is never lost: nobody could take its tasks, which run on. Its agent
- * takes longer to start than others wait when the host is slow, or busy after a boot.
+ * The last remaining node is never marked as down while its host responds, because its tasks are still running and no
+ * other node could take them. On a slow or freshly booted host, its agent can take longer to start than the timeout.
  */
 export class Verdicts {
   #slicedAtMs = Number.NEGATIVE_INFINITY;

@@ -4,19 +4,21 @@ import {
   ManagerMessage,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 
-// Assignments are put together from changes that were encoded before (once for all sessions that send
-// them), so this is done on the bytes: a repeated field is its records laid end to end, in any place.
+// Builds `Assignments` messages from changes that are already encoded and shared between sessions. This works on raw
+// bytes because the records of a repeated protobuf field can be concatenated anywhere in a message.
 
-/** Of one message; gRPC takes 4 MiB by default, and a stream of smaller ones keeps heartbeats moving. */
+/**
+ * Maximum size of one message. gRPC allows 4 MiB by default, but smaller messages keep heartbeats from being delayed.
+ */
 export const CHUNK_MAX_BYTES = 1024 * 1024 - 64 * 1024;
 
-/** Tag bytes: field number * 8 + 2 (length-delimited). */
+/** A protobuf tag is the field number * 8 + the wire type, which is 2 for length-delimited fields. */
 const CHANGES_TAG = 5 * 8 + 2;
 const ASSIGNMENTS_TAG = 2 * 8 + 2;
 
 export type AssignmentsHead = Omit<Assignments, 'changes'>;
 
-/** A whole ManagerMessage. `changes`: encoded AssignmentChange each. */
+/** Encodes a complete `ManagerMessage`. Each element of `changes` is an encoded `AssignmentChange`. */
 export function encodeAssignments(
   head: AssignmentsHead,
   changes: readonly Uint8Array[],
@@ -41,7 +43,7 @@ export function encodeRemoval(key: string): Uint8Array {
   return AssignmentChange.encode({ key }).finish();
 }
 
-/** Bytes that one change adds to a message. */
+/** Returns the number of bytes that one change adds to a message. */
 export function sizeInMessage(change: Uint8Array): number {
   return 1 + varintLength(change.length) + change.length;
 }

@@ -9,26 +9,29 @@ import { Overlay } from './overlay.ts';
 import { type ClusterView, type Group, plan } from './plan.ts';
 import { type Claim, claimOf, isOnNode, MutableUsage } from './usage.ts';
 
-/** Who has the room now. */
+/** The tasks that currently occupy the nodes, and the priorities of their services. */
 export interface Tenants {
   on(nodeId: string): Iterable<Task>;
   priorityOf(serviceId: string): number;
-  /** No service has less. */
+  /** The lowest priority of any service. */
   readonly leastPriority: number;
-  /** How many tasks of the service may stop without leaving fewer than its updates do. */
+  /** Returns how many tasks of the service can stop without leaving fewer running than a rolling update would. */
   spareOf(serviceId: string): number;
 }
 
 export type Victim = Readonly<{ victim: Task; reason: string }>;
-/** A task that waits for room on a node: all that is told to stop there has yet to end. */
+/** A pending task that will fit on a node once the stopping tasks there have terminated. */
 export type Expected = Readonly<{ task: Task; nodeId: string }>;
 export type Displacement = Readonly<{
-  /** Tasks to stop, and for which other one. */
+  /** The tasks to preempt, each with a reason that names the preempting task. */
   victims: readonly Victim[];
   expected: readonly Expected[];
 }>;
 
-/** Tasks that stop so that the others have what they reserve: as many of them as their services can spare now. */
+/**
+ * Chooses tasks to stop on an overcommitted node so that the remaining reservations fit, within each service's update
+ * limits.
+ */
 export function relieve(cluster: ClusterView, tenants: Tenants, node: Node): readonly Task[] {
   const usage = new MutableUsage(new Later(cluster, tenants).usage(node.id));
   const open = [...tenants.on(node.id)].filter(canStop);
@@ -39,9 +42,10 @@ export function relieve(cluster: ClusterView, tenants: Tenants, node: Node): rea
 }
 
 /**
- * Chooses tasks to stop for those of higher priority that found no room: as few as possible for each, on the node where
- * fewest are needed, lowest priorities first. What stops already counts as gone, so a task that waits for that room
- * displaces no more. Looks at no more than `mostLooks` nodes; the rest has another round.
+ * Chooses tasks to preempt for pending tasks of higher priority. For each pending task, picks the node that needs the
+ * fewest victims, preferring victims of low priority. Tasks that are already stopping count as gone, so a task that
+ * waits for them does not preempt more. Evaluates at most `mostLooks` nodes, and leaves the remaining tasks for a later
+ * round.
  */
 export function displace(
   cluster: ClusterView,
@@ -57,7 +61,8 @@ export function displace(
   const priority = ({ serviceId }: Group) => tenants.priorityOf(serviceId);
   let looks = mostLooks;
   const { leastPriority } = tenants;
-  // The least important ones displace nobody, and nobody leaves them room: most of those who wait for long are such.
+  // Skip groups of the lowest priority, which can neither preempt nor reserve capacity. Most long-pending tasks are in
+  // them.
   const able = groups.filter((group) => priority(group) > leastPriority);
   for (const group of able.sort((a, b) => priority(b) - priority(a))) {
     for (const task of group.tasks) {
@@ -75,7 +80,7 @@ export function displace(
       const victimsOf = (node: Node) =>
         victimsOn(node, later, group, filters, { tenants, spareOf });
       const best = cheapest(nodes, victimsOf, tenants);
-      // What keeps one of a group out keeps all that come after it.
+      // The tasks of a group are equivalent, so the remaining ones cannot be placed either.
       if (best === undefined) break;
       for (const victim of best.victims) {
         const [own, other] = [task, victim].map(({ serviceId }) => tenants.priorityOf(serviceId));
@@ -93,7 +98,7 @@ export function displace(
   return { victims: displaced, expected };
 }
 
-/** The cluster once all tasks that were told to stop are gone, and with what was decided here. */
+/** The future cluster, in which all stopping tasks have terminated and this round's decisions have been applied. */
 class Later extends Overlay {
   readonly #tenants: Tenants;
 
@@ -144,7 +149,7 @@ function cheapest(
   return best;
 }
 
-/** Undefined: the node would not take a task of the group, whoever may stop there. */
+/** Returns the tasks to preempt on a node, or undefined if no allowed preemption makes a task of the group fit. */
 function victimsOn(
   node: Node,
   later: Later,
@@ -176,14 +181,15 @@ type Bounds = Readonly<{
   most: number;
   tenants: Tenants;
   spareOf: (serviceId: string) => number;
-  /** What has to find room; undefined: what is there. */
+  /** The resources of the task to place. If undefined, only the node's current tasks must fit. */
   needs?: Claim | undefined;
-  /** Those that may stop do, also where that is not enough. */
+  /** If true, returns the tasks that can be stopped even if that does not free enough. */
   isPartial?: boolean;
 }>;
 
 /**
- * One task that is enough, else the one that frees most of what is lacking, and then the next. `usage` follows what is chosen.
+ * Greedily chooses a small set of tasks to stop. Each step picks a single task that frees enough, or else the task that
+ * frees the most of the missing resources. Subtracts the chosen tasks from `usage`.
  */
 function fewest(
   node: Node,
@@ -206,7 +212,7 @@ function fewest(
     const left = open.filter(
       (task) =>
         !chosen.includes(task) &&
-        // Else one that is no help would stop, come back, and stop again.
+        // Otherwise a task that frees nothing useful would be stopped and rescheduled in a loop.
         (!isPartial || reliefOf(task) > 0) &&
         chosen.filter(({ serviceId }) => serviceId === task.serviceId).length <
           spareOf(task.serviceId),
@@ -215,7 +221,7 @@ function fewest(
       (a, b) =>
         tenants.priorityOf(a.serviceId) - tenants.priorityOf(b.serviceId) ||
         sizeOf(a) - sizeOf(b) ||
-        // The newest has done least.
+        // Prefer the newest task, which loses the least work.
         (b.meta?.createdAtMs ?? 0) - (a.meta?.createdAtMs ?? 0) ||
         (a.id < b.id ? -1 : 1),
     );
@@ -229,7 +235,7 @@ function fewest(
     chosen.push(next);
     usage.subtract(claimOf(next));
   }
-  // The last one may have made an earlier one needless.
+  // A later choice can make an earlier one unnecessary.
   return chosen.filter((task) => {
     usage.add(claimOf(task));
     if (fits()) return false;
@@ -238,7 +244,7 @@ function fewest(
   });
 }
 
-/** Part of the node that a task reserves, of what it takes most of. */
+/** Returns a function that sizes a task as the larger of its shares of the node's CPU and memory. */
 function sizeOn({ description }: Node): (task: Task) => number {
   const { nanoCpus = 0, memoryBytes = 0 } = description?.resources ?? {};
   return (task) => {

@@ -4,16 +4,16 @@ import { type ClusterView, candidateOf, type Group, plan } from './plan.ts';
 import { preference } from './spread.ts';
 import { claimOf, MutableUsage } from './usage.ts';
 
-/** One node as it would take one more task of a group. */
+/** The result of evaluating one node for an additional task of a group. */
 export type Verdict = Readonly<{
   node: Node;
-  /** The first rule that it fails; undefined: it has room. */
+  /** The reason from the first filter that fails, or undefined if the task fits. */
   refusal: string | undefined;
   tasksOfService: number;
   tasks: number;
 }>;
 
-/** Asks the scheduler's own filters about each node, or about the one that the group is bound to. */
+/** Runs the scheduler's filters on every node, or only on the node that the group is bound to. */
 export function judgeNodes(cluster: ClusterView, group: Group): Verdict[] {
   const [first] = group.tasks;
   if (first === undefined) return [];
@@ -33,13 +33,13 @@ export function judgeNodes(cluster: ClusterView, group: Group): Verdict[] {
   });
 }
 
-/** Where the next task of the group goes; undefined: it waits. */
+/** Returns the node that would receive the group's next task, or undefined if the task would stay pending. */
 export function nextNode(cluster: ClusterView, group: Group): Node | undefined {
   const [decision] = plan(cluster, [{ ...group, tasks: group.tasks.slice(0, 1) }]);
   return decision?.kind === 'assign' ? cluster.node(decision.nodeId) : undefined;
 }
 
-/** Says whether a task that is on a node would go there again, and if not, what changed. */
+/** Explains whether the scheduler would place an assigned task on the same node again, and if not, why. */
 export function explainPlace(cluster: ClusterView, group: Group, task: Task): string {
   const own = cluster.node(task.nodeId);
   if (own === undefined) return 'its node was removed from the cluster';

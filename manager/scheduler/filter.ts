@@ -1,18 +1,18 @@
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import type { NodeUsage } from './usage.ts';
 
-/** A node as a filter sees it. */
+/** A node and its current usage, which is the input to a filter. */
 export type Seen = Readonly<{ node: Node; usage: NodeUsage }>;
 
-/** One rule of placement, made for one group of equal tasks. */
+/** One placement rule, created for a group of equivalent tasks. */
 export interface Filter {
-  /** Whether placing a task of the group can make a node fail that passed. */
+  /** True if placing a task of the group can make a node fail this filter after it has passed. */
   readonly changes: boolean;
   passes(seen: Seen): boolean;
-  /** Swarm's words for `count` nodes that failed here first. */
+  /** Returns Swarm's message for `count` nodes on which this was the first filter to fail. */
   explain(count: number): string;
-  /** More than Swarm says, about one node that failed. */
+  /** Returns a more detailed reason for one node that failed. */
   detail(seen: Seen): string;
-  /** Told of each task of the group that was placed, where that can make other nodes fail than the one it is on. */
+  /** Called after each placement. Implemented by filters for which a placement can make other nodes fail. */
   placed?(node: Node): void;
 }

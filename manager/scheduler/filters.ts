@@ -25,18 +25,18 @@ import { reservedNames } from './generic.ts';
 import { type NeighbourRule, neighbourFilter } from './neighbours.ts';
 import { type Claim, claimOf, genericUnits, nameKey } from './usage.ts';
 
-/** What `filtersOf` needs besides the task: plugins that its networks and volumes are served by. */
+/** The inputs to `filtersOf` that are not part of the task itself. */
 export type FilterOptions = Readonly<{
-  /** `Type/name`, as in a node's description. */
+  /** Required plugins, in the `Type/name` format of node descriptions. */
   plugins?: readonly string[];
   neighbours?: readonly NeighbourRule[];
-  /** All nodes as they are now, for rules that look at more than one. */
+  /** Returns all nodes with their current usage, for rules that span several nodes. */
   seen?: () => Iterable<Seen>;
   networkNeeds?: readonly NetworkFeature[];
   hasDriverSecrets?: boolean;
 }>;
 
-/** The filters that say something about this task, in Swarm's order. Cheap ones come first. */
+/** Returns the filters that apply to the task, in Swarm's order, which puts cheap filters first. */
 export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const claim = claimOf(task);
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
@@ -97,7 +97,7 @@ function resourceFilter(claim: Claim): Filter {
   };
 }
 
-/** One for each kind, so that the reason names it. */
+/** Each kind of generic resource has its own filter, so that the failure reason can name it. */
 function genericFilter(kind: string, needed: number): Filter {
   const free = ({ node, usage }: Seen) => {
     const has = new Map(genericUnits(node.description?.resources)).get(kind) ?? 0;
@@ -123,7 +123,10 @@ function namedFilter(name: string): Filter {
   };
 }
 
-/** A node that names no plugin of a type at all is not asked: what it has is not known. */
+/**
+ * Passes nodes that have the plugins. A node that lists no plugin of a type also passes, because its plugins are
+ * unknown.
+ */
 function pluginFilter(plugins: readonly string[]): Filter {
   const missing = ({ node }: Seen): string | undefined => {
     const has = node.description?.plugins ?? [];
@@ -149,7 +152,9 @@ function networkFilter(needs: readonly NetworkFeature[]): Filter {
   };
 }
 
-/** Others take the place of such a task because its host stops it. */
+/**
+ * A stop-after task is replaced on the assumption that its partitioned node stops it, so the node must support that.
+ */
 const partitionFilter = featureFilter(PARTITION_FEATURE, PARTITION_LABEL);
 const secretDriverFilter = featureFilter(SECRET_DRIVERS_FEATURE, 'secrets of drivers');
 const taskOptionsFilter = featureFilter(TASK_OPTIONS_FEATURE, TASK_OPTIONS);
@@ -175,7 +180,7 @@ function constraintFilter(expressions: readonly string[]): Filter {
   };
 }
 
-/** Undefined when one cannot be read (control refuses those): then no node will do. */
+/** Returns undefined if a constraint is invalid, in which case no node matches. Control normally rejects such specs. */
 function parsed(expressions: readonly string[]): Constraint[] | undefined {
   try {
     return parseConstraints(expressions);
@@ -206,7 +211,7 @@ function platformFilter(platforms: readonly Platform[]): Filter {
   };
 }
 
-/** The kernel's and Go's names for one thing. */
+/** Converts the kernel's name for an architecture to Go's name. */
 function normalArchitecture(architecture: string): string {
   const name = architecture.toLowerCase();
   if (name === 'x86_64') return 'amd64';

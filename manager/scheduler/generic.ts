@@ -2,8 +2,8 @@ import type { GenericResource, Node, Task } from '../../shared/gen/shoal/v1/obje
 import { genericUnits, type NodeUsage, nameKey } from './usage.ts';
 
 /**
- * What the task gets of the node's generic resources: where the node names them, names that no other task holds,
- * starting with those that the task reserves by name. Expects a node that passed the filters.
+ * Assigns generic resources of the node to the task. For named resources, picks names that no other task holds,
+ * starting with those that the task reserves by name. The node must have passed the filters.
  */
 export function chooseGeneric(task: Task, node: Node, usage: NodeUsage): GenericResource[] {
   const wanted = genericUnits(task.spec?.resources?.reservations);

@@ -8,7 +8,9 @@ import { type Group, groupKey } from './plan.ts';
 import { pluginsOf } from './plugins.ts';
 import { isOnNode } from './usage.ts';
 
-/** Tasks of one service and version that go by the same rules: the first one stands for all. */
+/**
+ * Builds a group from tasks of the same service and spec version. The first task determines the rules for all of them.
+ */
 export function groupOf(
   store: ReadView,
   cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
@@ -33,7 +35,10 @@ export function groupOf(
   };
 }
 
-/** A start-first move places the new task while the old one of its slot is still wanted. */
+/**
+ * Returns the nodes that these tasks are moving away from. A start-first move places the new task while the old one
+ * still runs.
+ */
 function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): string[] {
   const moves = store.get('service', tasks[0].serviceId)?.moves;
   if (moves === undefined) return [];

@@ -1,9 +1,9 @@
-/** A binary heap: the smallest by `before` is on top. Its items may change while they are on top. */
+/** A binary min-heap, ordered by `before`. The top item can be modified if `topChanged` is called afterwards. */
 export class Heap<T> {
   readonly #items: T[];
   readonly #before: (a: T, b: T) => boolean;
 
-  /** Takes the array over; linear time. */
+  /** Takes ownership of the array and builds the heap in linear time. */
   constructor(items: T[], before: (a: T, b: T) => boolean) {
     this.#items = items;
     this.#before = before;
@@ -18,7 +18,7 @@ export class Heap<T> {
     return this.#items[0];
   }
 
-  /** Puts the top, which was changed, where it belongs now. */
+  /** Restores the heap order after the top item was modified. */
   topChanged(): void {
     if (this.#items.length > 1) this.#sink(0);
   }

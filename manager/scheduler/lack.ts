@@ -1,12 +1,12 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type Claim, claimOf, genericUnits, type NodeUsage } from './usage.ts';
 
-/** A node that has less than its tasks reserve: it shrank. */
+/** Reports whether a node has fewer resources than its tasks reserve, which happens when the node shrinks. */
 export function isOverbooked(node: Node, usage: NodeUsage): boolean {
   return lackOf(node, usage).size > 0;
 }
 
-/** By the names of resources. */
+/** Amounts by resource name. */
 type Amounts = ReadonlyMap<string, number>;
 
 function amountsOf({ nanoCpus, memoryBytes, generic, hostPorts }: Claim): Amounts {
@@ -18,7 +18,7 @@ function amountsOf({ nanoCpus, memoryBytes, generic, hostPorts }: Claim): Amount
   ]);
 }
 
-/** What the node has too little of for its tasks, and for what `needs` room beside them. */
+/** Returns the shortfall of each resource for the node's tasks plus the optional claim `needs`. */
 function lackOf({ description }: Node, usage: NodeUsage, needs?: Claim): Amounts {
   const has = description?.resources;
   const wanted = needs === undefined ? undefined : amountsOf(needs);
@@ -40,7 +40,10 @@ function lackOf({ description }: Node, usage: NodeUsage, needs?: Claim): Amounts
   return lack;
 }
 
-/** How much of what is lacking a task would free: the sum of its parts of each resource. */
+/**
+ * Returns a function that scores a task by the fraction of each shortfall that stopping it would free, summed over
+ * resources.
+ */
 export function reliefOn(node: Node, usage: NodeUsage, needs?: Claim): (task: Task) => number {
   const lack = lackOf(node, usage, needs);
   return (task) => {

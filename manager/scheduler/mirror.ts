@@ -11,24 +11,24 @@ import type { Change, ReadView } from '../store/types.ts';
 import { type ClusterView, FAILURE_WINDOW_MS, FAILURES_TO_AVOID, groupKey } from './plan.ts';
 import { claimOf, isOnNode, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
 
-/** What a change means to tasks that wait. */
+/** The effect of a change on pending tasks. */
 export type MirrorEffect = Readonly<{
-  /** Something was freed, or a node changed: tasks that were refused may fit now. */
+  /** True if resources were freed or a node changed, so that unschedulable tasks may now fit. */
   roomMayHaveGrown: boolean;
-  /** A task serves now: another one of its service may make room. */
+  /** True if a task became healthy, which can allow another task of its service to be preempted. */
   isUp?: boolean;
 }>;
 
 /**
- * The scheduler's picture of the cluster: nodes, what their tasks take, and who failed where. Follows
- * the store change by change; nothing in it is stored.
+ * The scheduler's in-memory view of the cluster, with the nodes, their reserved resources and recent task failures. It
+ * is updated from each store change and is never persisted.
  */
 export class Mirror implements ClusterView {
   readonly #nodes = new Map<string, Node>();
   readonly #usage = new Map<string, MutableUsage>();
-  /** Node, then group: when tasks failed, newest last, no more than count. */
+  /** Failure times by node id and group key, oldest first. At most `FAILURES_TO_AVOID` are kept. */
   readonly #failures = new Map<string, Map<string, number[]>>();
-  /** Of services whose labels say where they run. */
+  /** Placement rules by service id, for services that have placement labels. */
   readonly #rules = new Map<string, PlacementRules>();
   readonly #prioritized = new Set<string>();
   #nowMs = 0;
@@ -76,7 +76,7 @@ export class Mirror implements ClusterView {
     return this.#usage.get(nodeId) ?? NO_USAGE;
   }
 
-  /** Undefined: its labels say nothing about where it runs. */
+  /** Returns the service's placement rules, or undefined if it has no placement labels. */
   rulesOf(serviceId: string): PlacementRules | undefined {
     return this.#rules.get(serviceId);
   }
@@ -85,7 +85,7 @@ export class Mirror implements ClusterView {
     return this.#rules.get(serviceId)?.priority ?? 0;
   }
 
-  /** Whether any service has another priority than most. */
+  /** True if any service has a priority other than the default of 0. */
   get hasPriorities(): boolean {
     return this.#prioritized.size > 0;
   }
@@ -105,7 +105,7 @@ export class Mirror implements ClusterView {
     return times.filter((atMs) => atMs >= since).length;
   }
 
-  /** Old failures are only looked at, never removed, by `failures`: called now and then. */
+  /** Removes expired failures. It must be called periodically, because `failures` only filters them. */
   forgetFailures(nowMs: number): void {
     this.#nowMs = nowMs;
     for (const [nodeId, groups] of this.#failures) {
@@ -137,12 +137,12 @@ export class Mirror implements ClusterView {
       this.#prioritized.delete(object.id);
       return this.#rules.delete(object.id);
     }
-    // Its tasks may have waited for the end of it.
+    // The service's tasks may have been waiting for the volume move to end.
     const isVolumeThere = previous?.volumeMove !== undefined && object.volumeMove === undefined;
     if (previous?.spec === object.spec) return isVolumeThere;
     const hadRules = this.#rules.has(object.id);
     this.#noteRules(object);
-    // Others may name it, or wait for it.
+    // The placement rules of other services can refer to this service.
     return isVolumeThere || hadRules || this.#rules.size > 0;
   }
 
@@ -169,7 +169,7 @@ export class Mirror implements ClusterView {
       if (!is && usage.isEmpty) this.#usage.delete(was.nodeId);
     }
     if (is) this.#usageOf(is.nodeId).add(claimOf(is));
-    // Tasks that shall run near this one may have waited for it.
+    // A newly assigned task can unblock tasks that have an affinity to it.
     return was !== undefined || (is !== undefined && this.#rules.size > 0);
   }
 
@@ -191,7 +191,7 @@ export class Mirror implements ClusterView {
   }
 }
 
-/** Waits for a node: allocated, wanted, not assigned. */
+/** Reports whether a task is allocated, is meant to run, and has not been assigned yet. */
 export function isPending(task: Task): boolean {
   return task.status?.state === TaskState.PENDING && isWanted(task.desiredState);
 }
@@ -206,7 +206,9 @@ function isServing(task: Task | undefined): boolean {
   return status?.state === TaskState.RUNNING && status.healthy;
 }
 
-/** Whether both take the same: what can change while a task runs is whether it shall run. */
+/**
+ * Reports whether two versions of a task have the same claim. After assignment, only the desired state can affect it.
+ */
 function sameClaim(before: Task, after: Task): boolean {
   return isWanted(before.desiredState) === isWanted(after.desiredState);
 }

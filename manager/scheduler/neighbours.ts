@@ -4,10 +4,10 @@ import type { PlacementRules } from '../../shared/model/placement-labels.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Filter, Seen } from './filter.ts';
 
-/** Tasks of a group run near those of another service, or apart from them. */
+/** An affinity (`near`) or anti-affinity (`apart`) between a group and the tasks of a service. */
 export type NeighbourRule = Readonly<{
   kind: 'near' | 'apart';
-  /** Undefined: there is no service of this name yet. */
+  /** Undefined if no service has this name yet. */
   serviceId: string | undefined;
   name: string;
   subject: Subject;
@@ -19,8 +19,8 @@ type Rules = Readonly<{
 }>;
 
 /**
- * What labels say about the service and its neighbours: its own, and those of services that want to be apart from it,
- * else the one that comes second would spoil it for them.
+ * Returns the affinity rules for a service. These are its own rules plus the anti-affinities that other services have
+ * to it, because the service that is placed second could otherwise violate them.
  */
 export function neighboursOf(view: ReadView, cluster: Rules, serviceId: string): NeighbourRule[] {
   const found: NeighbourRule[] = [];
@@ -42,7 +42,7 @@ export function neighboursOf(view: ReadView, cluster: Rules, serviceId: string):
   return found;
 }
 
-/** Services of a stack call each other by their names in the compose file. */
+/** Resolves a service name. Services in a stack refer to each other by their names in the Compose file. */
 function idOfNamed(view: ReadView, askedBy: string, name: string): string | undefined {
   const stack = view.get('service', askedBy)?.spec?.labels[STACK_LABEL];
   const own = stack === undefined ? undefined : view.byName('service', `${stack}_${name}`);
@@ -58,7 +58,7 @@ export function neighbourFilter(
   const isOwn = serviceId === ownId;
   const countOn = ({ usage }: Seen) => usage.tasksOfService.get(serviceId) ?? 0;
   const isOneNode = subject.kind === 'node.id';
-  // Tasks by the label's value; of one node its usage has the number.
+  // Task counts by label value. Rules per node read the count from the node's usage instead.
   const counts = new Map<string, number>();
   let total = 0;
   const add = (value: string, count: number) => {
@@ -78,7 +78,7 @@ export function neighbourFilter(
     changes: isOwn,
     passes: (one) => {
       if (kind === 'apart') return count(one) === 0;
-      // The first task of a service that stays together may go anywhere.
+      // The first task of a service with an affinity to itself can go anywhere.
       return count(one) > 0 || (isOwn && total === 0);
     },
     explain: (failed) =>

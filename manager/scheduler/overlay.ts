@@ -3,7 +3,7 @@ import type { ClusterView, Decision, Group } from './plan.ts';
 import { plan } from './plan.ts';
 import { claimOf, MutableUsage, type NodeUsage } from './usage.ts';
 
-/** The cluster with other tasks on some nodes than it has. */
+/** A copy-on-write view of the cluster, in which tasks can be added to and removed from nodes. */
 export class Overlay implements ClusterView {
   readonly #cluster: ClusterView;
   readonly #usage = new Map<string, MutableUsage>();
@@ -48,8 +48,8 @@ export class Overlay implements ClusterView {
 }
 
 /**
- * Places groups of higher priority first, and keeps the room that such tasks wait for free of all others: else whoever
- * was displaced would take it back before it is large enough.
+ * Places groups in order of descending priority. Capacity that a pending task is waiting for is withheld from lower
+ * priorities. Otherwise the replacements of preempted tasks would take it back before enough has been freed.
  */
 export function planByPriority(
   cluster: ClusterView,

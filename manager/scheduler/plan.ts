@@ -8,50 +8,53 @@ import type { NeighbourRule } from './neighbours.ts';
 import { buildTree, type Candidate, spreadSubjects } from './spread.ts';
 import { claimOf, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
 
-/** A node sorts after all others for a service that failed this often on it within the window. */
-export const FAILURES_TO_AVOID = 5; // Swarm's
-export const FAILURE_WINDOW_MS = 5 * 60_000; // Swarm's
+/** A node is ranked last for a service whose tasks failed on it this many times within the window. */
+export const FAILURES_TO_AVOID = 5; // Same as Swarm.
+export const FAILURE_WINDOW_MS = 5 * 60_000; // Same as Swarm.
 
-/** The cluster as the scheduler sees it when a round begins. */
+/** The scheduler's view of the cluster at the start of a round. */
 export interface ClusterView {
   nodes(): Iterable<Node>;
   node(id: string): Node | undefined;
-  /** Of all tasks assigned to the node. */
+  /** Returns the combined usage of all tasks that are assigned to the node. */
   usage(nodeId: string): NodeUsage;
-  /** How many tasks of the group failed on the node within the window. */
+  /** Returns how many tasks of the group failed on the node within `FAILURE_WINDOW_MS`. */
   failures(nodeId: string, groupKey: string): number;
 }
 
-/** Tasks that are equal to the filters: of one service and version, and bound to the same node if any. */
+/** Tasks that the filters treat identically. They have the same service, spec version and preassigned node, if any. */
 export type Group = Readonly<{
   key: string;
   serviceId: string;
-  /** At least one. */
+  /** Never empty. */
   tasks: readonly Task[];
-  /** Global services: the node they must go to. */
+  /** The preassigned node, for tasks of a global service. */
   nodeId?: string | undefined;
-  /** `Type/name` of plugins that they need. */
+  /** Required plugins, as `Type/name`. */
   plugins?: readonly string[];
   neighbours?: readonly NeighbourRule[];
   rules?: PlacementRules | undefined;
   networkNeeds?: readonly NetworkFeature[];
   hasDriverSecrets?: boolean;
-  /** Ids of tasks whose volumes are on a node where the task before them has yet to stop. */
+  /** Ids of tasks whose predecessor is still stopping on the node that has their volumes. */
   heldAtVolume?: ReadonlySet<string>;
-  /** Nodes of the tasks that move away once these run, one entry a task. Preferences count them as gone. */
+  /**
+   * The node of each task that these tasks replace in a move. Placement preferences count the old tasks as already
+   * gone.
+   */
   relievedNodeIds?: readonly string[];
-  /** Tasks with their volumes there wait until these are copied. */
+  /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
 }>;
 
 export type Decision =
   | Readonly<{ kind: 'assign'; task: Task; nodeId: string }>
-  /** `err` in Swarm's words, `message` with more of the reasons. */
+  /** `err` is Swarm's message, and `message` has more detailed reasons. */
   | Readonly<{ kind: 'wait'; task: Task; group: Group; err: string; message: string }>;
 
 /**
- * Places the tasks of each group evenly. Filters look at each node once per group; each placement
- * then costs the logarithm of the number of nodes, and counts for all that come after it.
+ * Spreads the tasks of each group evenly over the nodes. The filters run once per node and group, and each placement
+ * then takes O(log nodes). Every placement takes the earlier ones into account.
  */
 export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
   const round = new RoundUsage(cluster);
@@ -62,7 +65,7 @@ export function groupKey(task: Task): string {
   return task.serviceId === '' ? `task/${task.id}` : `${task.serviceId}/${task.specVersion}`;
 }
 
-/** The nodes' usage with what this round placed already; only touched nodes are copied. */
+/** The usage of each node, including this round's placements. A node's usage is copied only when it changes. */
 class RoundUsage {
   readonly cluster: ClusterView;
   readonly #touched = new Map<string, MutableUsage>();
@@ -79,7 +82,7 @@ class RoundUsage {
     for (const node of this.cluster.nodes()) yield { node, usage: this.of(node.id) };
   }
 
-  /** Gives the task with what it got of the node's generic resources. */
+  /** Adds a task to the node's usage, and returns the task with its assigned generic resources. */
   place(node: Node, task: Task): { placed: Task; usage: NodeUsage } {
     let usage = this.#touched.get(node.id);
     if (usage === undefined) {
@@ -150,7 +153,10 @@ function placeAnywhere(
   return decisions;
 }
 
-/** Decides about tasks that go where the local volumes of their slot are. Returns the others, which may go anywhere. */
+/**
+ * Decides on the tasks that belong on the node with their slot's local volumes. Returns the rest, which can go
+ * anywhere.
+ */
 function placeAtVolumes(
   round: RoundUsage,
   group: Group,
@@ -178,7 +184,7 @@ function placeAtVolumes(
       for (const filter of filters) filter.placed?.(seen.node);
       return false;
     }
-    // The end of the task before it makes room there, and no more than that.
+    // Waiting for the predecessor to stop only helps if capacity is the sole obstacle.
     const lacksRoom = seen && filters.every((filter) => filter.changes || filter.passes(seen));
     const isHeld = !isFailing && lacksRoom && group.heldAtVolume?.has(task.id);
     if (rule !== 'require' && !isHeld) return true;
@@ -190,7 +196,7 @@ function placeAtVolumes(
   });
 }
 
-/** Whether the node was open when the group began, and an earlier task of the group closed it. */
+/** Reports whether an earlier placement of this group has made the candidate fail a filter. */
 function isClosed(
   round: RoundUsage,
   filters: readonly Filter[],
@@ -240,7 +246,10 @@ function placeOn(
 type Refusal = Readonly<{ err: string; message: string }>;
 const MAX_DETAILS = 4;
 
-/** Why none of the nodes would do, as the round stands now: each counts for the first filter it fails. */
+/**
+ * Explains why no node is suitable at this point of the round. Each node is counted under the first filter that it
+ * fails.
+ */
 function refusalOf(round: RoundUsage, nodes: Iterable<Node>, filters: readonly Filter[]): Refusal {
   const failed = new Map<Filter, number>();
   const details = new Map<string, number>();

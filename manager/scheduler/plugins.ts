@@ -1,7 +1,7 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** What serves the task's networks, volumes and logs, in the words of node descriptions. */
+/** Returns the network, volume and log plugins that a task needs, in the `Type/name` format of node descriptions. */
 export function pluginsOf(store: ReadView, task: Task): string[] {
   const plugins = new Set<string>();
   for (const { networkId } of task.networks) {

@@ -1,21 +1,21 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { groupKey } from './plan.ts';
 
-/** Tasks of one group that wait for a node. */
+/** The pending tasks of one group. */
 export type WaitingGroup = {
-  /** In the queue. */
+  /** The group's key in the queue. */
   readonly id: string;
   readonly key: string;
   readonly serviceId: string;
   readonly nodeId: string | undefined;
   readonly tasks: Map<string, Task>;
-  /** When a reason why they wait was replaced by another one last. */
+  /** Time at which the tasks' pending reason was last replaced. */
   wordedAtMs: number;
 };
 
 /**
- * The tasks that wait for a node, in groups. A group is *fresh* until it is refused, and fresh again
- * when a task joins it or `refresh` is called.
+ * Holds the pending tasks in groups. A group is "fresh" if it needs a scheduling attempt. It stops being fresh when the
+ * attempt fails, and becomes fresh again when a task joins it or `refresh` is called.
  */
 export class Queue {
   readonly #groups = new Map<string, WaitingGroup>();
@@ -39,12 +39,12 @@ export class Queue {
       };
       this.#groups.set(id, group);
     }
-    // A changed status is mostly our own note why the task waits: no reason to try again.
+    // An update of a queued task is usually the scheduler writing its pending reason, which must not trigger a retry.
     if (!group.tasks.has(task.id)) this.#fresh.add(id);
     group.tasks.set(task.id, task);
   }
 
-  /** `task` as it was put. */
+  /** Removes a task. Pass the version of the task that was given to `put`. */
   delete(task: Task): void {
     const id = queueKey(task);
     const group = this.#groups.get(id);
@@ -54,17 +54,17 @@ export class Queue {
     }
   }
 
-  /** Groups to try, oldest first. */
+  /** Returns the groups that need a scheduling attempt, oldest first. */
   fresh(): WaitingGroup[] {
     return [...this.#fresh].flatMap((id) => this.#groups.get(id) ?? []);
   }
 
-  /** The group is not tried again until something helps. */
+  /** Marks a group as unschedulable until it becomes fresh again. */
   refused(group: WaitingGroup): void {
     this.#fresh.delete(group.id);
   }
 
-  /** All groups are tried again. */
+  /** Marks all groups as fresh. */
   refresh(): void {
     for (const id of this.#groups.keys()) this.#fresh.add(id);
   }
@@ -73,7 +73,8 @@ export class Queue {
 function queueKey(task: Task): string {
   const key = task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
   if (task.jobIteration === undefined) return key;
-  // An update of a job with a schedule keeps the version, so tasks of one run may differ in what filters look at.
+  // Updating a scheduled job keeps its spec version, so tasks of one run can differ in the fields that the filters
+  // read.
   const { resources, placement, networks, logDriver, container } = task.spec ?? {};
   const needs = [resources, placement, networks, logDriver?.name, container?.mounts, task.ports];
   return `${key}/${JSON.stringify(needs)}`;

@@ -18,17 +18,17 @@ import { type Decision, type Group, plan } from './plan.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
 import { StoredTenants } from './tenants.ts';
 
-/** Tasks placed, and tasks told why not, in one round: the rest has the next, others get the thread. */
+/** Maximum number of placements, and of status updates, per round. The limit keeps the event loop responsive. */
 const SLICE = 5000;
-/** Looks of a group at a node in one round, for the same reason: about 50 ms. */
+/** Maximum number of (group, node) evaluations per round, which take about 50 ms. */
 const MAX_LOOKS = 100_000;
-/** Refused tasks are tried again at most this often, however fast room comes and goes. */
+/** Minimum interval between retries of unschedulable tasks, however often capacity changes. */
 const RETRY_MS = 50;
-/** A reason that was told is replaced by another one at most this often. */
+/** Minimum interval between changes of a task's pending reason. */
 const REWORD_MS = 1000;
 const FORGET_FAILURES_MS = 60_000;
 
-/** The leader's scheduler; resolves when `signal` aborts. */
+/** Runs the scheduler on the leader until `signal` aborts. */
 export function runScheduler(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Scheduler(deps), signal);
 }
@@ -41,11 +41,11 @@ class Scheduler implements LoopBody {
   #roomMayHaveGrown = false;
   #retriedAtMs = Number.NEGATIVE_INFINITY;
   #forgotAtMs = 0;
-  /** When reasons that changed too soon after the last ones are looked at again. */
+  /** Time at which to retry the updates of pending reasons that were rate-limited. */
   #rewordAtMs: number | undefined;
-  /** Nodes that have less than their tasks reserve. */
+  /** Nodes that have fewer resources than their tasks reserve. */
   readonly #overbooked = new Set<string>();
-  /** Tasks that wait for others to end, by id. */
+  /** Pending tasks that wait for other tasks to terminate, by task id. */
   readonly #expected = new Map<string, Expected>();
 
   constructor(deps: LeaderDeps) {
@@ -106,7 +106,7 @@ class Scheduler implements LoopBody {
         else others.push(task);
       }
     }
-    // What was just placed is not in the mirror yet: the next round sees it.
+    // Preempt only in a round without placements, because the mirror does not include them until the next round.
     if (assigned.size === 0) units.push(...this.#makeRoom(waiting));
     else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#roomMayHaveGrown = true;
     const allTold = this.#explain(refused, assigned, units, nowMs);
@@ -122,7 +122,7 @@ class Scheduler implements LoopBody {
     return planByPriority(mirror, groups, this.#expected, (id) => mirror.priorityOf(id));
   }
 
-  /** Stops tasks for others of higher priority, and on nodes that shrank. */
+  /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
   #makeRoom(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
     const { store } = this.#deps;
     const units: Unit[] = [];
@@ -138,7 +138,7 @@ class Scheduler implements LoopBody {
         units.push([stopAction(victim, 'its node has less than its tasks reserve')]);
       }
     }
-    // Room that this made is seen once it is written.
+    // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
     if (units.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities) return units;
     const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
     const { victims, expected } = displace(this.#mirror, tenants, groups, MAX_LOOKS);
@@ -147,7 +147,7 @@ class Scheduler implements LoopBody {
     return victims.map(({ victim, reason }) => [stopAction(victim, reason)]);
   }
 
-  /** Returns whether the node has less than its tasks reserve. */
+  /** Records and returns whether the node is overcommitted. */
   #noteSize(node: Node): boolean {
     const isTooSmall = isOverbooked(node, this.#mirror.usage(node.id));
     if (isTooSmall) this.#overbooked.add(node.id);
@@ -158,7 +158,9 @@ class Scheduler implements LoopBody {
     this.#queue.refresh();
   }
 
-  /** Puts refused groups back on the list when they may fit now; else says when that is due. */
+  /**
+   * Requeues unschedulable groups if they may now fit. If the retry is rate-limited, returns the delay until it is due.
+   */
   #retryRefused(monotonicMs: number, nowMs: number): number | undefined {
     if (this.#rewordAtMs !== undefined && nowMs >= this.#rewordAtMs) {
       this.#rewordAtMs = undefined;
@@ -197,9 +199,9 @@ class Scheduler implements LoopBody {
   }
 
   /**
-   * Writes down why the tasks of refused groups wait, once per reason. What keeps one of a group
-   * from being placed keeps all that come after it, so the reason holds for tasks beyond the slice
-   * as well. False: too many for one round; the groups stay on the list.
+   * Writes the pending reason to each task of the unschedulable groups, unless it is unchanged. The tasks of a group
+   * are equivalent, so the reason also applies to those beyond this round's slice. Returns false if there were too many
+   * for one round, in which case the remaining groups stay fresh.
    */
   #explain(
     refused: ReadonlyMap<WaitingGroup, Reason>,
@@ -240,7 +242,7 @@ class Scheduler implements LoopBody {
 
 type Reason = Readonly<{ err: string; message: string }>;
 
-/** With the task's version: it may have ended just now. */
+/** Uses a versioned update, so that the write fails if the task has just terminated. */
 function stopAction(task: Task, stopReason: string): StoreAction {
   return updateAction('task', { ...task, desiredState: TaskState.SHUTDOWN, stopReason });
 }
@@ -259,7 +261,7 @@ function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {
   });
 }
 
-/** So that equal clusters give equal plans. */
+/** A total order, which makes plans deterministic. */
 function bySlot(a: Task, b: Task): number {
   return a.slot - b.slot || (a.id < b.id ? -1 : 1);
 }

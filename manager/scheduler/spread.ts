@@ -8,10 +8,10 @@ import {
 import type { PlacementRules } from '../../shared/model/placement-labels.ts';
 import { Heap } from './heap.ts';
 
-/** A node that may take a task of the group, with all that its rank depends on. */
+/** A node that passed the filters for a group, with the values that determine its rank. */
 export type Candidate = {
   readonly node: Node;
-  /** It failed tasks of this service lately: last resort. */
+  /** True if the service's tasks have recently failed on the node, which makes it a last resort. */
   readonly failing: boolean;
   tasksOfService: number;
   tasks: number;
@@ -19,7 +19,7 @@ export type Candidate = {
   freeNanoCpus: number;
 };
 
-/** Why one node is chosen before another. */
+/** Reasons for preferring one node over another, in the order of the numbers that `Compare` returns. */
 const PREFERENCES = [
   'it did not fail tasks of the service lately',
   'fewer tasks of the service',
@@ -34,12 +34,12 @@ const PREFERENCES = [
 ] as const;
 
 /**
- * Puts nodes in a total order. Returns the number of the preference that decides, from 1, and below 0 when `a` comes
- * first.
+ * A total order of nodes. The result is negative if `a` comes first. Its absolute value is the 1-based index of the
+ * deciding entry in `PREFERENCES`.
  */
 type Compare = (a: Candidate, b: Candidate) => number;
 
-/** Even spread: fewer of this service, then fewer in all, then more room. */
+/** Prefers the node with fewer tasks of this service, then fewer tasks in total, then more free resources. */
 function spread(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
   if (a.tasksOfService !== b.tasksOfService) return a.tasksOfService < b.tasksOfService ? -2 : 2;
@@ -51,7 +51,7 @@ function spread(a: Candidate, b: Candidate): number {
   return a.node.id < b.node.id ? -6 : 6;
 }
 
-/** No new node while those in use have room; of these the one that is fullest. A task makes its node come first still. */
+/** Prefers nodes that are already in use, fullest first. A node therefore stays first after it receives a task. */
 function pack(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
   if (a.tasks > 0 !== b.tasks > 0) return a.tasks > 0 ? -7 : 7;
@@ -63,7 +63,7 @@ function pack(a: Candidate, b: Candidate): number {
   return a.node.id < b.node.id ? -6 : 6;
 }
 
-/** Whether `a` comes first. A constant for each order: heaps call it most of the time. */
+/** Reports whether `a` comes first. Each order has a constant function, because this is the heap's hot path. */
 type Before = (a: Candidate, b: Candidate) => boolean;
 const BEFORE: Readonly<Record<Order, Before>> = {
   spread: (a, b) => spread(a, b) < 0,
@@ -73,7 +73,7 @@ const BEFORE: Readonly<Record<Order, Before>> = {
 type Order = PlacementRules['order'];
 const COMPARE: Readonly<Record<Order, Compare>> = { spread, pack };
 
-/** Why `a` is chosen and not `b`; undefined where `b` ranks before it. */
+/** Returns the reason why `a` is preferred over `b`, or undefined if `b` ranks first. */
 export function preference(
   a: Candidate,
   b: Candidate,
@@ -82,19 +82,25 @@ export function preference(
   return PREFERENCES[-COMPARE[order](a, b) - 1];
 }
 
-/** Nodes of equal labels, or branches of one label's values. */
+/**
+ * A subtree of the placement preferences. A leaf holds nodes with equal labels, and a fork has one branch per label
+ * value.
+ */
 export interface Branch {
-  /** Tasks of the service below, also on nodes that can take no more. */
+  /** Number of the service's tasks in this subtree, including those on nodes that are full. */
   tasks: number;
-  /** The node that would take the next task; undefined: none has room. */
+  /** Returns the node that would receive the next task, or undefined if all nodes are full. */
   best(): Candidate | undefined;
-  /** Lets `take` place a task on the best node; what it answers says whether the node has room left. */
+  /** Calls `take` to place a task on the best node. `take` returns whether the node can accept another task. */
   place(take: (candidate: Candidate) => boolean): void;
-  /** Takes the best node off: it has no room any more. */
+  /** Removes the best node, because it cannot accept more tasks. */
   drop(): void;
 }
 
-/** Descriptors that spread over something; others are ignored, as Swarm does. Earlier versions stored specs without a limit on their number. */
+/**
+ * Parses the spread descriptors, ignoring invalid ones as Swarm does. Truncates the list, because earlier versions
+ * stored specs without a limit.
+ */
 export function spreadSubjects(descriptors: readonly string[]): Subject[] {
   return descriptors
     .flatMap((descriptor) => parseSpreadSubject(descriptor) ?? [])
@@ -102,10 +108,9 @@ export function spreadSubjects(descriptors: readonly string[]): Subject[] {
 }
 
 /**
- * Levels tasks over the values of the first label, within each over those of the second, and so on.
- * `count` counts the tasks of nodes that are no candidates. A node without the label belongs to the
- * branch of the empty value. Each placement goes down once and takes a branch without room off its
- * level, so placing ends however the labels lie.
+ * Builds a tree that spreads tasks over the values of the first label, then within each value over the second label,
+ * and so on. `others` supplies the task counts of nodes that are not candidates. A node without the label belongs to
+ * the branch for the empty value. Each placement descends once and removes full branches, so it always terminates.
  */
 export function buildTree(
   candidates: readonly Candidate[],
@@ -196,11 +201,11 @@ class Fork implements Branch {
   }
 }
 
-/** The branch with fewer tasks of the service; of equal ones that with the better node. */
+/** Prefers the branch with fewer tasks of the service. The better node breaks a tie. */
 function levels(a: Branch, b: Branch, before: Before): boolean {
   const [bestA, bestB] = [a.best(), b.best()];
   if (bestA === undefined || bestB === undefined) return bestA !== undefined;
-  // A branch whose every node fails this service's tasks is a last resort, too.
+  // A branch in which every node has recently failed the service's tasks is also a last resort.
   if (bestA.failing !== bestB.failing) return bestB.failing;
   return a.tasks === b.tasks ? before(bestA, bestB) : a.tasks < b.tasks;
 }

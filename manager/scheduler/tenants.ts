@@ -4,7 +4,7 @@ import type { ReadView } from '../store/types.ts';
 import type { Tenants } from './displace.ts';
 import type { Mirror } from './mirror.ts';
 
-/** The tasks of the store as they are now, less those that were chosen to stop. Good for one round. */
+/** The tasks in the store, excluding those already chosen to stop. An instance is valid for one round. */
 export class StoredTenants implements Tenants {
   readonly #priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>;
   readonly #store: ReadView;

@@ -8,7 +8,7 @@ import { isAttachment } from '../../shared/model/attachment.ts';
 import { portKey } from '../../shared/model/port-key.ts';
 import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
 
-/** What the tasks assigned to one node take of it. */
+/** The resources that are reserved by the tasks assigned to one node. */
 export type NodeUsage = Readonly<{
   reservedNanoCpus: number;
   reservedMemoryBytes: number;
@@ -16,9 +16,12 @@ export type NodeUsage = Readonly<{
   generic: ReadonlyMap<string, number>;
   /** Named resources in use, by `kind=name`. */
   names: ReadonlyMap<string, number>;
-  /** Host-mode ports by `protocol/number`, and how many tasks hold each. */
+  /** Number of tasks that hold each host-mode port, by `protocol/number`. */
   hostPorts: ReadonlyMap<string, number>;
-  /** Tasks that shall run, in all and by service. Those told to stop take resources, but do not count here. */
+  /**
+   * Number of tasks that are meant to run, in total and by service. Stopping tasks hold resources but are not counted
+   * here.
+   */
   tasks: number;
   tasksOfService: ReadonlyMap<string, number>;
 }>;
@@ -33,18 +36,21 @@ export const NO_USAGE: NodeUsage = {
   tasksOfService: new Map(),
 };
 
-/** What one task takes. Compared as a whole to see whether a report changed anything. */
+/** The resources that one task reserves. */
 export type Claim = Readonly<{
   nanoCpus: number;
   memoryBytes: number;
   generic: readonly (readonly [kind: string, units: number])[];
   names: readonly string[];
   hostPorts: readonly string[];
-  /** The service it counts for; undefined: it counts for none, because it shall not run. */
+  /** The service whose task count includes this task. Undefined if the task has been asked to stop. */
   countsFor: string | undefined;
 }>;
 
-/** From its assignment to its end a task takes what it reserves. Containers without a service are none of ours. */
+/**
+ * Reports whether a task holds its reservations, which it does from assignment to termination. Standalone containers
+ * never do.
+ */
 export function isOnNode(task: Task): boolean {
   if (isAttachment(task)) return false;
   const state = task.status?.state ?? TaskState.NEW;
@@ -67,14 +73,14 @@ export function nameKey({ kind, value }: GenericResource): string {
   return `${kind}=${value?.value ?? ''}`;
 }
 
-/** Fixed host-mode ports; a number that the agent picks is never in the way. */
+/** Returns the task's fixed host-mode ports. A port that the agent picks dynamically never conflicts. */
 function hostPortsOf(task: Task): string[] {
   return task.ports
     .filter((port) => port.publishMode === 'host' && port.publishedPort !== 0)
     .map(portKey);
 }
 
-/** Units by kind: a named resource is one unit of its kind. */
+/** Returns the number of units of each kind. A named resource counts as one unit. */
 export function genericUnits(resources: Resources | undefined): [string, number][] {
   const units = new Map<string, number>();
   for (const resource of resources?.generic ?? []) {
@@ -87,7 +93,7 @@ function unitsOf({ value }: GenericResource): number {
   return value?.$case === 'discrete' ? value.value : 1;
 }
 
-/** The usage of a node that can be changed: by commits in the mirror, by placements in a plan. */
+/** A mutable `NodeUsage`. The mirror updates it from commits, and a plan updates it from placements. */
 export class MutableUsage implements NodeUsage {
   reservedNanoCpus: number;
   reservedMemoryBytes: number;

@@ -4,10 +4,10 @@ import { acknowledgedPeers } from '../tcp-table.ts';
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6'];
 
-/** The connections of this host, as its kernel sees them. */
+/** Reads this host's TCP connections from /proc. */
 export const tcpConnections: Connections = {
   acknowledged: async () => {
-    // A kernel without IPv6 has no second table.
+    // The tcp6 table is missing on a kernel without IPv6.
     const tables = await Promise.all(TABLES.map((path) => readFile(path, 'utf8').catch(() => '')));
     return new Set(tables.flatMap(acknowledgedPeers));
   },
