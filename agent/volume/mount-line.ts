@@ -1,20 +1,20 @@
 import { parseIp } from '../../shared/model/cidr.ts';
 import type { VolumeOptions } from '../../shared/model/volume-options.ts';
 
-/** What the kernel is asked to mount for a volume. */
+/** The parameters for mounting a volume's device. */
 export type MountRequest = Readonly<{ type: string; device: string; options: string }>;
 
 const CREDENTIALS = /(^|[^\w])(user|username|pass|password|password2)=[^,]*/g;
 
-/** undefined: the volume is a folder of this host. */
+/** Returns the mount parameters, or undefined if the volume is a plain directory. */
 export function mountRequest(options: VolumeOptions): MountRequest | undefined {
   const { type = '', device = '', o = '' } = options;
   return type === '' ? undefined : { type, device, options: o };
 }
 
 /**
- * The server whose name the kernel cannot resolve itself: of `addr=`, else of the device. Other programs than the kernel
- * have no part in it, so that a host needs none of them.
+ * Returns the server name that must be resolved before mounting, taken from `addr=` or else from the device. The kernel
+ * cannot resolve names, and Shoal does not use mount helpers so that hosts need none installed.
  */
 export function serverName({ type, device, options }: MountRequest): string | undefined {
   if (!['nfs', 'nfs4', 'cifs', 'smb3'].includes(type)) return undefined;
@@ -31,7 +31,7 @@ export function withServerAddress(request: MountRequest, address: string): Mount
   return { ...request, options: [...rest, `addr=${address}`].join(',') };
 }
 
-/** A line of fstab(5). Blanks and the like are written as there. */
+/** Formats an fstab(5) line, with whitespace and special characters escaped in octal. */
 export function mountLine({ type, device, options }: MountRequest, target: string): string {
   const fields = [device, target, type, options || 'defaults'].map((field) =>
     field.replace(/[\s\\#]/g, (character) => {
@@ -42,12 +42,12 @@ export function mountLine({ type, device, options }: MountRequest, target: strin
   return `${fields.join(' ')} 0 0\n`;
 }
 
-/** Mount options, and what is said of them, for people to see: without names and passwords. */
+/** Redacts user names and passwords from mount options or from a message that contains them. */
 export function withoutCredentials(options: string): string {
   return options.replace(CREDENTIALS, '$1$2=********');
 }
 
-/** Docker's words, with the reason that `mount` printed. */
+/** Returns Docker's mount error message, with the reason that `mount` printed. */
 export function mountFailure(request: MountRequest, target: string, printed: string): string {
   const { device, type, options } = request;
   const [first = ''] = printed.trim().split('\n');

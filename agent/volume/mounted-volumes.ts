@@ -6,20 +6,20 @@ import type { MountedFolders } from './types.ts';
 
 export type MountedVolumesDeps = Readonly<{
   folders: MountedFolders;
-  /** All of this host. */
+  /** Returns all containers on this host. */
   containers(): Promise<readonly Container[]>;
   log: Log;
 }>;
 
 /**
- * Volumes with options are mounted while a container has them that runs, or that is about to. Nothing is counted over time:
- * the containers themselves say what is used, so that a crash leaves nothing wrong.
+ * Keeps device and plugin volumes mounted while a container that uses them is running or about to run. Usage is derived
+ * from the container list instead of persistent reference counts, so it is still correct after a crash.
  */
 export class MountedVolumes implements VolumeHolder {
   readonly #deps: MountedVolumesDeps;
-  /** By volume: containers that are being made or started. */
+  /** Number of containers being created or started, by volume. */
   readonly #held = new Map<string, number>();
-  /** One change of a volume at a time; another's server may not answer. */
+  /** Serializes mounts and unmounts per volume, so that one unresponsive server does not block other volumes. */
   readonly #turns = new Map<string, Limiter>();
 
   constructor(deps: MountedVolumesDeps) {
@@ -49,10 +49,10 @@ export class MountedVolumes implements VolumeHolder {
     }
   }
 
-  /** Unmounts those that nothing uses any more; without `names` all. What fails is tried again when asked again. */
+  /** Unmounts the named volumes, or all volumes, if they are unused. A failed unmount is retried on the next call. */
   async settle(names?: readonly string[]): Promise<void> {
     const { folders, log } = this.#deps;
-    // Whoever makes or removes a container shall not fail by it.
+    // An error here must not fail the creation or removal of a container.
     const mounted = await folders.mounted().catch((error: unknown) => {
       log.warn('cannot find mounted volumes', { error: messageOf(error) });
       return [];
@@ -62,7 +62,7 @@ export class MountedVolumes implements VolumeHolder {
     }
   }
 
-  /** At start, and after each end of a container, until the events end. */
+  /** Unmounts unused volumes at startup and after each container exit, until the event stream ends. */
   async follow(events: AsyncIterable<RuntimeEvent>): Promise<void> {
     await this.settle();
     for await (const { kind } of events)

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { isVolumeName } from '../../shared/model/volume-name.ts';
 
-/** Throws `invalid-argument`. */
+/** Throws `invalid-argument` if the name is not a valid volume name. */
 export function checkVolumeName(name: string): void {
   if (isVolumeName(name)) return;
   throw new ShoalError(
@@ -10,5 +10,5 @@ export function checkVolumeName(name: string): void {
   );
 }
 
-/** That of volumes whose files, or device, this host mounts itself. Others are plugins. */
+/** The built-in volume driver. All other drivers are plugins. */
 export const LOCAL_DRIVER = 'local';

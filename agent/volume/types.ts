@@ -1,16 +1,16 @@
 import type { VolumeOptions } from '../../shared/model/volume-options.ts';
 
-/** A named volume of this host. */
+/** A volume on this host. */
 export type Volume = Readonly<{
   name: string;
   driver: string;
   labels: Readonly<Record<string, string>>;
-  /** As given; those that name a device have it mounted while a container uses the volume. */
+  /** The driver options as given. If they name a device, it is mounted while a container uses the volume. */
   options: VolumeOptions;
-  /** Where its files are. */
+  /** Host path of the volume's files. */
   mountpoint: string;
   createdAtMs: number;
-  /** Made for one container that gave no name, and removed with it. */
+  /** Whether the volume was created without a name for one container, and is removed with that container. */
   anonymous: boolean;
   /** Set in a list if the volume's record cannot be read. Only `name` is known then. */
   damage?: string;
@@ -19,20 +19,23 @@ export type Volume = Readonly<{
 export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;
 
 /**
- * Local volumes: directories that containers share and that outlive them. Errors are ShoalError:
- * `not-found` ("get x: no such volume", a plugin that is not here), `invalid-argument` (name, options), `unavailable` (a plugin),
- * `failed-precondition` (in use), `already-exists` (with other options).
+ * Manages volumes, which containers can share and which outlive them. Methods throw ShoalError with these codes:
+ * - `not-found` for a missing volume ("get x: no such volume") or plugin
+ * - `invalid-argument` for an invalid name or options
+ * - `unavailable` for an unreachable plugin
+ * - `failed-precondition` if the volume is in use
+ * - `already-exists` if the volume exists with different options
  */
 export interface Volumes {
   list(): Promise<readonly Volume[]>;
-  /** `local`, and the plugins for volumes. */
+  /** Returns `local` and the names of the volume plugins. */
   drivers(): Promise<readonly string[]>;
-  /** Why the last list may lack some: plugins that did not answer. */
+  /** Reasons why the last list() may be incomplete, such as a plugin that did not respond. */
   readonly warnings: readonly string[];
   get(name: string): Promise<Volume>;
   /**
-   * The volume if it is there, else made now. An empty name makes an anonymous one. Without `options` any will do;
-   * those of a volume never change.
+   * Returns the volume, creating it if necessary. An empty name creates an anonymous volume. If `options` is omitted,
+   * an existing volume matches regardless of its options. Existing options are never changed.
    */
   ensure(
     name: string,
@@ -40,24 +43,27 @@ export interface Volumes {
       driver?: string;
       labels?: Readonly<Record<string, string>>;
       options?: VolumeOptions;
-      /** Nobody chose its name: it goes with its container. */
+      /** Whether the name was generated, so that the volume is removed with its container. */
       anonymous?: boolean;
     }>,
   ): Promise<Volume>;
-  /** With its files. `users` are the containers that hold it: none may. No error with `force` when it is gone. */
+  /**
+   * Removes a volume and its files. Fails if `users`, the containers that use it, is not empty. With `force`, a missing
+   * volume is not an error.
+   */
   remove(
     name: string,
     options: Readonly<{ force: boolean; users: readonly string[] }>,
   ): Promise<void>;
-  /** Of these volumes those that nobody named, with their files: their container is gone. */
+  /** Removes those of the given volumes that are anonymous. Call it after removing their container. */
   removeAnonymous(names: readonly string[]): Promise<void>;
-  /** Bytes of its files on this host: none of a volume with a device. */
+  /** Returns the total size of a volume's files, or 0 for a device or plugin volume. */
   sizeBytes(name: string): Promise<number>;
 }
 
-/** The mounts of volumes that have a device or a plugin; of others nothing is done. */
+/** Mounts and unmounts device and plugin volumes. The methods do nothing for plain directory volumes. */
 export interface MountedFolders {
-  /** Volumes that are mounted. */
+  /** Returns the names of the mounted volumes. */
   mounted(): Promise<readonly string[]>;
   mount(name: string): Promise<void>;
   unmount(name: string): Promise<void>;

@@ -1,9 +1,9 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** A tar archive ends with two of these, all zeros. */
+/** The tar block size. An archive ends with two blocks of zeros. */
 const BLOCK = 512;
 
-/** The same stream. Throws `invalid-argument` at its end when that is not the end of an archive: some of it is missing. */
+/** Passes a tar stream through. Throws `invalid-argument` at the end if the archive is truncated. */
 export async function* wholeArchive(
   tar: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {

@@ -24,10 +24,10 @@ import type { MountedFolders, Volume, VolumeChange, Volumes } from '../types.ts'
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
-/** Of `Stats.blocks`, whatever those of the file system are. */
+/** The unit of `Stats.blocks`, regardless of the file system's block size. */
 const BLOCK_BYTES = 512;
 
-/** Records of earlier versions have no options. */
+/** The content of volume.json. Files written by earlier versions have no `options`. */
 type Stored = Omit<Volume, 'mountpoint' | 'options'> & Partial<Pick<Volume, 'options'>>;
 
 const STORED = objectWith({
@@ -43,16 +43,16 @@ export type LocalVolumesDeps = Readonly<{
   mounter: Mounter;
   clock: Clock;
   random: Random;
-  /** Volumes of other drivers are theirs. */
+  /** Handles volumes whose driver is not `local`. */
   plugins?: VolumePlugins | undefined;
   /** Called after a volume has been created or removed. */
   onChange?: (change: VolumeChange) => void;
 }>;
 
 /**
- * Volumes as directories: `<directory>/<name>/_data` has the files, `<name>/volume.json` the rest.
- * The JSON is written last, by a rename, so a directory without it is no volume yet. A plugin's volume is bound to `_data`
- * while containers use it, wherever the plugin has it then.
+ * Stores volumes as directories, with the files in `<directory>/<name>/_data` and the metadata in `<name>/volume.json`.
+ * The metadata is written last and atomically, so a directory without it is not a volume yet. While containers use a
+ * plugin volume, the plugin's current path for it is bind mounted on `_data`.
  */
 export class LocalVolumes implements Volumes, MountedFolders {
   readonly #directory: string;
@@ -62,10 +62,10 @@ export class LocalVolumes implements Volumes, MountedFolders {
   readonly #plugins: VolumePlugins | undefined;
   readonly #onChange: LocalVolumesDeps['onChange'];
   #warnings: readonly string[] = [];
-  /** Several tasks of one host may ask for a new volume at once: one makes it. */
+  /** Creations in progress. Several tasks can request the same new volume at once, and it must be created only once. */
   readonly #making = new Map<string, Promise<Volume>>();
 
-  /** Volumes whose device is mounted; undefined until it was looked up. */
+  /** Names of the mounted volumes. Loaded on first use. */
   #mounted: Promise<Set<string>> | undefined;
 
   constructor(directory: string, { mounter, clock, random, plugins, onChange }: LocalVolumesDeps) {
@@ -102,7 +102,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     return volumes.filter((volume) => volume !== undefined);
   }
 
-  /** Also one that a plugin has, and nobody here has used yet. */
+  /** Looks up a volume, including a plugin volume that has not been used on this host yet. */
   async #find(name: string): Promise<Volume | undefined> {
     const own = await this.#read(name);
     if (own !== undefined) return own;
@@ -138,7 +138,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
         `create ${name}: driver '${volume.driver}' already has volume '${name}': volume name must be unique`,
       );
     }
-    // What a plugin has for others, it has with options that nobody knows.
+    // The options of a plugin volume that was created elsewhere are unknown, so they cannot be compared.
     const isUnknown = volume.driver !== LOCAL_DRIVER && Object.keys(volume.options).length === 0;
     const isAny = isUnknown || Object.keys(options).length === 0;
     if (isAny || sameValue(volume.options, options)) return volume;
@@ -168,14 +168,14 @@ export class LocalVolumes implements Volumes, MountedFolders {
         await this.unmount(name);
         if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.remove(volume.driver, name);
       } catch (error) {
-        // As in Docker: what a plugin has, or had, may be forgotten without it.
+        // As in Docker, a forced removal drops the local record even if the plugin fails.
         if (volume.driver === LOCAL_DRIVER || !options.force) throw error;
         await this.#mounter.unmount(volume.mountpoint);
       }
-      // Never with what is in it: that would be the device's files, were it mounted after all.
+      // Never delete recursively here. If the device were still mounted, that would delete its files.
       await rmdir(volume.mountpoint).catch(nothingThere(undefined));
     }
-    // The record first: half a removal leaves a directory that is no volume any more.
+    // Delete the record first, so that an interrupted removal leaves a directory that is no longer a volume.
     await removeDurably(join(this.#directory, name, 'volume.json'));
     await removeDurably(join(this.#directory, name));
     this.#onChange?.({ action: 'destroy', volume });
@@ -190,9 +190,9 @@ export class LocalVolumes implements Volumes, MountedFolders {
     if (volume === undefined || isFolder(volume)) return;
     const { mountpoint: target } = volume;
     const mounted = await this.#mountedNames();
-    // Looked up each time: someone may have unmounted it, and its files would go to this host.
+    // Check every time. If the device was unmounted externally, writes would go to the host's disk.
     if (!(await this.#mounter.isMounted(target))) {
-      // What a plugin has mounted is undone, whatever happens next.
+      // Record a plugin volume first, so that the plugin's mount is undone even if the bind mount fails.
       if (volume.driver !== LOCAL_DRIVER) mounted.add(name);
       await this.#mounter.mount(await this.#requestFor(volume), target);
     }
@@ -225,7 +225,10 @@ export class LocalVolumes implements Volumes, MountedFolders {
     return total;
   }
 
-  /** What the files of a volume in its own folder take on the disk: holes are free, and further names of a file. */
+  /**
+   * Returns the disk usage of a directory volume. Holes in sparse files are not counted, and hard-linked files count
+   * once.
+   */
   async diskBytes(volume: Volume): Promise<number> {
     const counted = new Set<number>();
     let total = 0;
@@ -245,7 +248,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     return { type: 'none', device: await this.#plugins.mount(driver, name), options: 'rbind' };
   }
 
-  /** An earlier process of this daemon may have left some. */
+  /** Returns the mounted volumes, including those that an earlier daemon process left mounted. */
   #mountedNames(): Promise<Set<string>> {
     this.#mounted ??= (async () => {
       const mounted = new Set(await this.#plugins?.mounted());
@@ -292,7 +295,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     return stored && this.#volume(stored);
   }
 
-  /** For `catch`: returns a placeholder for a volume whose record is damaged. */
+  /** Returns a `catch` handler that substitutes a placeholder for a volume whose record is corrupt. */
   #asDamaged(name: string): (error: unknown) => Volume {
     const unknown = { name, driver: LOCAL_DRIVER, labels: {}, createdAtMs: 0, anonymous: false };
     return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
@@ -317,17 +320,17 @@ async function* filesOf({ mountpoint }: Volume): AsyncGenerator<Stats> {
   }
 }
 
-/** Its files are in its own directory, and nothing has to be mounted. */
+/** Reports whether a volume is a plain directory, which needs no mount. */
 export function isFolder({ driver, options }: Pick<Volume, 'driver' | 'options'>): boolean {
   return driver === LOCAL_DRIVER && mountRequest(options) === undefined;
 }
 
-/** One that somebody else had the plugin make. */
+/** Returns the record for a plugin volume that was not created through this host. */
 function foreign({ name, driver, createdAtMs }: PluginVolume): Stored {
   return { name, driver, createdAtMs, labels: {}, anonymous: false };
 }
 
-/** For catch: a missing file or directory counts as `instead`; other errors go on. */
+/** Returns a `catch` handler that yields `instead` for a missing file or directory and rethrows other errors. */
 function nothingThere<T>(instead: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return instead;

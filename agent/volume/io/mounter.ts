@@ -12,13 +12,13 @@ import {
   withServerAddress,
 } from '../mount-line.ts';
 
-/** A server that does not answer: the kernel tries for minutes. */
+/** Timeout for a mount command. The kernel retries an unresponsive server for minutes. */
 const LIMIT_MS = 60_000;
 
 export interface Mounter {
-  /** Throws ShoalError `failed-precondition` that names the device and the kernel's reason. */
+  /** Mounts a device. Throws ShoalError `failed-precondition` with the device and the kernel's error. */
   mount(request: MountRequest, target: string): Promise<void>;
-  /** Takes the mount away from its place at once; what still uses it keeps it. */
+  /** Unmounts lazily. Processes that still use the mount keep their access. */
   unmount(target: string): Promise<void>;
   isMounted(target: string): Promise<boolean>;
 }
@@ -29,7 +29,10 @@ type Run = (
   extra?: number,
 ) => Promise<{ status: number; printed: string }>;
 
-/** Mounts by the kernel alone, as Docker does. `folder` is on a tmpfs: passwords are in none of a process's arguments. */
+/**
+ * Returns a mounter that uses no mount helpers, like Docker. The options are passed in a file in `folder`, which must
+ * be on a tmpfs, so that passwords never appear on a command line.
+ */
 export function kernelMounter(folder: string, run: Run = runCommand): Mounter {
   const isMounted = async (target: string) =>
     hasMountAt(await readFile('/proc/self/mountinfo', 'utf8'), target);
@@ -64,7 +67,7 @@ export function kernelMounter(folder: string, run: Run = runCommand): Mounter {
       }
     },
     async unmount(target) {
-      // One over the other: a daemon that was killed left a `mount` that came to its end later.
+      // Mounts can be stacked if a `mount` command outlived a killed daemon and completed later.
       while (await isMounted(target)) {
         const { status, printed } = await run('umount', ['--lazy', target]);
         if (status === 0 || !(await isMounted(target))) continue;

@@ -11,32 +11,32 @@ import { wholeArchive } from '../whole-archive.ts';
 import { isFolder, type LocalVolumes } from './local-volumes.ts';
 
 export type VolumeArchivesDeps = Readonly<{
-  /** Where `volumes` has them. */
+  /** The directory in which `volumes` stores its volumes. */
   directory: string;
   volumes: LocalVolumes;
   tool: FileTool;
 }>;
 
-/** What decides whether a volume can leave this host, or come here. */
+/** The information needed to decide whether a volume can be moved from or to this host. */
 export type VolumeState = Readonly<{
-  /** Undefined when this host has none of the name. */
+  /** Undefined if this host has no volume with the name. */
   volume: Volume | undefined;
-  /** Its files are in its own folder, not on a device or with a plugin. */
+  /** Whether the volume is a plain directory, as opposed to a device or plugin volume. */
   isFolder: boolean;
   isEmpty: boolean;
-  /** On the disk: holes of files take no room. */
+  /** Disk usage, excluding holes in sparse files. */
   usedBytes: number;
-  /** On the disk of this host's volumes. */
+  /** Free space on the file system that holds the volumes. */
   freeBytes: number;
 }>;
 
-/** The only thing at the top of an archive: so the volume's own folder has its owner and mode in it. */
+/** The single top-level directory of an archive. Its entry preserves the owner and mode of the volume's root. */
 const TOP = 'data';
 const UNFINISHED = '.restore-';
 
 /**
- * Volumes as tar streams. The file tool makes a folder its root before it reads or writes: no link leads out of the volume,
- * and no name in an archive does.
+ * Exports and restores volumes as tar streams. The file tool changes its root before it reads or writes, so neither
+ * symlinks nor archive paths can escape the volume.
  */
 export class VolumeArchives {
   readonly #deps: VolumeArchivesDeps;
@@ -64,7 +64,10 @@ export class VolumeArchives {
     return { ...state, isEmpty, usedBytes: await volumes.diskBytes(volume) };
   }
 
-  /** Throws `not-found` and `unimplemented` at once; other errors come with the stream. */
+  /**
+   * Returns a volume as a tar stream. Throws `not-found` and `unimplemented` immediately. Other errors surface while
+   * the stream is read.
+   */
   async pack(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const { volumes, directory, tool } = this.#deps;
     mustBeFolder(await volumes.get(name));
@@ -73,8 +76,8 @@ export class VolumeArchives {
   }
 
   /**
-   * Makes the volume, or fills an empty one. Its files appear together, once all of them are there; else nothing has
-   * changed. `users`: the containers that hold it now. `labels`: of a volume that is made.
+   * Restores an archive into a new or empty volume. The files appear atomically, and a failure changes nothing. `users`
+   * returns the containers that currently use the volume. `labels` only applies if the volume is created.
    */
   async restore(
     name: string,
@@ -104,7 +107,7 @@ export class VolumeArchives {
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
-        // Takes the place of an empty folder, and of no other.
+        // rename() replaces the target only if it is an empty directory.
         await rename(join(folder, TOP), mountpoint);
       } catch (error) {
         if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
@@ -117,10 +120,10 @@ export class VolumeArchives {
     }
   }
 
-  /** At start: what a restore has left that ended with the daemon. */
+  /** Removes the temporary directories of restores that a daemon exit interrupted. Call it at startup. */
   async sweep(): Promise<void> {
     const { directory } = this.#deps;
-    const names = await readdir(directory).catch(() => []); // no volume was ever made
+    const names = await readdir(directory).catch(() => []); // No volume has been created yet.
     for (const name of names) {
       if (!name.startsWith(UNFINISHED) || this.#restoring.has(name.slice(UNFINISHED.length)))
         continue;
@@ -128,7 +131,7 @@ export class VolumeArchives {
     }
   }
 
-  /** The volume, if it is there. Throws unless its files may be replaced. */
+  /** Returns the volume if it exists. Throws if it is in use, is not empty or is not a plain directory. */
   async #free(name: string, users: () => Promise<readonly string[]>): Promise<Volume | undefined> {
     const volume = await this.#deps.volumes.get(name).catch(ifMissing);
     const holding = await users();
@@ -144,7 +147,7 @@ export class VolumeArchives {
   }
 }
 
-/** For catch: there is no such volume. */
+/** A `catch` handler that converts `not-found` to undefined. */
 function ifMissing(error: unknown): undefined {
   if (!isShoalError(error, 'not-found')) throw error;
 }

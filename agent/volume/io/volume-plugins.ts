@@ -6,29 +6,29 @@ import { textOf } from '../../../shared/json-fields.ts';
 import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
 import type { PluginClient } from '../../../shared/plugins/io/plugin-client.ts';
 
-/** As long as Docker waits: some make a disk first. */
+/** The same timeout as Docker's. Some plugins have to provision a disk first. */
 const LONG_MS = 120_000;
-/** Whoever lists volumes is not to wait for one plugin that hangs. */
+/** Timeout for lookups, so that one hung plugin does not block volume listings. */
 const SHORT_MS = 5_000;
 const DRIVER = 'VolumeDriver';
 
-/** A volume as its plugin knows it. */
+/** A volume as reported by its plugin. */
 export type PluginVolume = Readonly<{ driver: string; name: string; createdAtMs: number }>;
 
 export type PluginVolumeList = Readonly<{
   volumes: readonly PluginVolume[];
-  /** Plugins that did not answer, and why. */
+  /** One message for each plugin that failed to respond. */
   warnings: readonly string[];
 }>;
 
 /**
- * Volumes of other drivers than `local`, by Docker's plugin protocol. Each is mounted once for all containers of this host
- * that use it. `folder` is on a tmpfs: a file there says that a plugin has mounted a volume for us.
+ * Manages volumes through Docker's volume plugin protocol. Each volume is mounted once and shared by all containers on
+ * this host. `folder` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this host.
  */
 export class VolumePlugins {
   readonly #client: Pick<PluginClient, 'names' | 'call'>;
   readonly #folder: string;
-  /** Whether a plugin is one for volumes; those that did not say are asked again. */
+  /** Caches whether each plugin is a volume driver. A plugin that did not respond is queried again. */
   readonly #kinds = new Map<string, boolean>();
 
   constructor(client: Pick<PluginClient, 'names' | 'call'>, folder: string) {
@@ -36,7 +36,7 @@ export class VolumePlugins {
     this.#folder = folder;
   }
 
-  /** Those that say that they are for volumes. */
+  /** Returns the names of the plugins that implement the volume driver API. */
   async drivers(): Promise<readonly string[]> {
     const names = await this.#client.names();
     for (const name of this.#kinds.keys()) if (!names.includes(name)) this.#kinds.delete(name);
@@ -62,10 +62,10 @@ export class VolumePlugins {
     await this.#call(driver, 'Remove', { Name: name }, LONG_MS);
   }
 
-  /** Where its files are now. */
+  /** Mounts a volume and returns the path of its files. */
   async mount(driver: string, name: string): Promise<string> {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    // First: a plugin that is not told of the end would keep it mounted.
+    // Write the marker first. Without it, a crash would leave the volume mounted with no Unmount call to follow.
     await writeFile(this.#mark(name), driver);
     try {
       const { Mountpoint: path } = await this.#call(driver, 'Mount', ticket(name), LONG_MS);
@@ -73,7 +73,7 @@ export class VolumePlugins {
       const why = `plugin "${driver}" mounted volume ${name} without saying where`;
       throw new ShoalError('failed-precondition', why);
     } catch (error) {
-      // It said no: there is nothing to undo.
+      // The plugin rejected the mount, so there is nothing to undo.
       if (isShoalError(error, 'failed-precondition')) await this.#forget(name);
       throw error;
     }
@@ -84,7 +84,7 @@ export class VolumePlugins {
     await this.#forget(name);
   }
 
-  /** Volumes that plugins have mounted for this host. */
+  /** Returns the volumes that plugins have mounted for this host. */
   async mounted(): Promise<readonly string[]> {
     return readdir(this.#folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return [];
@@ -92,7 +92,7 @@ export class VolumePlugins {
     });
   }
 
-  /** Of all plugins, also those that somebody else made. */
+  /** Lists the volumes of all plugins, including those that were not created through this host. */
   async list(): Promise<PluginVolumeList> {
     const warnings: string[] = [];
     const lists = await Promise.all(
@@ -110,7 +110,7 @@ export class VolumePlugins {
     return { volumes: lists.flat(), warnings };
   }
 
-  /** The one that some plugin has by this name. */
+  /** Returns the volume with this name from any plugin. */
   async find(name: string): Promise<PluginVolume | undefined> {
     const found = await Promise.all(
       (await this.drivers()).map(async (driver) => {
@@ -118,7 +118,7 @@ export class VolumePlugins {
           const { Volume: one } = await this.#call(driver, 'Get', { Name: name }, SHORT_MS);
           return volumeOf(driver, one);
         } catch {
-          return []; // it has none: the protocol knows no other answer
+          return []; // The protocol reports a missing volume as a generic error.
         }
       }),
     );
@@ -147,7 +147,10 @@ export class VolumePlugins {
   }
 }
 
-/** The same at each start of this process: a plugin may count who has mounted what. */
+/**
+ * Returns the body of a Mount or Unmount request. The ID is stable across daemon restarts, because plugins can track
+ * mounts by ID.
+ */
 function ticket(name: string) {
   return { Name: name, ID: `shoald-${name}` };
 }
