@@ -25,12 +25,12 @@ import { type CreateRequest, requestOf } from './options/request.ts';
 export type ConnectionsDeps = Readonly<{
   runtime: Pick<Runtime, 'get' | 'list'>;
   networks: HostNetworks;
-  /** `gateway`: what `host-gateway` means; empty: the address that containers reach this host by. */
+  /** `gateway` is the address for `host-gateway`. If empty, the host's address on the container's network is used. */
   host: () => Promise<HostNameFiles & Readonly<{ gateway: string }>>;
   events: EventBus;
 }>;
 
-/** The networks that containers have while they run, and what their configuration says of them. */
+/** Attaches containers to their networks while they run, and computes the resulting configuration changes. */
 export class HostConnections {
   readonly #deps: ConnectionsDeps;
 
@@ -38,7 +38,10 @@ export class HostConnections {
     this.#deps = deps;
   }
 
-  /** At start: containers that run keep their wiring, and all else goes. `ofTask` reads that of a service's container. */
+  /**
+   * At startup, keeps the network attachments of running containers and removes all others. `ofTask` returns the
+   * attachment of a task's container.
+   */
   async adopt(ofTask: (config: ContainerConfig) => HostAttachment | undefined): Promise<void> {
     const { runtime, networks } = this.#deps;
     const running = (await runtime.list()).filter(({ state }) => state.pid > 0);
@@ -47,14 +50,14 @@ export class HostConnections {
         if (config.standalone === undefined) return ofTask(config) ?? [];
         const attachment = attachmentFor(config);
         if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
-        // As `wiredBy` put them there.
+        // `wiredBy` stored these endpoints, so they are HostEndpoints.
         const joined = config.network.endpoints as readonly HostEndpoint[];
         return { ...attachment, joined };
       }),
     );
   }
 
-  /** Before a container starts. */
+  /** Attaches a container's networks before it starts. Returns the change to its configuration, if any. */
   async connect(config: ContainerConfig): Promise<ContainerChange | undefined> {
     const { runtime, networks } = this.#deps;
     if (config.standalone === undefined) return undefined;
@@ -72,7 +75,7 @@ export class HostConnections {
     return news(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
   }
 
-  /** Containers of `--link` on the default network; on others they are found by name alone. */
+  /** Returns the `--link` targets on the default network. On other networks, links only provide DNS names. */
   async #linked({ hostConfig }: CreateRequest, name: string): Promise<LinkedContainer[]> {
     const { runtime, networks } = this.#deps;
     if (hostConfig.links.length === 0 || hostConfig.networkMode !== DEFAULT_NETWORK) return [];
@@ -90,7 +93,7 @@ export class HostConnections {
     });
   }
 
-  /** Once it has ended. No error when nothing is there. */
+  /** Detaches a container's networks after it has exited. Does nothing if it has none. */
   async disconnect(config: ContainerConfig): Promise<void> {
     const { networks } = this.#deps;
     const wiring = networks.wiring(config.id);
@@ -115,7 +118,7 @@ export class HostConnections {
   }
 }
 
-/** Undefined when all of it is known already. */
+/** Returns the change, or undefined if the configuration already has these values. */
 function news(config: ContainerConfig, change: ContainerChange): ContainerChange | undefined {
   const isNew = Object.entries(change).some(
     ([key, value]) => !sameValue(config[key as keyof ContainerChange], value),
@@ -128,7 +131,9 @@ function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
   return standalone && attachmentOf(requestOf(standalone), { id, name, hostname });
 }
 
-/** A namespace with what the container asked for; its files name the addresses that it got this time. */
+/**
+ * Returns the configuration change for a new attachment, including name files with the addresses assigned for this run.
+ */
 function wiredBy(
   request: CreateRequest,
   { hostname }: ContainerConfig,
@@ -143,7 +148,7 @@ function wiredBy(
   };
 }
 
-/** `--network container:X`: X's namespace, and its names. */
+/** Returns the change for `--network container:X`, which shares X's network namespace, hosts file and resolv.conf. */
 function sharedWith(other: Container | undefined, id: string): ContainerChange {
   if (other === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
   const { config, state } = other;

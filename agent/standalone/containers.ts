@@ -24,7 +24,7 @@ import { checkPlatform } from './options/platform.ts';
 import { type CreateRequest, checkRequest, requestOf } from './options/request.ts';
 import { updateOf } from './options/update-request.ts';
 
-/** Remembers what is being made or removed, so that a later process of this daemon finishes it. */
+/** Records container creations and removals in progress, so that the daemon can clean up after a crash. */
 export interface HalfDone {
   begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
   end(id: string): void;
@@ -49,19 +49,22 @@ export type StandaloneDeps = Readonly<{
   log: Log;
 }>;
 
-/** Makes, renames and removes the containers that people have on this host without a service. */
+/** Creates, renames, updates and removes standalone containers, which belong to no service. */
 export class StandaloneContainers {
   readonly #deps: StandaloneDeps;
-  /** Name -> id, of containers that are being made or renamed: no two get one name. */
+  /** Maps names to ids for containers that are being created or renamed, so that no two get the same name. */
   readonly #names = new Map<string, string>();
-  /** Containers whose making has not come to its end: `left` when it never will, since containerd went away. */
+  /**
+   * Containers whose creation is incomplete. The state is `left` if the creation failed because containerd was
+   * unavailable.
+   */
   readonly #halfMade = new Map<string, 'making' | 'left'>();
 
   constructor(deps: StandaloneDeps) {
     this.#deps = deps;
   }
 
-  /** At start, before anything else: takes away what a former process left half made or half removed. */
+  /** Removes containers that an earlier process left partially created or removed. Call it first at startup. */
   async open(): Promise<void> {
     for (const left of this.#deps.halfDone.left()) {
       await this.#takeAway(left).catch((error: unknown) => {
@@ -72,7 +75,7 @@ export class StandaloneContainers {
     }
   }
 
-  /** Takes away what could not be made when containerd went away, each time that it is back; until the signal aborts. */
+  /** Removes partially created containers whenever containerd becomes available again. Runs until the signal aborts. */
   async follow(signal: AbortSignal): Promise<void> {
     const { runtime, halfDone, log } = this.#deps;
     for await (const event of runtime.events(signal)) {
@@ -89,7 +92,9 @@ export class StandaloneContainers {
     }
   }
 
-  /** It is being made, or could not be: its user does not have it. */
+  /**
+   * Reports whether a container's creation is in progress or has failed. Such a container must be hidden from users.
+   */
   isHalfMade(id: string): boolean {
     return this.#halfMade.has(id);
   }
@@ -97,7 +102,7 @@ export class StandaloneContainers {
   async #takeAway({ id, volumes: own, sinceMs }: ReturnType<HalfDone['left']>[number]) {
     const { runtime, volumes, volumeClaims, halfDone } = this.#deps;
     const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
-    // One that was started since is in use: its removal had failed, and its user was told.
+    // Keep a container that was started after the marker was written. Its removal failed, and the user got that error.
     if (startedAtMs <= sinceMs) {
       await runtime.remove(id, { force: true });
       await volumes.removeAnonymous(own);
@@ -108,8 +113,8 @@ export class StandaloneContainers {
   }
 
   /**
-   * Gives its id. An empty name makes one up; an empty `platform` takes the image as it is. Not stopped when the client
-   * leaves: nothing half made stays.
+   * Creates a container and returns its id. An empty name generates a random one, and an empty `platform` accepts any
+   * image. The operation continues if the client disconnects, so it leaves no partial container.
    */
   async create(
     asked: string,
@@ -149,7 +154,7 @@ export class StandaloneContainers {
         await runtime.create(config, image, [], new AbortController().signal);
         events.publish(containerEvent(config, 'create'));
       } catch (error) {
-        // containerd went away: what is left of it can only be removed later.
+        // containerd is unavailable, so the partial container can only be removed later.
         if (isShoalError(error, 'unavailable')) {
           this.#halfMade.set(containerId, 'left');
           throw error;
@@ -164,20 +169,23 @@ export class StandaloneContainers {
     });
   }
 
-  /** Or not: either way nothing of it is half done any more. */
+  /** Clears the creation marker, after success or failure. */
   #made(id: string): void {
     this.#deps.halfDone.end(id);
     this.#halfMade.delete(id);
     this.#deps.volumeClaims.end(id);
   }
 
-  /** `volumes`: with those that were made for it alone. Throws ShoalError in Docker's words while it runs, unless by `force`. */
+  /**
+   * Removes a container. With `volumes`, also removes its anonymous volumes. Unless `force` is set, throws Docker's
+   * error if it is running.
+   */
   async remove(id: string, options: Readonly<{ force: boolean; volumes: boolean }>): Promise<void> {
     const { runtime, lifecycle, volumes, halfDone, events } = this.#deps;
     const container = await this.#need(id);
     if (!options.force) this.#refuseWhileUp(container);
     await lifecycle.endFor(id, options.force, async () => {
-      // Its start may have been under way.
+      // Check again, because a start may have been in progress.
       if (!options.force) this.#refuseWhileUp(await this.#need(id));
       const own = options.volumes ? volumesOfOne(await runtime.list(), id) : [];
       try {
@@ -193,7 +201,7 @@ export class StandaloneContainers {
     });
   }
 
-  /** Those whose files it mounts. */
+  /** Resolves the images that the request uses as mounts. */
   async #imagesOf({ hostConfig: { mounts } }: CreateRequest): Promise<Map<string, Image>> {
     const names = mounts.flatMap(({ type, source }) => (type === 'image' ? [source] : []));
     const get = async (name: string) => {
@@ -201,7 +209,7 @@ export class StandaloneContainers {
         return [name, await this.#deps.images.get(name)] as const;
       } catch (error) {
         if (!isShoalError(error, 'not-found')) throw error;
-        // For one that is not found, clients pull the image that the container runs.
+        // Do not return 404, because clients would respond by pulling the container's own image.
         throw new ShoalError('invalid-argument', error.message, { cause: error });
       }
     };
@@ -229,7 +237,7 @@ export class StandaloneContainers {
     });
   }
 
-  /** New limits, at once also where it runs, and another restart policy. */
+  /** Changes a container's restart policy and resource limits. The limits apply immediately if it is running. */
   async update(id: string, body: unknown): Promise<string[]> {
     const { runtime, lifecycle, events } = this.#deps;
     return lifecycle.change(id, async () => {
@@ -245,7 +253,7 @@ export class StandaloneContainers {
     });
   }
 
-  /** `docker rm --link CONTAINER/ALIAS`: the container no longer knows another one by that name. Both stay. */
+  /** Implements `docker rm --link CONTAINER/ALIAS`, which removes the alias but neither container. */
   async unlink(link: string): Promise<void> {
     const { runtime, lifecycle, networks } = this.#deps;
     const [name = '', alias] = link.split('/').filter(Boolean);
@@ -285,7 +293,7 @@ export class StandaloneContainers {
     }
   }
 
-  /** Keeps a name for one container while `use` gives it to it. */
+  /** Reserves a name for a container while `use` runs. */
   async #withName<T>(
     asked: string,
     containerId: string,
@@ -293,7 +301,7 @@ export class StandaloneContainers {
   ): Promise<T> {
     const wanted = asked === '' ? '' : checkName(asked);
     const all = await this.#deps.runtime.list();
-    // From here on without a pause until the name is kept.
+    // There must be no await between here and the reservation.
     const holders = new Map([...all.map(({ config }) => [config.name, config.id] as const)]);
     for (const [name, id] of this.#names) holders.set(name, id);
     const holder = holders.get(wanted);
@@ -314,7 +322,7 @@ export class StandaloneContainers {
   }
 }
 
-/** The managers decide about a task's container. */
+/** Throws if the container belongs to a task, because the managers control those. */
 export function refuseTask(config: ContainerConfig, what: string): void {
   if (config.standalone === undefined) throw taskRefusal(config, what);
 }

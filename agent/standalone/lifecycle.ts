@@ -14,21 +14,24 @@ import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 import type { Container, ContainerChange, ContainerConfig, Runtime } from '../runtime/types.ts';
 import { countWithDaemon, pauseAfterRun, startsWithDaemon } from './restart-policy.ts';
 
-/** The networks of a container, which it has while it runs. */
+/** Attaches a container to its networks while it runs. */
 export interface Connections {
-  /** Before it starts: wires it. Gives what its configuration then says of that; undefined: what it says already. */
+  /**
+   * Attaches the networks before a start. Returns the change to the container's configuration, or undefined if there is
+   * none.
+   */
   connect(config: ContainerConfig): Promise<ContainerChange | undefined>;
-  /** Once it has ended. No error when nothing is there. */
+  /** Detaches the networks after an exit. Does nothing if there are none. */
   disconnect(config: ContainerConfig): Promise<void>;
 }
 
 export type LifecycleDeps = Readonly<{
-  /** Tells each step as an event. */
+  /** A runtime that publishes an event for each operation. */
   runtime: Runtime;
   connections: Connections;
   health: HealthBook;
   events: EventBus;
-  /** Takes a container away that has ended, with the volumes made for it alone. */
+  /** Removes an exited container and its anonymous volumes. */
   remove: (id: string) => Promise<void>;
   clock: Clock;
   log: Log;
@@ -40,20 +43,20 @@ type RecordChange =
   | Partial<StandaloneRecord>
   | ((record: StandaloneRecord) => Partial<StandaloneRecord>);
 
-/** What this process knows of a container that runs, or shall run again. */
+/** The in-memory state of a container that is running or will be restarted. */
 type Life = {
-  /** Starts, and what is due at an end, come one after the other. */
+  /** Serializes starts and exit handling. */
   readonly turn: Limiter;
   readonly marks: Limiter;
-  /** Of its configuration, by users: each reads what the one before it wrote. */
+  /** Serializes configuration changes by users, so that each sees the result of the previous one. */
   readonly changes: Limiter;
-  /** It was started, and what is due at its end has not been done yet. */
+  /** Whether the container was started and its exit has not been handled yet. */
   isOpen: boolean;
-  /** Of users who are between its stop and its start, or its end and its removal: no policy starts it. */
+  /** Number of restart or remove operations in progress. While it is positive, the restart policy is suspended. */
   holds: number;
-  /** Calls that use this object. */
+  /** Number of calls that are using this object. */
   users: number;
-  /** Until it is started again; there until it runs. */
+  /** The timer for the next automatic restart. It stays set until the container is running. */
   pause: Timer | undefined;
   lastPauseMs: number;
   checks: AbortController;
@@ -62,12 +65,13 @@ type Life = {
 const KILL_WAIT_MS = 10_000;
 const SAVE_RETRY_MS = 2_000;
 const FAILED_START = { exitCode: 128, ranMs: 0 };
-/** Not given up when a client leaves: half a start or stop helps nobody. */
+/** A signal that never aborts. A start or stop must complete even if the client disconnects. */
 const never = new AbortController().signal;
 
 /**
- * Starts and stops containers, and does what is due when one has ended: its networks go, and it is removed or started
- * again as its user asked. Looks at how a container is, and not at what was told, so that nothing is lost by a crash.
+ * Starts and stops containers and handles their exits. After an exit, it detaches the networks and then removes or
+ * restarts the container as configured. It acts on a container's actual state instead of on events, so a crash loses
+ * nothing.
  */
 export class Lifecycle {
   readonly #deps: LifecycleDeps;
@@ -80,7 +84,10 @@ export class Lifecycle {
     this.#deps = deps;
   }
 
-  /** At start, once the runtime knows all: goes on with those that run, and starts those that shall. `isColdStart`: containerd was not running. */
+  /**
+   * Resumes managing running containers and starts those whose restart policy requires it. Call it at startup, after
+   * the runtime has loaded its containers. `isColdStart` means that containerd was not running.
+   */
   async open(isColdStart = false): Promise<void> {
     const all = (await this.#deps.runtime.list()).filter(isStandalone);
     const running = all.filter(isUp);
@@ -90,11 +97,11 @@ export class Lifecycle {
       this.#check(life, config);
     }
     for (const { config } of running) {
-      // Its stop did not come to its end.
+      // The container is still running, so any recorded stop did not complete.
       await this.#markStopped(config.id, false);
       this.#settleSoon(config.id);
     }
-    // After a power loss, a container of `--rm` can look as if it never started, because its files are not synced.
+    // After a power loss, a `--rm` container can look as if it never started, because its files are not synced.
     const resting = all.filter(
       ({ state, config }) =>
         state.status === 'exited' ||
@@ -103,7 +110,7 @@ export class Lifecycle {
     await Promise.all(resting.map((one) => this.#wakeWithDaemon(one)));
   }
 
-  /** Follows the ends of containers until the signal aborts. */
+  /** Handles container exits until the signal aborts. */
   async follow(signal: AbortSignal): Promise<void> {
     for await (const event of this.#deps.runtime.events(signal)) {
       if (event.kind === 'exit') this.#settleSoon(event.id);
@@ -120,7 +127,7 @@ export class Lifecycle {
     }
   }
 
-  /** It has ended, and waits to be started again. */
+  /** Reports whether a container has exited and is waiting for an automatic restart. */
   isRestarting(id: string): boolean {
     return this.#lives.get(id)?.pause !== undefined;
   }
@@ -135,7 +142,7 @@ export class Lifecycle {
     }
   }
 
-  /** False when it did not run, nor wait to be started again. */
+  /** Stops a container. Returns false if it was neither running nor waiting for a restart. */
   stop(id: string, options: StopOptions = {}): Promise<boolean> {
     return this.#use(id, async (life) => {
       await afterStart(life);
@@ -168,7 +175,10 @@ export class Lifecycle {
     });
   }
 
-  /** False when it does not run. As in Docker, a signal that is to end it also ends its restarts. */
+  /**
+   * Sends a signal, or returns false if the container is not running. As in Docker, SIGKILL or the stop signal also
+   * suppresses automatic restarts.
+   */
   kill(id: string, signal: number): Promise<boolean> {
     return this.#use(id, async (life) => {
       await afterStart(life);
@@ -183,7 +193,7 @@ export class Lifecycle {
     });
   }
 
-  /** Changes what its user configured, after other such changes. */
+  /** Runs a configuration change, serialized with other changes to the same container. */
   change<T>(id: string, work: () => Promise<T>): Promise<T> {
     return this.#use(id, (life) => life.changes.run(work));
   }
@@ -197,8 +207,8 @@ export class Lifecycle {
   }
 
   /**
-   * Ends a container for good, and calls `remove` once nothing of it is in use. Nobody can start it meanwhile. Without
-   * `force` one that runs goes on, and `remove` has to refuse it.
+   * Prepares a container for removal and calls `remove` once its resources are released. The container cannot be
+   * started in the meantime. Without `force`, a running container is not killed, and `remove` must reject it.
    */
   endFor(id: string, force: boolean, remove: () => Promise<void>): Promise<void> {
     return this.#use(id, async (life) => {
@@ -217,7 +227,7 @@ export class Lifecycle {
     });
   }
 
-  /** Resolves once all is done that its end asks for; at once while it runs. */
+  /** Handles a container's exit and resolves when that is done. Does nothing if the container is running. */
   settle(id: string): Promise<void> {
     return this.#use(id, async (life) => {
       const shallGo = await life.turn.run(async () => {
@@ -258,7 +268,10 @@ export class Lifecycle {
     await this.settle(id);
   }
 
-  /** Events may have been missed, and removals have failed while containerd was away. */
+  /**
+   * Reconciles all containers. While containerd was unavailable, events may have been missed and removals may have
+   * failed.
+   */
   async #lookAtAll(): Promise<void> {
     for (const id of this.#lives.keys()) this.#settleSoon(id);
     for (const { config, state } of await this.#deps.runtime.list()) {
@@ -276,7 +289,7 @@ export class Lifecycle {
     });
   }
 
-  /** What is due at an end, whoever brought it about; false when it runs. */
+  /** Stops the health checks and detaches the networks of an exited container. Returns false if it is still running. */
   async #close(id: string, life: Life): Promise<boolean> {
     const container = await this.#deps.runtime.get(id);
     if (container !== undefined && isUp(container)) return false;
@@ -309,10 +322,10 @@ export class Lifecycle {
     life.pause = pause;
   }
 
-  /** Started by its policy. What cannot start now is tried again, as one that fails at once. */
+  /** Restarts a container under its restart policy. A failed start is treated like a run that failed immediately. */
   #again(id: string, life: Life, pause: Timer, withDaemon: boolean): Promise<void> {
     return life.turn.run(async () => {
-      // A user was faster.
+      // A user operation has cancelled this restart.
       if (life.pause !== pause || this.#closed) return;
       const record = (await this.#need(id)).config.standalone;
       if (record === undefined) return;
@@ -330,7 +343,7 @@ export class Lifecycle {
     });
   }
 
-  /** Its networks, its process, its health checks. */
+  /** Attaches the networks, starts the process and begins health checks. */
   async #begin(id: string, life: Life): Promise<void> {
     const { runtime, connections } = this.#deps;
     if (life.isOpen) await this.#close(id, life);
@@ -340,7 +353,7 @@ export class Lifecycle {
       const change = await connections.connect(config);
       await runtime.start(id, never, change);
     } catch (error) {
-      // containerd went away: it may run, and keeps its networks until that is known.
+      // If containerd is unavailable, the container may be running. Keep its networks until its state is known.
       if (isShoalError(error, 'unavailable')) life.isOpen = true;
       else await connections.disconnect(config);
       throw error;
@@ -388,7 +401,7 @@ export class Lifecycle {
     if (standalone === undefined) return;
     if (standalone.autoRemove) return this.#remove(id);
     if (!startsWithDaemon(standalone, state.exitCode)) return;
-    // Its user stopped it, but that counts until now only.
+    // With the `always` policy, a manual stop only lasts until the daemon restarts.
     await this.#markStopped(id, false);
     this.#againAfter(id, this.#life(id), 0, true);
   }
@@ -410,7 +423,7 @@ export class Lifecycle {
     life.pause = undefined;
   }
 
-  /** Gives up a planned restart, and waits for one that has begun. */
+  /** Cancels a scheduled restart and waits for one that is in progress. */
   async #quiet(life: Life): Promise<void> {
     this.#cancel(life);
     await life.turn.run(async () => this.#cancel(life));
@@ -444,7 +457,7 @@ export class Lifecycle {
     this.#unsavedStops.delete(id);
   }
 
-  /** Changes what is kept with the container, by what it is then; nothing for a task's. */
+  /** Updates the container's stored record, based on its current value. Does nothing for a task's container. */
   async mark(id: string, changed: RecordChange): Promise<void> {
     const { runtime } = this.#deps;
     await this.#use(id, (life) =>
@@ -466,7 +479,7 @@ export class Lifecycle {
     throw new ShoalError('not-found', `No such container: ${id}`);
   }
 
-  /** Nothing is kept of a container that neither runs nor will. */
+  /** Runs `work` with the container's state, and drops that state afterwards if the container is idle. */
   async #use<T>(id: string, work: (life: Life) => Promise<T>): Promise<T> {
     const life = this.#life(id);
     life.users += 1;
@@ -498,7 +511,9 @@ export class Lifecycle {
   }
 }
 
-/** What it prints may be read, and answered by a signal, before its start is over. */
+/**
+ * Waits for a start in progress. A client can see a container's output and send a signal before the start has returned.
+ */
 async function afterStart(life: Life): Promise<void> {
   await life.turn.run(async () => undefined);
 }

@@ -1,21 +1,21 @@
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 
-/** What counts of a container's record. */
+/** The fields of a container's record that affect restarts. */
 export type Kept = Pick<StandaloneRecord, 'restartPolicy' | 'restartCount' | 'stopped'>;
 
 export type Run = Readonly<{
   exitCode: number;
   ranMs: number;
-  /** Before this run; 0: a user started it. */
+  /** The delay before this run, or 0 if a user started it. */
   lastPauseMs: number;
 }>;
 
-// Docker's.
+// Docker's backoff parameters.
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 60_000;
 const STEADY_MS = 10_000;
 
-/** How long a container that has ended waits until it is started again; undefined: it is not. */
+/** Returns the delay before an exited container is restarted, or undefined if it should not be restarted. */
 export function pauseAfterRun(kept: Kept, run: Run): number | undefined {
   if (kept.stopped || !asksForMore(kept, run.exitCode)) return undefined;
   if (run.lastPauseMs === 0 || run.ranMs >= STEADY_MS) return FIRST_PAUSE_MS;
@@ -23,15 +23,18 @@ export function pauseAfterRun(kept: Kept, run: Run): number | undefined {
 }
 
 /**
- * Whether a container that does not run is started with the daemon. `always` includes what its user stopped: that is what
- * tells it from `unless-stopped`.
+ * Reports whether a stopped container should start when the daemon starts. Unlike `unless-stopped`, `always` also
+ * starts a container that the user stopped.
  */
 export function startsWithDaemon(kept: Kept, exitCode: number): boolean {
   if (kept.restartPolicy.name === 'always') return true;
   return !kept.stopped && asksForMore(kept, exitCode);
 }
 
-/** Restarts that count once it was started with the daemon: a failure is one more, all else begins anew. */
+/**
+ * Returns the restart count after a start at daemon startup. `on-failure` increments it, and the other policies reset
+ * it.
+ */
 export function countWithDaemon({ restartPolicy, restartCount }: Kept): number {
   return restartPolicy.name === 'on-failure' ? restartCount + 1 : 0;
 }

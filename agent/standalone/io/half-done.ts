@@ -4,12 +4,12 @@ import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { parseJson } from '../../../shared/json-fields.ts';
 import { arrayOf, isString } from '../../../shared/json-shape.ts';
 
-/** A container that is being made or removed, with the volumes that were made for it alone. */
+/** A container that is being created or removed, and its anonymous volumes. */
 export type HalfDone = Readonly<{ id: string; volumes: readonly string[] }>;
 
 /**
- * Notes of work that leaves something behind when this process dies in its middle: one file for each container. They live
- * in the page cache, which a crash of this process does not touch; writing them through would cost each start a disk's time.
+ * Marker files for operations that need cleanup if this process crashes, one per container. They are not synced when
+ * written. The page cache survives a process crash, and a sync would add disk latency to every container start.
  */
 export class HalfDoneFiles {
   readonly #folder: string;
@@ -27,7 +27,10 @@ export class HalfDoneFiles {
     rmSync(join(this.#folder, id), { force: true });
   }
 
-  /** Makes the notes that have ended stay away after a power loss. A note that came back would remove its container. */
+  /**
+   * Makes the deletion of markers durable. A marker that reappeared after a power loss would cause its container to be
+   * removed.
+   */
   sync(): Promise<void> {
     return syncDirectory(this.#folder);
   }
@@ -36,7 +39,7 @@ export class HalfDoneFiles {
     return readdirSync(this.#folder).map((id) => {
       const path = join(this.#folder, id);
       const noted = parseJson(readFileSync(path, 'utf8'));
-      // If the note is damaged, the volumes stay until they are pruned.
+      // If the marker is corrupt, the volumes remain until they are pruned.
       const volumes = arrayOf(isString)(noted) ? (noted as string[]) : [];
       return { id, volumes, sinceMs: statSync(path).mtimeMs };
     });

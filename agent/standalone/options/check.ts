@@ -22,7 +22,7 @@ import type { RestartPolicy } from '../../runtime/standalone-record.ts';
 import type { ConfigRequest } from './config.ts';
 import type { HostConfigRequest } from './host-config.ts';
 
-/** The mistakes that people make in what runs, in Docker's words. Throws ShoalError `invalid-argument`. */
+/** Validates the `Config` part of a request. Throws ShoalError `invalid-argument` with Docker's messages. */
 export function checkConfig(config: ConfigRequest): void {
   const { env, workingDir, stopSignal, healthcheck } = config;
   refuseIf(
@@ -49,7 +49,7 @@ const MODES = {
   'cgroup namespace': ['', 'host', 'private'],
 };
 
-/** The mistakes in how it runs, and what Linux or this program cannot do. */
+/** Validates the `HostConfig` part of a request, and rejects options that Linux or Shoal does not support. */
 export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest): void {
   checkRestartPolicy(asked.restartPolicy);
   refuseIf(
@@ -107,7 +107,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
   checkLogDriver('LogConfig', { name, options });
   checkLogPatterns('LogConfig', options);
   if (isForwarding(name)) return;
-  // Without a name the driver is the host's default: its options are judged once that is known.
+  // Without a driver name, the host's default applies. Its options are validated later, when the driver is known.
   const isKnown = (option: string) =>
     isLogOption(option) || (name === '' && isForwardingOption(option));
   const unknown = Object.keys(options).find((option) => !isKnown(option));
@@ -121,7 +121,9 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
   refuseIf(wrong !== undefined, `invalid value for ${wrong?.join(': ')}: use for example 10m`);
 }
 
-/** Whether the host's file system can limit it is seen when the container's layer is made. */
+/**
+ * Validates `--storage-opt`. File system support for the size limit is checked when the container's layer is created.
+ */
 function checkStorage(options: HostConfigRequest['storageOpt']): void {
   for (const [name, value] of Object.entries(options)) {
     refuseIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
@@ -129,10 +131,10 @@ function checkStorage(options: HostConfigRequest['storageOpt']): void {
   }
 }
 
-/** Either name means the one that this host has: clients ask for `runc` where they mean the usual one. */
+/** Both names select the host's runtime, because clients request `runc` when they mean the default. */
 const OCI_RUNTIMES = ['runc', 'crun'];
 
-/** Docker has them: they are refused as not supported, not as unknown. */
+/** Docker log drivers that Shoal lacks. They are rejected as unsupported instead of unknown. */
 const MISSING_LOG_DRIVERS = ['etwlogs'];
 
 const EMPTY_ANNOTATION =
@@ -146,7 +148,7 @@ export function checkRestartPolicy({ name, maximumRetryCount }: RestartPolicy): 
   }
 }
 
-/** `NAME:ADDRESS`. */
+/** Validates an `--add-host` value of the form `NAME:ADDRESS`. */
 function checkExtraHost(host: string): void {
   const [, name = '', address = ''] = /^([^:]*):(.*)$/.exec(host) ?? [];
   refuseIf(name === '', `bad format for add-host: ${JSON.stringify(host)}`);
@@ -238,13 +240,13 @@ function checkDeviceRequests({ deviceRequests }: HostConfigRequest): void {
   }
 }
 
-/** `80`, `80/udp`. */
+/** Reports whether the text is a port such as `80` or `80/udp`. */
 function isPort(port: string): boolean {
   const [, number] = /^(\d+)(\/(tcp|udp|sctp))?$/.exec(port) ?? [];
   return number !== undefined && Number(number) > 0 && Number(number) <= 65_535;
 }
 
-/** `8000` or `8000-8010`. */
+/** Parses a port or range such as `8000` or `8000-8010`. */
 export function portRange(text: string): { first: number; last: number } | undefined {
   const [, low, high = low] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
   const [first, last] = [Number(low), Number(high)];

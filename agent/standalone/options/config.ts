@@ -3,7 +3,7 @@ import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
 import { healthcheck } from '../../container/docker-json.ts';
 import { command, nameSet } from './json.ts';
 
-/** `Config` of `POST /containers/create`: what runs. */
+/** The `Config` part of `POST /containers/create`. */
 export type ConfigRequest = {
   hostname: string;
   domainname: string;
@@ -23,13 +23,13 @@ export type ConfigRequest = {
   workingDir: string;
   entrypoint: string[];
   networkDisabled: boolean;
-  /** Old clients; now each network has its own. */
+  /** Sent by older clients. Newer ones set a MAC address per network. */
   macAddress: string;
   labels: { [key: string]: string };
   onBuild: string[];
   shell: string[];
   stopSignal: string;
-  /** Seconds. */
+  /** The stop timeout in seconds. */
   stopTimeout: number | undefined;
 };
 

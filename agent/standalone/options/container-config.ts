@@ -25,52 +25,52 @@ import { type CreateRequest, requestJson } from './request.ts';
 import { securityOf } from './security.ts';
 import { type Confinement, uselessOptions } from './warnings.ts';
 
-/** This host, as far as containers depend on it. */
+/** The properties of this host that affect a container's configuration. */
 export type OptionsHost = HostNameFiles &
   Readonly<{
     hostname: string;
-    /** What `host-gateway` means; empty: the address that the container itself reaches its host by. */
+    /** The address for `host-gateway`. If empty, the host's address on the container's network is used. */
     gateway: string;
     limits: LimitFacts;
     confinement: Confinement;
-    /** Its name: `crun` or `runc`. */
+    /** Name of the OCI runtime, either `crun` or `runc`. */
     ociRuntime: string;
-    /** Of the host's administrator, for containers that say nothing else. */
+    /** The daemon's defaults for settings that a request omits. */
     defaults: TaskDefaults;
   }>;
 
-/** Other containers of the host, by name, id, or the beginning of an id. */
+/** Looks up a container on this host by name, id or id prefix. */
 export type FindContainer = (reference: string) => ContainerConfig | undefined;
 
-/** What a container is made from beside the request. */
+/** The inputs for creating a container, other than the request. */
 export type CreateContext = Readonly<{
   containerId: string;
-  /** Without a leading slash. */
+  /** The container name, without a leading slash. */
   name: string;
   nowMs: number;
   image: Image;
   host: OptionsHost;
   find: FindContainer;
-  /** Those whose files it has mounted, by their names in the request. */
+  /** The images used as mounts, keyed by their names in the request. */
   mountedImages: ReadonlyMap<string, Image>;
 }>;
 
-/** A container that can be made: all that a request can have wrong is refused by then. */
+/** The plan for creating a container from a fully validated request. */
 export type PlannedContainer = Readonly<{
-  /** To be made first: named ones, and those that the container or its image declares. */
+  /** The volumes to create first, including anonymous ones that the request or the image declares. */
   volumes: readonly VolumeRequest[];
-  /** `volumes` as they were made, in their order. */
+  /** Returns the final configuration. Pass the created volumes in the order of `volumes`. */
   configWith: (
     volumes: readonly Readonly<{ name: string; mountpoint: string }>[],
   ) => ContainerConfig;
-  /** What of the request has no effect here. */
+  /** Warnings about options that have no effect on this host. */
   warnings: readonly string[];
 }>;
 
-const STOP_GRACE_S = 10; // Docker's
+const STOP_GRACE_S = 10; // Docker's default
 const SHM_BYTES = 64 * 1024 * 1024;
 
-/** Throws ShoalError `invalid-argument` in Docker's words where the container cannot be made. */
+/** Plans a container. Throws ShoalError `invalid-argument` with Docker's messages if it cannot be created. */
 export function planContainer(request: CreateRequest, context: CreateContext): PlannedContainer {
   const declared = [...request.config.volumes, ...context.image.config.volumes];
   const mounts = plannedMounts(request.hostConfig, declared, context.find, context.mountedImages);
@@ -82,7 +82,7 @@ export function planContainer(request: CreateRequest, context: CreateContext): P
   };
 }
 
-/** All but its mounts. */
+/** Returns the container's configuration without its mounts. */
 function containerConfigOf(
   request: CreateRequest,
   context: CreateContext,
@@ -179,7 +179,7 @@ function shownEnv(own: readonly string[], ofImage: readonly string[]): string[] 
   return [...own, ...ofImage.filter((entry) => !named.has(nameOf(entry)))];
 }
 
-/** Limits and log options count each by its name. */
+/** Applies the daemon's defaults. Ulimits and log options are merged by name. */
 function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): HostConfigRequest {
   const own = (given: string[], fallback: readonly string[]) =>
     given.length > 0 ? given : [...fallback];
@@ -213,7 +213,7 @@ function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): Hos
   };
 }
 
-/** `--entrypoint ''` takes the image's away, and its command with it. */
+/** Applies the image's defaults. `--entrypoint ''` clears both the image's entrypoint and its command. */
 function mergedWith(image: Image, config: CreateRequest['config']) {
   const merged = withImageDefaults(config, image.config);
   const entrypoint = merged.entrypoint.join() === '' ? [] : merged.entrypoint;
@@ -226,17 +226,17 @@ function mergedWith(image: Image, config: CreateRequest['config']) {
 function networkOf({ config, hostConfig: { networkMode } }: CreateRequest): ContainerNetwork {
   if (config.networkDisabled) return { mode: 'none' };
   if (networkMode === 'none' || networkMode === 'host') return { mode: networkMode };
-  // Wired at each start: until then it holds no address and no port.
+  // Networks are attached at each start. Until then, the container holds no addresses or ports.
   return { mode: 'netns', path: '', endpoints: [] };
 }
 
-/** Read by `checkRequest` before. */
+/** Returns the storage limit. `checkRequest` has already validated it. */
 function storageOf({ storageOpt }: HostConfigRequest): Pick<ContainerConfig, 'storageBytes'> {
   const [storageBytes] = Object.values(storageOpt).map(logNumber);
   return storageBytes === undefined ? {} : { storageBytes };
 }
 
-/** What Docker fills in, and inspect shows. */
+/** Fills in the defaults that Docker sets and that inspect shows. */
 function withDefaults(
   asked: HostConfigRequest,
   host: OptionsHost,
@@ -266,7 +266,7 @@ function withDefaults(
   };
 }
 
-/** Throws for a container that keeps its memory to itself. */
+/** Returns the IPC mode. Throws if it refers to a container whose IPC namespace is not shareable. */
 function shareable(mode: string, find: FindContainer): string {
   const [, id] = /^container:(.+)$/.exec(mode) ?? [];
   const donor = id === undefined ? undefined : find(id);
@@ -305,7 +305,9 @@ function devicesOf(asked: HostConfigRequest): ContainerDevices | undefined {
   };
 }
 
-/** A slice where systemd has the cgroups, else a path from the root of the hierarchies, whatever its form. */
+/**
+ * Validates the cgroup parent. With systemd it must be a slice. Otherwise it is normalized to an absolute cgroup path.
+ */
 function parentOf({ cgroupParent }: HostConfigRequest, { hasSlices }: LimitFacts): string {
   if (hasSlices) {
     if (isSlice(cgroupParent) && !cgroupParent.includes('/')) return cgroupParent;

@@ -1,7 +1,7 @@
 import type { Container } from '../../runtime/types.ts';
 import type { FindContainer } from './container-config.ts';
 
-/** Finds containers by full id, exact name, or the beginning of an id that no other has. */
+/** Returns a function that finds a container by full id, exact name or unique id prefix. */
 export function finder(containers: readonly Container[]): FindContainer {
   return (reference) => {
     const wanted = reference.replace(/^\//, '');

@@ -19,7 +19,7 @@ import { ulimit } from '../../container/docker-json.ts';
 import { RESTART_POLICIES, type RestartPolicy } from '../../runtime/standalone-record.ts';
 import { type MountRequest, mount, nullable } from './json.ts';
 
-/** Limits, as `docker run` and `docker update` send them. */
+/** Resource limits as sent by `docker run` and `docker update`. */
 export type LimitsRequest = {
   cpuShares: number;
   memory: number;
@@ -59,7 +59,7 @@ export type DeviceRequest = {
 };
 export type PortBinding = { hostIp: string; hostPort: string };
 
-/** `HostConfig` of `POST /containers/create`: how a container runs on this host. */
+/** The `HostConfig` part of `POST /containers/create`. */
 export type HostConfigRequest = LimitsRequest & {
   binds: string[];
   containerIdFile: string;
@@ -115,7 +115,7 @@ export const restartPolicy = struct<{ name: RestartPolicy['name']; maximumRetryC
 
 const rates = nullable(struct<PathAnd<'rate'>>({ path: ['Path', text], rate: ['Rate', uint64] }));
 
-/** A table of its own, because `docker update` sends these fields alone. */
+/** The resource limit fields. They are defined separately because `docker update` sends only these. */
 export const LIMIT_FIELDS = {
   cpuShares: ['CpuShares', int64],
   memory: ['Memory', int64],
@@ -223,7 +223,7 @@ export const hostConfig = struct<HostConfigRequest>({
   init: ['Init', maybe(flag)],
 });
 
-/** Go's pointers that are always written. */
+/** A codec for Go pointer fields without `omitempty`, which encode a missing value as null. */
 function orNull<T>(inner: Codec<T>): Codec<T | undefined> {
   return {
     decode: maybe(inner).decode,

@@ -17,9 +17,9 @@ import type { LogDriver } from '../../../shared/gen/shoal/v1/objects.ts';
 import { driverConfig } from '../../container/docker-json.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
 
-// Forms of Docker's JSON that requests for containers have.
+// Codecs for the JSON types that Docker uses in container requests.
 
-/** Go's sets: names with empty objects. */
+/** A Go set, which is encoded as an object whose values are empty objects. */
 export const nameSet: Codec<string[]> = {
   decode: (json, path) => Object.keys(mapOf(anything).decode(json, path)),
   encode: (names) =>
@@ -28,13 +28,13 @@ export const nameSet: Codec<string[]> = {
 
 export const anything: Codec<unknown> = { decode: (json) => json, encode: (value) => value };
 
-/** A command: clients may send a text where Docker has a list of one. */
+/** A command. Clients can send a string instead of a one-element list. */
 export const command: Codec<string[]> = {
   decode: (json, path) => (typeof json === 'string' ? [json] : nullable(text).decode(json, path)),
   encode: (value) => nullable(text).encode(value),
 };
 
-/** An empty list is written as null, as Go does with one that nobody made. */
+/** A list that is encoded as null when it is empty, like a nil slice in Go. */
 export function nullable<T>(item: Codec<T>): Codec<T[]> {
   const inner = list(item);
   return {

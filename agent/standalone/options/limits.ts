@@ -4,12 +4,13 @@ import type { BlockLimits } from '../../runtime/options.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import type { LimitsRequest } from './host-config.ts';
 
-/** Docker's: less does not start a container. */
+/** Docker's minimum memory limit. A container cannot start with less. */
 const LEAST_MEMORY = 6 * 1024 * 1024;
 
 /**
- * The limits that a request asks for, by Docker's rules and in its words: what can never be throws `invalid-argument`, what
- * only this host cannot do is left out with a warning. `isUpdate`: the request changes limits that are there.
+ * Converts the requested resource limits using Docker's rules and messages. Invalid limits throw `invalid-argument`,
+ * and limits that this host does not support are dropped with a warning. `isUpdate` means that the request changes an
+ * existing container.
  */
 export function limitsOf(
   asked: LimitsRequest,
@@ -232,7 +233,7 @@ function checkSet(field: string, what: string, asked: string, available: string)
 
 const MOST_PROCESSORS = 8192;
 
-/** `0-2,4`; undefined for what is not such a list. */
+/** Parses a cpuset list such as `0-2,4`. Returns undefined if it is invalid. */
 function numbersIn(set: string): number[] | undefined {
   const numbers: number[] = [];
   for (const part of set.split(',')) {

@@ -1,20 +1,21 @@
 import type { ConfigRequest } from './config.ts';
 import { withProtocol } from './networks.ts';
 
-/** A container that another one is linked to. */
+/** The target of a `--link`. */
 export type LinkedContainer = Readonly<{
-  /** By which the other one knows it. */
+  /** The name by which the linking container refers to the target. */
   alias: string;
   address: string;
   config: Pick<ConfigRequest, 'env' | 'exposedPorts'>;
 }>;
 
-/** Of each container's own. */
+/** Variables that are specific to each container and are not passed through a link. */
 const LEFT_OUT = ['HOME', 'PATH'];
 
 /**
- * `--link db` gives a container variables that say where `db` is and what it was given, as programs of Docker's first years
- * read them: DB_PORT, DB_PORT_5432_TCP_ADDR, DB_ENV_POSTGRES_USER, ... `name`: of the container that gets them.
+ * Returns the legacy environment variables for `--link`, which describe the target's address and environment. For
+ * `--link db`, they include DB_PORT, DB_PORT_5432_TCP_ADDR and DB_ENV_POSTGRES_USER. `name` is the container that
+ * receives them.
  */
 export function linkEnv(name: string, links: readonly LinkedContainer[]): string[] {
   return links.flatMap(({ alias, address, config }) => {

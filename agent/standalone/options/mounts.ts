@@ -9,9 +9,9 @@ import type { ContainerConfig, ContainerMount } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import type { MountRequest } from './json.ts';
 
-/** A volume that a container is to have. */
+/** A volume that a container needs. */
 export type VolumeRequest = Readonly<{
-  /** Empty: one of its own, that goes with the container. */
+  /** Empty for an anonymous volume, which is removed with the container. */
   name: string;
   target: string;
   driver?: string;
@@ -19,7 +19,7 @@ export type VolumeRequest = Readonly<{
   options?: VolumeOptions;
 }>;
 
-/** A mount that is complete, or waits for its volume to be made. */
+/** A mount that is either complete or waiting for its volume to be created. */
 export type PlannedMount =
   | Readonly<{ mount: ContainerMount; volume?: undefined }>
   | Readonly<{ volume: VolumeRequest; readOnly: boolean; noCopy: boolean; subpath: string }>;
@@ -27,8 +27,9 @@ export type PlannedMount =
 type Asked = Pick<HostConfigRequest, 'binds' | 'mounts' | 'tmpfs' | 'volumesFrom' | 'volumeDriver'>;
 
 /**
- * All mounts of a container: of other containers, then its own, then volumes where it or its image declares some and nothing
- * else lies. `images`: those whose files it asks for, by the names that it gives. Throws `invalid-argument` in Docker's words.
+ * Returns all mounts of a container. Its own mounts override those from `--volumes-from`, and each `declared` path
+ * without a mount gets an anonymous volume. `images` holds the images used as mounts, keyed by their names in the
+ * request. Throws `invalid-argument` with Docker's messages.
  */
 export function plannedMounts(
   asked: Asked,
@@ -62,7 +63,7 @@ export function plannedMounts(
   return [...byTarget.values()];
 }
 
-/** `volumes` in the order of those planned. */
+/** Completes the planned mounts. `volumes` must be in the same order as the planned volumes. */
 export function mountsOf(
   planned: readonly PlannedMount[],
   volumes: readonly Readonly<{ name: string; mountpoint: string }>[],
@@ -88,7 +89,7 @@ export function mountsOf(
   });
 }
 
-/** Of another container, as `NAME[:ro|rw]`. */
+/** Returns the mounts for a `--volumes-from` value of the form `NAME[:ro|rw]`. */
 function mountsFrom(
   from: string,
   find: (container: string) => ContainerConfig | undefined,
@@ -108,7 +109,7 @@ function mountsFrom(
     }));
 }
 
-/** `-v`: `TARGET`, `SOURCE:TARGET` or `SOURCE:TARGET:MODE`. */
+/** Parses a `-v` value of the form `TARGET`, `SOURCE:TARGET` or `SOURCE:TARGET:MODE`. */
 function plannedBind(bind: string, driver: string): PlannedMount {
   const invalid = (why = '') => refused(`invalid volume specification: '${bind}'${why}`);
   const parts = bind.split(':');
@@ -144,9 +145,12 @@ function plannedBind(bind: string, driver: string): PlannedMount {
   };
 }
 
-/** For file systems between machines, as Docker Desktop has them; the kernel's own are always consistent. */
+/**
+ * Consistency modes for Docker Desktop's shared file systems. They have no effect on Linux, where mounts are always
+ * consistent.
+ */
 const CONSISTENCIES = ['consistent', 'cached', 'delegated', 'default'];
-/** Of each kind only one. */
+/** Groups of mount modes. At most one mode from each group is allowed. */
 const MODES: readonly (readonly string[])[] = [
   ['ro', 'rw'],
   ['z', 'Z'],
@@ -173,7 +177,7 @@ function parseMode(mode: string) {
   };
 }
 
-/** `--mount`. */
+/** Converts a `--mount` option. */
 function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): PlannedMount {
   const { type, source, target, readOnly, bind, volume, tmpfs, image } = asked;
   const invalid = (why: string) => refused(mountProblem(type, why));
@@ -265,7 +269,7 @@ function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): 
   }
 }
 
-/** `--tmpfs TARGET:OPTIONS`. */
+/** Parses a `--tmpfs TARGET:OPTIONS` option. */
 function plannedTmpfs(target: string, text: string): PlannedMount {
   const problem = targetProblem(target);
   if (problem !== undefined) throw refused(problem);
@@ -299,7 +303,7 @@ function mountProblem(type: string, why: string): string {
   return `invalid mount config for type ${JSON.stringify(type)}: ${why}`;
 }
 
-/** Docker's words: half of the people who see them meant a folder. */
+/** Validates a volume name. Docker's message mentions host directories, because users often meant a relative path. */
 function checkVolumeName(name: string): void {
   if (name === '' || isVolumeName(name)) return;
   throw refused(
@@ -311,7 +315,7 @@ function isLocal(path: string): boolean {
   return !path.startsWith('/') && !path.split('/').includes('..');
 }
 
-/** Without double slashes, dots and a slash at its end. */
+/** Normalizes an absolute path by resolving `.` and `..` and removing repeated and trailing slashes. */
 function clean(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {

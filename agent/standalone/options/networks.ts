@@ -19,21 +19,21 @@ import type { ConfigRequest } from './config.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import { nullable } from './json.ts';
 
-/** What a request says of one network; also the body's part of `docker network connect`. */
+/** The settings for one network in a create request or in `docker network connect`. */
 export type EndpointConfig = {
   addresses: { ipv4: string; ipv6: string; linkLocal: string[] } | undefined;
   links: string[];
   aliases: string[];
   macAddress: string;
   driverOptions: { [key: string]: string };
-  /** The network with the highest one has the way out. */
+  /** The network with the highest priority provides the default route. */
   gatewayPriority: number;
 };
 
-/** `NetworkingConfig` of `POST /containers/create`: more about each of its networks. */
+/** The `NetworkingConfig` part of `POST /containers/create`. */
 export type NetworkingRequest = {
   endpoints: { [network: string]: EndpointConfig };
-  /** No endpoints mean no network at all, and not that of `HostConfig.NetworkMode`. */
+  /** If set, an empty `endpoints` means no networks instead of the one in `HostConfig.NetworkMode`. */
   isOff?: boolean;
 };
 
@@ -66,7 +66,7 @@ type Asked = Readonly<{
   networking: NetworkingRequest;
 }>;
 
-/** Docker's name for the network of containers that name none. */
+/** Docker's name for the default network. */
 export const DEFAULT_NETWORK = 'bridge';
 const USUAL_NAMES = ['', 'default', DEFAULT_NETWORK];
 
@@ -96,12 +96,14 @@ export function checkNetworking({ hostConfig, networking }: Asked): void {
   }
 }
 
-/** As Docker does, the container is made with them. */
+/**
+ * Returns warnings for driver options that have no effect. As in Docker, they do not prevent creating the container.
+ */
 export function uselessDriverOptions({ endpoints }: NetworkingRequest): string[] {
   return Object.values(endpoints).flatMap(({ driverOptions }) => endpointWarnings(driverOptions));
 }
 
-/** What the container asks of its host's networks; undefined: it has none of them. */
+/** Returns the container's network attachment, or undefined for the `host`, `none` and `container:` modes. */
 export function attachmentOf(
   asked: Asked,
   container: Readonly<{ id: string; name: string; hostname: string }>,
@@ -135,7 +137,10 @@ function endpointsOf({ config, hostConfig, networking }: Asked): EndpointRequest
     });
 }
 
-/** The networks of `NetworkingConfig`. Without any it is that of `--network`, unless the container left it. */
+/**
+ * Returns the networks in `NetworkingConfig`. If there are none, returns the one from `--network`, unless the container
+ * was disconnected from it.
+ */
 function namedEndpoints(
   { networkMode }: HostConfigRequest,
   { endpoints, isOff = false }: NetworkingRequest,
@@ -165,7 +170,7 @@ export function endpointRequest(network: string, endpoint: EndpointConfig): Endp
   };
 }
 
-/** The same container on one network more, or less: `endpoint` undefined. */
+/** Returns the request with a network added, or removed if `endpoint` is undefined. */
 export function withEndpoint<T extends Asked>(
   asked: T,
   network: Readonly<{ id: string; name: string }>,
@@ -179,7 +184,7 @@ export function withEndpoint<T extends Asked>(
   return { ...asked, networking: { endpoints: Object.fromEntries(endpoints), isOff } };
 }
 
-/** `CONTAINER[:NAME]`: by that name it is found. */
+/** Parses a link of the form `CONTAINER[:NAME]`, where NAME is the alias. */
 export function linkOf(link: string): [name: string, container: string] {
   const [container = '', name = container] = link.split(':');
   // Inspect returns the form `/db:/web/alias`, and clients that copy a container send it back.
@@ -215,7 +220,10 @@ export function withProtocol(port: string): string {
 
 const LOCALHOST = '127.0.0.1';
 
-/** The container's /etc/resolv.conf and /etc/hosts. `wiring`: undefined where it has no network of its own. */
+/**
+ * Returns the container's /etc/resolv.conf and /etc/hosts. `wiring` is undefined if it has no network attachment of its
+ * own.
+ */
 export function nameFilesOf(
   { config, hostConfig, networking }: Asked,
   hostname: string,

@@ -3,8 +3,8 @@ import { parsePlatform } from '../../image/manifest.ts';
 import type { Image } from '../../image/types.ts';
 
 /**
- * `--platform`: throws `not-found` in Docker's words where the image is for another one. Clients then pull the right one
- * and ask again.
+ * Throws Docker's `not-found` error if the image does not match `--platform`. Clients then pull the right image and
+ * retry.
  */
 export function checkPlatform(image: Image, name: string, asked: string): void {
   if (asked === '') return;

@@ -26,7 +26,10 @@ const parts = struct<{ hostConfig: unknown; networking: unknown }>({
   networking: ['NetworkingConfig', anything],
 });
 
-/** Reads the body of `POST /containers/create`. Throws ShoalError `invalid-argument` in Docker's words. */
+/**
+ * Parses and validates the body of `POST /containers/create`. Throws ShoalError `invalid-argument` with Docker's
+ * messages.
+ */
 export function checkRequest(body: unknown): CreateRequest {
   if (!isObject(body)) {
     throw new ShoalError(
@@ -51,7 +54,7 @@ export function checkRequest(body: unknown): CreateRequest {
   return request;
 }
 
-/** The request as inspect shows it. */
+/** Encodes the request as inspect shows it. */
 export function requestJson(request: CreateRequest) {
   const { sent } = request;
   return {
@@ -98,7 +101,7 @@ export function hostConfigJson(value: HostConfigRequest, sent: unknown): DockerJ
   return withEmptiesOf(sent, hostConfig.encode(value), HOST_COLLECTIONS);
 }
 
-/** The request that a container was made from, as `requestJson` keeps it. */
+/** Decodes the request that `requestJson` stored with a container. */
 export function requestOf(record: StandaloneRecord): CreateRequest {
   return {
     config: config.decode(record.config, ''),

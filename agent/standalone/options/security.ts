@@ -7,7 +7,7 @@ type Asked = Pick<
   'securityOpt' | 'privileged' | 'maskedPaths' | 'readonlyPaths'
 >;
 
-/** Throws `invalid-argument` in Docker's words for an option that is none. */
+/** Converts the security options. Throws `invalid-argument` with Docker's message for an invalid option. */
 export function securityOf(asked: Asked): ContainerSecurity {
   const { securityOpt, privileged, maskedPaths, readonlyPaths } = asked;
   const options = securityOpt.map(parseOption);
@@ -38,7 +38,7 @@ function parseOption(option: string): { name: string; value: string } {
   );
   if (SWITCHES.includes(option)) return { name: option, value: 'true' };
   if (option === 'disable') return { name: 'label', value: option };
-  // Old clients write a colon.
+  // Older clients use a colon as the separator.
   const [, name = '', value = ''] = /^([^=:]+)[=:](.*)$/s.exec(option) ?? [];
   if (SWITCHES.includes(name)) {
     if (TRUE.test(value)) return { name, value: 'true' };

@@ -11,7 +11,7 @@ import { hostConfigJson } from './request.ts';
 
 const policyName = struct<{ name: string }>({ name: ['Name', text] });
 
-/** Without a name nothing is asked for. */
+/** A restart policy with an empty name means that the policy is unchanged. */
 const namedPolicy: Codec<RestartPolicy | undefined> = {
   decode: (json, path) =>
     policyName.decode(json, path).name === '' ? undefined : restartPolicy.decode(json, path),
@@ -30,7 +30,9 @@ export type Update = Readonly<{
   warnings: string[];
 }>;
 
-/** What `docker update` makes of a container: what the request leaves out, or is 0, stays. */
+/**
+ * Applies a `docker update` request to a container's record. Fields that are omitted or 0 keep their current values.
+ */
 export function updateOf(record: StandaloneRecord, host: LimitFacts, body: unknown): Update {
   const {
     restartPolicy: asked,

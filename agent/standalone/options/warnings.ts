@@ -3,14 +3,14 @@ import { isTuningOption } from '../../../shared/model/log-options.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import { securityOf } from './security.ts';
 
-/** What confines processes on this host beside namespaces. */
+/** The Linux security modules that are enabled on this host. */
 export type Confinement = Readonly<{ apparmor: boolean; selinux: boolean }>;
 
 const IGNORED_VOLUME_DRIVER =
   "WARNING: the container-wide volume-driver configuration is ignored for volumes specified via 'mount'. Use '--mount type=volume,volume-driver=...' instead";
 const CONSISTENCIES = ['cached', 'delegated', 'consistent'];
 
-/** What a request asks for that has no effect here: as in Docker, the container is made, but nobody is left to guess. */
+/** Returns a warning for each option that has no effect on this host. As in Docker, the container is still created. */
 export function uselessOptions(asked: HostConfigRequest, host: Confinement): string[] {
   const { mounts, binds, logConfig } = asked;
   const { apparmor = 'unconfined', labels = [] } = securityOf(asked);
