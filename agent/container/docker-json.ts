@@ -1,7 +1,7 @@
 import { int32, int64, sparse, struct, text, textMap, texts } from '../../shared/codec.ts';
 import type { Healthcheck, LogDriver, Ulimit } from '../../shared/gen/shoal/v1/objects.ts';
 
-// JSON of Docker's that containers and tasks of services have in common.
+// Codecs for the Docker JSON types that containers and service tasks share.
 
 export const healthcheck = struct<Healthcheck>({
   test: ['Test', sparse(texts)],

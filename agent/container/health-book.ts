@@ -1,6 +1,6 @@
 import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** One run of a health check; -1 is the exit code of one that did not run or took too long. */
+/** The result of one health probe. The exit code is -1 if the probe could not run or timed out. */
 export type ProbeRecord = Readonly<{
   startedAtMs: number;
   endedAtMs: number;
@@ -11,29 +11,31 @@ export type ProbeRecord = Readonly<{
 /** The health of one container, as Docker shows it. */
 export type HealthView = Readonly<{
   status: 'starting' | 'healthy' | 'unhealthy';
-  /** Failures in a row that count. */
+  /** Number of consecutive failures, excluding those in the start period. */
   failingStreak: number;
-  /** The last ones, oldest first. */
+  /** The most recent probes, oldest first. */
   log: readonly ProbeRecord[];
   check: Healthcheck;
 }>;
 
-/** Docker's. */
+/** Number of probes to keep. Docker keeps the same number. */
 const LOG_MAX_PROBES = 5;
 
-/** What the health checks of this host's containers found; in memory only: a restart begins anew, as the checks do. */
+/**
+ * Stores the health check results of this host's containers in memory. After a daemon restart, the checks start over.
+ */
 export class HealthBook {
   readonly #views = new Map<string, HealthView>();
   readonly #changed: (containerId: string, status: HealthView['status']) => void;
 
-  /** `changed`: a container became healthy or unhealthy. */
+  /** `changed` is called when a container becomes healthy or unhealthy. */
   constructor(
     changed: (containerId: string, status: HealthView['status']) => void = () => undefined,
   ) {
     this.#changed = changed;
   }
 
-  /** Undefined: the container has no health check. */
+  /** Returns a container's health, or undefined if it has no health check. */
   of(containerId: string): HealthView | undefined {
     return this.#views.get(containerId);
   }
@@ -54,7 +56,7 @@ export class HealthBook {
     if (now.status !== known.status) this.#changed(containerId, now.status);
   }
 
-  /** The container is removed. */
+  /** Drops the results of a removed container. */
   forget(containerId: string): void {
     this.#views.delete(containerId);
   }

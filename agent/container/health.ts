@@ -17,15 +17,16 @@ const OUTPUT_BYTES = 4096;
 export type Probe = Readonly<{ ok: boolean; output: string; exitCode: number }>;
 export type HealthState = Readonly<{
   healthy: boolean;
-  /** It was found unhealthy, and not healthy since. */
+  /** Whether the container was declared unhealthy and has not recovered since. */
   unhealthy?: boolean;
   failures: number;
   startedAtMs: number;
 }>;
 
 /**
- * The state after one probe, and the verdict when it changes: healthy at the first success, unhealthy after
- * `retries` failures in a row; failures in the start period do not count until it was healthy once.
+ * Returns the state after a probe, and a verdict if the health status changed. A container becomes healthy on the first
+ * success and unhealthy after `retries` consecutive failures. Failures in the start period do not count until it has
+ * been healthy once.
  */
 export function afterProbe(
   state: HealthState,
@@ -53,15 +54,16 @@ function isStarting(state: HealthState, check: Healthcheck, nowMs: number): bool
 }
 
 /**
- * Verdicts on a running container: without a check, healthy once it is up, and nothing more; where checks are
- * switched off (`NONE`), at once. Ends with the signal, or after the first unhealthy verdict unless it `goesOn`.
+ * Yields the health status changes of a running container. Without a health check, it yields one healthy verdict after
+ * `up` resolves, or immediately if checks are disabled with `NONE`. It ends when the signal aborts, or after the first
+ * unhealthy verdict unless `goesOn` is set.
  */
 export async function* monitorHealth(options: {
   runtime: Runtime;
   clock: Clock;
   containerId: string;
   check: Healthcheck | undefined;
-  /** Resolves when it is up, or with the signal. */
+  /** Resolves when the container is ready or the signal aborts. */
   up: () => Promise<void>;
   goesOn?: boolean;
   book: HealthBook;
@@ -112,7 +114,7 @@ function statusOf({ healthy, unhealthy }: HealthState): 'starting' | 'healthy' |
   return healthy ? 'healthy' : 'starting';
 }
 
-/** `["NONE"]` and an empty test mean no check; `CMD-SHELL` runs by the shell. */
+/** Returns the probe command, or undefined for `["NONE"]` or an empty test. `CMD-SHELL` runs through the shell. */
 function commandOf(test: readonly string[]): readonly string[] | undefined {
   const [kind, ...rest] = test;
   if (kind === 'CMD' && rest.length > 0) return rest;
@@ -125,7 +127,7 @@ async function sleptWell(clock: Clock, delayMs: number, signal: AbortSignal): Pr
     await sleep(clock, delayMs, signal);
     return true;
   } catch {
-    // Aborted: the container ended or shall end.
+    // The signal aborted because the container has exited or is being stopped.
     return false;
   }
 }

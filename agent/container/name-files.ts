@@ -14,11 +14,14 @@ import type { Wiring } from '../network/types.ts';
 export type HostNameFiles = Readonly<{
   resolvConf: string;
   hosts: string;
-  /** If /etc/resolv.conf names only the stub of systemd-resolved: the file that lists the servers behind the stub. */
+  /**
+   * The content of the file that lists the upstream servers. Set if /etc/resolv.conf only names the systemd-resolved
+   * stub.
+   */
   upstreamResolvConf?: string;
 }>;
 
-/** What a container itself asks for; what is empty is as the host has it. */
+/** A container's own DNS settings. Empty settings are inherited from the host. */
 export type NameOptions = Readonly<{
   nameservers?: readonly string[] | undefined;
   search?: readonly string[] | undefined;
@@ -27,7 +30,7 @@ export type NameOptions = Readonly<{
   hasLinks?: boolean;
 }>;
 
-/** How many dots make a name complete. Docker's: service names have none, and shall not be tried with suffixes first. */
+/** Docker's ndots setting. Service names have no dots and should be looked up before the search domains are tried. */
 const NDOTS = 'ndots:0';
 
 /**
@@ -85,8 +88,8 @@ function reachableFrom({ interfaces }: Wiring, file: ResolvConf): ResolvConf {
 }
 
 /**
- * `gateway` is the host's address as containers reach it. `host`: for a container in the host's network, which sees the
- * host's names.
+ * Returns a container's /etc/hosts. `gateway` is the address at which containers reach the host. Pass `host` for a
+ * container in the host's network, which inherits the host's entries.
  */
 export function hostsFile(
   extraHosts: readonly string[],
@@ -95,14 +98,14 @@ export function hostsFile(
   wiring: Wiring | undefined,
   host: HostNameFiles | undefined,
 ): string {
-  // Swarm's form of an extra host: "IP name [alias...]".
+  // Swarm formats an extra host as "IP name [alias...]".
   const extra = extraHosts.map((entry) => {
     const [address = '', ...names] = entry.trim().split(/\s+/);
     return `${address === HOST_GATEWAY ? gateway : address}\t${names.join(' ')}`;
   });
   if (host !== undefined) return lines([host.hosts.trimEnd(), ...extra]);
   const interfaces = wiring?.interfaces ?? [];
-  // Programs announce this address to their peers, who cannot reach the one on the ingress network.
+  // Applications advertise their hostname's address to peers, which cannot reach an address on the ingress network.
   const reachable = interfaces.filter(({ isIngress }) => !isIngress);
   return lines([
     '127.0.0.1\tlocalhost',

@@ -1,12 +1,12 @@
 import type { Container, Runtime } from '../runtime/types.ts';
 
-/** The part of the host's volumes that ends with containers. */
+/** Removes the anonymous volumes of removed containers. */
 export interface AnonymousVolumes {
-  /** Of these volumes those that nobody named; the others outlive their containers. */
+  /** Removes those of the given volumes that are anonymous. Named volumes are kept. */
   removeAnonymous(names: readonly string[]): Promise<void>;
 }
 
-/** A container with the volumes that were made for it alone, as Docker does with a task's. */
+/** Removes a container and its anonymous volumes, as Docker does for a task. */
 export async function removeWithVolumes(
   { runtime, volumes }: { runtime: Pick<Runtime, 'list' | 'remove'>; volumes: AnonymousVolumes },
   id: string,
@@ -16,7 +16,7 @@ export async function removeWithVolumes(
   if (names.length > 0) await volumes.removeAnonymous(names);
 }
 
-/** Volumes that this container has and no other: those of `--volumes-from` stay. */
+/** Returns the volumes that only this container uses. This excludes volumes shared through `--volumes-from`. */
 export function volumesOfOne(containers: readonly Container[], id: string): string[] {
   const volumesOf = ({ config }: Container) =>
     config.mounts.flatMap((mount) => (mount.type === 'volume' ? [mount.name] : []));

@@ -6,10 +6,12 @@ import type { Runtime } from '../runtime/types.ts';
 export type RanInside =
   | Readonly<{ kind: 'ended'; exitCode: number; output: string }>
   | Readonly<{ kind: 'late' }>
-  /** It could not be run, or the signal aborted. */
+  /** The command could not be run, or the signal aborted. */
   | Readonly<{ kind: 'failed'; message: string }>;
 
-/** Runs a command in a container as its user, for `timeoutMs` at most, and keeps the first bytes that it writes. */
+/**
+ * Runs a command in a container as the container's user, for at most `timeoutMs`. Returns the beginning of its output.
+ */
 export async function runInside(
   { runtime, clock }: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock }>,
   containerId: string,
@@ -18,7 +20,7 @@ export async function runInside(
   signal: AbortSignal,
 ): Promise<RanInside> {
   const late = new AbortController();
-  // It may have ended while this program did not run: its result is read before it is judged.
+  // The command may finish while the daemon is stalled. ownTime() lets its result be read before the timeout fires.
   const timer = ownTime(clock).after(timeoutMs, () => late.abort());
   try {
     const process = await runtime.exec(

@@ -5,32 +5,32 @@ import { SIGKILL, SIGTERM, signalNumber } from '../../shared/model/signal.ts';
 import { within } from '../../shared/within.ts';
 import type { Runtime } from '../runtime/types.ts';
 
-/** After SIGKILL: a process that has not gone by then is stuck in the kernel, and said to be. */
+/** How long to wait after SIGKILL. A process that is still alive then is reported as stuck in the kernel. */
 const KILL_WAIT_MS = 10_000;
-/** Docker's. */
+/** Docker's default grace period. */
 const GRACE_MS = 10_000;
 
-/** How a process ended. */
+/** The exit status of a process. */
 export type Outcome = Readonly<{ exitCode: number; oomKilled: boolean; error?: string }>;
 
 export type Stop = Readonly<{
   containerId: string;
-  /** Empty: the container's own. */
+  /** The signal to send. If empty, the container's configured signal is used. */
   stopSignal: string;
-  /** Until SIGKILL; undefined: the container's own; negative: for ever. */
+  /** Time until SIGKILL. Undefined uses the container's configured value, and a negative value waits forever. */
   graceMs?: number;
-  /** Settles when the process has ended. */
+  /** Settles when the process has exited. */
   exit: Promise<Outcome>;
 }>;
 
-/** The signal, the grace period, SIGKILL. */
+/** Sends the stop signal, waits for the grace period, and then sends SIGKILL. */
 export async function stopContainer(
   { runtime, clock, log }: Readonly<{ runtime: Runtime; clock: Clock; log: Log }>,
   stop: Stop,
 ): Promise<Outcome> {
   const { containerId, exit } = stop;
   const config = (await runtime.get(containerId))?.config;
-  // As Docker: an image that names a signal there is not is stopped like one that names none.
+  // Like Docker, fall back to SIGTERM if the image names an unknown signal.
   const signal = signalNumber(stop.stopSignal || config?.stopSignal || '') ?? SIGTERM;
   await runtime.kill(containerId, signal);
   const graceMs = stop.graceMs ?? config?.stopGraceMs ?? GRACE_MS;

@@ -1,4 +1,4 @@
-/** Volumes of containers that are being made, and are in no list yet: they are in use. */
+/** Marks volumes as in use by containers that are still being created and do not appear in the container list yet. */
 export class VolumeClaims {
   readonly #byContainer = new Map<string, readonly string[]>();
 
@@ -7,12 +7,12 @@ export class VolumeClaims {
     this.#byContainer.set(containerId, [...before, ...volumes]);
   }
 
-  /** The container is made, or will never be. */
+  /** Releases a container's claims after its creation has succeeded or failed. */
   end(containerId: string): void {
     this.#byContainer.delete(containerId);
   }
 
-  /** Ids of the containers that are to have a volume. */
+  /** Returns the ids of the containers that have claimed a volume. */
   usersOf(volume: string): string[] {
     return [...this.#byContainer].flatMap(([id, names]) => (names.includes(volume) ? [id] : []));
   }
