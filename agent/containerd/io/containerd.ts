@@ -23,28 +23,31 @@ type Duplex<Request, Response> = Method<Request, Response> &
   Readonly<{ requestStream: true; responseStream: true }>;
 
 export type ContainerdCall = Readonly<{
-  /** Objects made by the call belong to this lease. */
+  /** The lease that owns the objects created by the call. */
   lease?: string | undefined;
-  /** 0: none (for Wait). Default 30 s. */
+  /** Defaults to 30 s. Use 0 for no deadline, as Wait requires. */
   deadlineMs?: number;
-  /** Gives up the call, not what containerd already does about it. */
+  /** Cancels the call. Work that containerd has already started is not undone. */
   signal?: AbortSignal | undefined;
 }>;
 
 const DEFAULT_DEADLINE_MS = 30_000;
-/** Lists of tasks and images come in one message, about 600 bytes each; grpc's own limit of 4 MiB is 7,000 of them. */
+/**
+ * Task and image lists arrive in one message, at about 600 bytes per item. gRPC's default limit of 4 MiB would allow
+ * only 7,000 items.
+ */
 export const MAX_MESSAGE_BYTES = 64 << 20;
 
 /**
- * containerd's API over one connection, which comes back by itself after containerd did. Errors are
- * ShoalError with containerd's own text as message.
+ * A client for containerd's API. It uses one connection, which reconnects automatically after containerd restarts.
+ * Errors are ShoalError with containerd's message.
  */
 export class ContainerdClient {
   readonly address: string;
   readonly namespace: string;
   readonly #client: Client;
 
-  /** `address` is the path of the socket; each call is made in `namespace`. */
+  /** `address` is the socket path. All calls use the containerd namespace `namespace`. */
   constructor(options: Readonly<{ address: string; namespace: string }>) {
     this.address = options.address;
     this.namespace = options.namespace;
@@ -86,7 +89,7 @@ export class ContainerdClient {
     });
   }
 
-  /** Ends with an error when the connection does; leaving the loop cancels the call. */
+  /** Calls a server-streaming method. Throws if the connection is lost. Breaking out of the loop cancels the call. */
   async *stream<Request, Response>(
     method: ServerStream<Request, Response>,
     request: Request,
@@ -155,7 +158,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   [status.UNIMPLEMENTED]: 'unimplemented',
 };
 
-/** What containerd (or the way to it) answered, as a ShoalError. Its UNKNOWN becomes `internal`. */
+/** Converts a gRPC error from containerd or its connection to a ShoalError. UNKNOWN becomes `internal`. */
 export function containerdError(error: unknown): ShoalError {
   if (error instanceof ShoalError) return error;
   const { code, details, message } = (error ?? {}) as Partial<ServiceError>;

@@ -3,7 +3,7 @@ import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../../shared/io/tree-sync.ts';
 
-/** Returns the directories whose union a snapshot is, the topmost first. */
+/** Returns the overlay directories of a snapshot, topmost first. */
 export function layerFolders(mounts: readonly Mount[]): string[] {
   return mounts.flatMap((mount) => {
     if (mount.type === 'bind') return [mount.source];
