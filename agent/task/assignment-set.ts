@@ -10,19 +10,22 @@ type Item = NonNullable<AssignmentItem['item']>;
 type Case = Item['$case'];
 type Values = { [C in Case]: Extract<Item, { $case: C }>['value'] };
 
-/** What one message changed: tasks by id, and whether the network view is another one now. */
+/** The changes from one assignment message, including whether the network view has changed. */
 export type AssignmentDiff = Readonly<{
   tasks: readonly Task[];
   removedTasks: readonly string[];
   networkChanged: boolean;
 }>;
 
-/** Nor do they lie on a disk: two are for no other eyes, and nothing is measured without a manager to tell. */
+/**
+ * Keys that do not affect the network view. They are also not saved to disk, because secrets and configs are
+ * confidential and sampling is pointless without a manager.
+ */
 const NOT_OF_NETWORKS = /^(secret|config|sampling)\//;
 
 /**
- * All a node was told, by key. Two sets with the same keys and items are equal, whatever the messages
- * they came from.
+ * The current assignments of a node, by key. The state depends only on the items, not on the sequence of messages that
+ * produced them.
  */
 export class AssignmentSet {
   #items = new Map<string, AssignmentItem>();
@@ -32,7 +35,7 @@ export class AssignmentSet {
     return this.#revision;
   }
 
-  /** Applies a whole (joined) complete set, or one incremental message. */
+  /** Applies an incremental message, or a complete set whose parts have already been joined. */
   apply(message: Assignments): AssignmentDiff {
     const before = message.complete ? this.#items : undefined;
     if (message.complete) this.#items = new Map();
@@ -55,7 +58,7 @@ export class AssignmentSet {
         removedTasks.push(key.slice('task/'.length));
       }
     }
-    // The view carries the revision, so it is another one even when none of its items changed.
+    // The view includes the revision, so it changes even if none of its items did.
     networkChanged ||= message.revision !== this.#revision;
     this.#revision = message.revision;
     return { tasks, removedTasks, networkChanged };
@@ -66,8 +69,8 @@ export class AssignmentSet {
   }
 
   /**
-   * Which hosts may still send the task new connections, for people; empty as long as they take no longer than usual.
-   * Undefined: none does.
+   * Returns a description of the hosts that may still send the task new connections. It is empty unless they are slower
+   * than usual, and undefined if the task is not draining.
    */
   drainWaitsFor(taskId: string): string | undefined {
     const item = this.#items.get(`task/${taskId}`);
@@ -82,7 +85,7 @@ export class AssignmentSet {
     return this.#get('config', `config/${id}`);
   }
 
-  /** What is to be measured, by service. */
+  /** Returns the metrics to sample, keyed by service. */
   samplings(): ReadonlyMap<string, Sampling> {
     return new Map(this.#all('sampling'));
   }
@@ -91,7 +94,7 @@ export class AssignmentSet {
     return this.#get('network', `network/${id}`);
   }
 
-  /** Those of the cluster that concern this host. */
+  /** Returns the cluster networks that are assigned to this host. */
   networks(): Network[] {
     return this.#all('network').map(([, network]) => network);
   }
@@ -109,8 +112,8 @@ export class AssignmentSet {
   }
 
   /**
-   * The set as one complete message that may lie on a disk: without secrets and configs, without registry
-   * credentials, and without what holds for moments only.
+   * Returns the set as one complete message that is safe to save to disk. It omits secrets, configs, registry
+   * credentials and transient state.
    */
   forDisk(): Assignments {
     const changes = [...this.#items]
@@ -131,7 +134,7 @@ export class AssignmentSet {
     return item?.$case === kind ? (item.value as Values[C]) : undefined;
   }
 
-  /** Items of a kind under their key without the kind's prefix. */
+  /** Returns the items of one kind, with the kind's prefix removed from their keys. */
   #all<C extends Case>(kind: C): [string, Values[C]][] {
     const found: [string, Values[C]][] = [];
     for (const [key, { item }] of this.#items) {

@@ -34,10 +34,10 @@ export const SERVICE_ID_LABEL = `${LABEL_PREFIX}.service.id`;
 export const SERVICE_NAME_LABEL = `${LABEL_PREFIX}.service.name`;
 const DEFAULT_STOP_GRACE_NS = 10_000_000_000; // Docker's --stop-grace-period
 
-/** A volume of this host, made on demand. */
+/** A local volume that has been created for a task. */
 export type VolumeMount = Readonly<{ name: string; mountpoint: string }>;
 
-/** The task as the data plane needs it. */
+/** Converts a task to the form that the data plane uses. */
 export function localTask(task: Task, host: HostFacts, containerId: string): LocalTask {
   const names = interfaceNames(task);
   return {
@@ -69,7 +69,7 @@ export type VolumeRequest = Readonly<{
   options: VolumeOptions;
 }>;
 
-/** The volumes that the task mounts, templates filled in. */
+/** Returns the volumes that the task mounts, with templates expanded. */
 export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
   const context = templateData(task, host);
   const filled = (texts: Readonly<Record<string, string>> = {}) =>
@@ -84,7 +84,7 @@ export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
     }));
 }
 
-/** The task with an anonymous volume after its own mounts for each `VOLUME` of the image that it mounts nothing on. */
+/** Returns the task with an anonymous volume appended for each `VOLUME` of the image that has no mount. */
 export function withImageVolumes(task: Task, host: HostFacts, { config }: Image): Task {
   const spec = containerSpec(task);
   const context = templateData(task, host);
@@ -107,15 +107,15 @@ export type ConfigInputs = Readonly<{
   host: HostFacts;
   image: Image;
   wiring: Wiring | undefined;
-  /** In the order of `volumeRequests`. */
+  /** The volumes, in the order of `volumeRequests`. */
   volumes: readonly VolumeMount[];
-  /** What `fileContents` gave. */
+  /** The result of `fileContents`. */
   files: readonly FileContent[];
   networkName: (networkId: string) => string;
   names: HostNameFiles;
 }>;
 
-/** The whole container of a task. Throws ShoalError `invalid-argument` where the spec cannot be carried out. */
+/** Returns the container configuration for a task. Throws ShoalError `invalid-argument` if the spec is invalid. */
 export function containerConfig(inputs: ConfigInputs): ContainerConfig {
   const { task, containerId, host, image, wiring } = inputs;
   const spec = containerSpec(task);
@@ -303,7 +303,7 @@ function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): Contain
     ),
     ...spec.configs.map(
       ({ configName, file }, index): ContainerFile => ({
-        // With a secret in it, a config is kept where secrets are: in memory.
+        // A config that includes a secret is kept in memory, like a secret.
         kind: contents[spec.secrets.length + index]?.isSecret ? 'secret' : 'config',
         target: absolute(file?.name || configName, '/'),
         uid: owner(file?.uid),
@@ -314,7 +314,7 @@ function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): Contain
   ];
 }
 
-/** Swap is asked for beside memory; the container's limit counts both together. */
+/** A service specifies swap in addition to memory, but the container's limit is the sum of both. */
 function swapOf({ limits, swapBytes, memorySwappiness }: Partial<ResourceRequirements> = {}) {
   const memorySwapBytes =
     swapBytes === undefined || swapBytes < 0 ? swapBytes : (limits?.memoryBytes ?? 0) + swapBytes;

@@ -6,27 +6,30 @@ import type { Log } from '../../shared/log.ts';
 import { drainDelayMs } from '../../shared/model/drain-delay.ts';
 import { within } from '../../shared/within.ts';
 
-/** Longer than the managers wait for anybody: an agent that they cannot tell goes on by itself. */
+/** Maximum drain time. It exceeds the managers' own timeout, so it only applies if they cannot reach this agent. */
 const DRAIN_MOST_MS = 65_000;
-/** A process that reads nothing for so long is not going to answer either. */
+/** Maximum wait for a process to read pending input. A process that takes longer is unlikely to respond at all. */
 const UNREAD_MOST_MS = 2_000;
 const LOOKS = { firstMs: 5, lastMs: 50 };
 
 export type DrainOptions = Readonly<{
-  /** Told which hosts take longer than usual. */
+  /** Called with the hosts that are slower than usual to drain. */
   waits: (waitsFor: string) => void;
-  /** Until this host itself sends it no new ones, of which the managers may not know; true when that took time. */
+  /**
+   * Waits until this host stops routing new connections to the task, which the managers may not track. Returns true if
+   * it had to wait.
+   */
   ownTables: () => Promise<boolean>;
-  /** Whether the process has connections or requests that it has not taken yet. */
+  /** Reports whether the process has unaccepted connections or unread requests. */
   hasUnread: () => Promise<boolean>;
 }>;
 
-/** Whether some host may still send a task new connections: its stop waits for that to end. */
+/** Delays the stop of a task until no host sends it new connections. */
 export class Drain {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #unlisted = new AbortController();
-  /** Hosts that take long, for people; undefined: nothing is waited for. */
+  /** A description of the slow hosts, or undefined if the task is not draining. */
   #waitsFor: string | undefined;
   #changed: () => void = () => undefined;
 
@@ -35,20 +38,20 @@ export class Drain {
     this.#log = deps.log;
   }
 
-  /** What the managers say now. */
+  /** Updates the drain state from the latest assignment. */
   set(waitsFor: string | undefined): void {
     if (waitsFor === this.#waitsFor) return;
     this.#waitsFor = waitsFor;
     this.#changed();
   }
 
-  /** The managers list the task no more: nothing is waited for. */
+  /** Stops waiting, because the task is no longer assigned to this node. */
   giveUp(): void {
     this.set(undefined);
     this.#unlisted.abort();
   }
 
-  /** Resolves when the managers have begun to wait for the hosts, and the last of those knows. */
+  /** Resolves when a drain has started and then completed on all hosts. */
   async passed(): Promise<void> {
     const change = () =>
       new Promise<void>((resolve) => {
@@ -59,8 +62,8 @@ export class Drain {
   }
 
   /**
-   * Until no host sends new connections, or for too long; then until the process has taken those that came, and for as
-   * long as the service wants its flows to go on. True when the process ended meanwhile, which `exit` tells.
+   * Waits until no host sends new connections or the drain times out. Then waits for the process to read pending input,
+   * and for the service's drain delay. Returns true if the process exited in the meantime.
    */
   async endsBy(exit: Promise<unknown>, task: Task, options: DrainOptions): Promise<boolean> {
     if (this.#waitsFor === undefined) {
@@ -86,7 +89,10 @@ export class Drain {
     return (await within(this.#clock, delayMs, early)) && !this.#unlisted.signal.aborted;
   }
 
-  /** On a busy host a process may get to what came last some time later; ended before, it would refuse it. */
+  /**
+   * Waits for the process to read its pending input. On a busy host this can lag, and stopping earlier would reset
+   * those connections.
+   */
   async #untilRead(hasUnread: () => Promise<boolean>): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + UNREAD_MOST_MS;
     const { signal } = this.#unlisted;

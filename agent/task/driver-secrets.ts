@@ -2,18 +2,19 @@ import { aborted } from '../../shared/abort.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** Asks the managers. Throws ShoalError `unavailable` when a later try may succeed. */
+/** Fetches a secret through the managers. Throws ShoalError `unavailable` if a retry may succeed. */
 export type FetchSecret = (
   request: DriverSecretRequest,
   signal: AbortSignal,
 ) => Promise<DriverSecret>;
 
-/** `value` is undefined when there is none to share. */
+/** A value shared by the tasks in `users`. It resolves to undefined if the fetch failed or the driver forbids reuse. */
 type Shared = Readonly<{ value: Promise<Buffer | undefined>; users: Set<string> }>;
 
 /**
- * Values of secrets that drivers give, in memory only. Tasks of one version of a service share a value as long as one of them
- * lives on this node, unless the driver forbids it. Services never do: a driver may answer each differently, or refuse one.
+ * Caches the values of secrets from secret drivers, in memory only. Tasks of the same service version share a value
+ * while any of them is on this node, unless the driver forbids it. Services never share values, because a driver can
+ * return a different value or an error for each.
  */
 export class DriverSecrets {
   readonly #fetch: FetchSecret;
@@ -35,13 +36,13 @@ export class DriverSecrets {
     const answer = this.#fetch({ taskId: task.id, secretId }, signal);
     const value = answer.then(
       (secret) => (secret.doNotReuse ? undefined : secret.value),
-      () => undefined, // this task gets the error below; others ask for themselves
+      () => undefined, // This task gets the error below. Other tasks make their own request.
     );
     this.#shared.set(key, { value, users });
     return (await answer).value;
   }
 
-  /** The task has ended. */
+  /** Releases the values that a finished task was using. */
   release(taskId: string): void {
     for (const [key, { users }] of this.#shared) {
       if (users.delete(taskId) && users.size === 0) this.#shared.delete(key);

@@ -1,4 +1,4 @@
-// The `driver-opt` of a task's networks: names and sysctls of its interfaces.
+// Derives interface names and sysctls from the `driver-opt` settings of a task's networks.
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
@@ -10,7 +10,10 @@ import {
 import { EGRESS_NETWORK } from '../network/names.ts';
 import type { InterfaceNames, Wiring } from '../network/types.ts';
 
-/** Undefined when the service names no interface. The others take the free ones of eth0, eth1, … in the order of wiring. */
+/**
+ * Returns the interface name for each network, or undefined if the service names no interface. Unnamed interfaces get
+ * the unused names from eth0, eth1, … in attachment order.
+ */
 export function interfaceNames(task: Task): InterfaceNames | undefined {
   const idsOf = (isOverlay: boolean) =>
     task.networks

@@ -3,34 +3,45 @@ import { type Clock, sleep } from '../../shared/clock.ts';
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { usesHostNetwork } from './container-config.ts';
 
-/** Ports at which a process takes what others send it, as "80/tcp"; none when it is gone. */
+/** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
 export type OpenPorts = (pid: number) => Promise<ReadonlySet<string>>;
 
-/** Ports at which a task should listen: those that its service publishes, else those that its image exposes. */
+/**
+ * The ports that a task should listen on. These are its service's published ports, or else its image's exposed ports.
+ */
 export type ExpectedPorts = Readonly<{ ports: ReadonlySet<string>; arePublished: boolean }>;
 
-/** Whether a process has TCP connections that it has not accepted, or data on accepted ones that it has not read. */
+/** Reports whether a process has TCP connections that it has not accepted, or unread data on accepted ones. */
 export type HasUnread = (pid: number) => Promise<boolean>;
 
-/** How long a task without a health check is kept out of the back-ends, by what is expected of it. */
+/**
+ * Maximum time that a task without a health check is kept out of load balancing while Shoal waits for a published or an
+ * exposed port.
+ */
 const PUBLISHED_MS = 30_000;
 const EXPOSED_MS = 10_000;
-/** Something listens, but on none of the ports that the image exposes: they may still come, or the image is set up otherwise. */
+/**
+ * Maximum wait if the task listens only on ports that the image does not expose. It may open those later, or be
+ * configured differently.
+ */
 const OTHER_PORT_MS = 5_000;
-/** Nothing says whether it will ever listen. */
+/** Maximum wait if nothing indicates that the task will ever listen. */
 const UNKNOWN_MS = 3_000;
 const LOOKS = { firstMs: 10, lastMs: 250 };
-/** Of TCP sockets in /proc/net/tcp (include/net/tcp_states.h). */
+/** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
-/** A UDP socket that is bound and not connected. */
+/** The state of a UDP socket that is bound but not connected. */
 const UNCONNECTED = '07';
-/** 127.0.0.0/8, ::1 and ::ffff:127.0.0.0/104 as the kernel prints them: words of 32 bits in the host's order. */
+/**
+ * Matches the loopback addresses 127.0.0.0/8, ::1 and ::ffff:127.0.0.0/104. The kernel prints them as 32-bit words in
+ * host byte order.
+ */
 const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
 
 /**
- * `exposed` as images have them: "80/tcp" or "80". Undefined: a look tells nothing, as others listen in the host's
- * network too, or nobody can connect to the task.
+ * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
+ * if the check is meaningless, because the task shares the host's network with other listeners or is unreachable.
  */
 export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
   if (usesHostNetwork(task)) return undefined;
@@ -43,7 +54,10 @@ export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedP
   return { ports: new Set(ports), arePublished: false };
 }
 
-/** `table` is the text of /proc/PID/net/tcp, tcp6, udp or udp6. */
+/**
+ * Returns the listening ports in `table`, the content of /proc/PID/net/tcp, tcp6, udp or udp6. Loopback addresses are
+ * ignored.
+ */
 export function openPorts(table: string, protocol: 'tcp' | 'udp'): string[] {
   const open = protocol === 'tcp' ? LISTEN : UNCONNECTED;
   return table.split('\n').flatMap((line) => {
@@ -55,7 +69,9 @@ export function openPorts(table: string, protocol: 'tcp' | 'udp'): string[] {
   });
 }
 
-/** How long a task may go on with these open ports before it counts as ready; 0: it is. */
+/**
+ * Returns how long after its start a task with these open ports is considered ready. Zero means that it is ready now.
+ */
 export function patienceMs(open: ReadonlySet<string>, expected: ExpectedPorts): number {
   const { ports, arePublished } = expected;
   if ([...ports].some((port) => open.has(port))) return 0;
@@ -64,18 +80,23 @@ export function patienceMs(open: ReadonlySet<string>, expected: ExpectedPorts): 
   return isListening(open, expected) ? OTHER_PORT_MS : EXPOSED_MS;
 }
 
-/** Any UDP socket does not count: clients have some, too. */
+/**
+ * Reports whether the task listens on any TCP port or on an expected UDP port. Other UDP sockets may belong to clients.
+ */
 function isListening(open: ReadonlySet<string>, { ports }: ExpectedPorts): boolean {
   return [...open].some((port) => isTcp(port) || ports.has(port));
 }
 
 const isTcp = (port: string) => port.endsWith('/tcp');
 
-/** `table` is the text of /proc/PID/net/tcp or tcp6. Only connections that came to a port it listens on: those it made itself end with it. */
+/**
+ * Reports whether inbound connections have unread input. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound
+ * connections are ignored, because they end with the process.
+ */
 export function hasUnreadInput(table: string): boolean {
   const sockets = table.split('\n').map((line) => {
     const [, local = '', , state, queues = ''] = line.trim().split(/\s+/);
-    // The second queue of a listening socket is that of connections to be accepted.
+    // For a listening socket, the receive queue counts connections that are waiting to be accepted.
     return { port: local.split(':')[1], state, isUnread: /:0*[1-9A-F]/.test(queues) };
   });
   const listening = new Set(
@@ -88,9 +109,8 @@ export function hasUnreadInput(table: string): boolean {
 }
 
 /**
- * Waits until a process is ready for connections: those that come before are refused. Resolves when it listens, when
- * aborted, and in any case after a bounded time: `silent` when nothing listens then. `notYet` is called once unless the
- * first look finds it ready.
+ * Waits until a process listens, because earlier connections would be refused. Also resolves on abort or timeout, with
+ * `silent` if the process is not listening then. Calls `notYet` once if the process is not ready at the first check.
  */
 export async function untilReady(
   look: () => Promise<ReadonlySet<string>>,
@@ -98,7 +118,7 @@ export async function untilReady(
   options: Readonly<{
     clock: Clock;
     signal: AbortSignal;
-    /** How long it has been running. */
+    /** How long the process has already been running. */
     ranMs: number;
     notYet: () => void;
   }>,
@@ -110,7 +130,7 @@ export async function untilReady(
     const isOver = signal.aborted || clock.monotonicMs() - sinceMs >= patienceMs(open, expected);
     if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
     if (looks === 1) notYet();
-    // Aborted: the next look is the last.
+    // After an abort, check one last time.
     await sleep(clock, doubledMs(looks, LOOKS), signal).catch(() => undefined);
   }
 }

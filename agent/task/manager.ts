@@ -18,7 +18,7 @@ import { type RunnerDeps, TaskRunner } from './runner.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults, withTaskDefaults } from './task-defaults.ts';
 import { isOnNodeLocalAlone, unwireTask, wiredTask } from './wiring.ts';
 
-/** Keeps the last assignments over a restart; without secrets. */
+/** Persists the latest assignments, without secrets, across restarts. */
 export interface AssignmentFile {
   load(): Promise<Assignments | undefined>;
   save(assignments: Assignments): Promise<void>;
@@ -26,9 +26,9 @@ export interface AssignmentFile {
 
 export type TaskManagerDeps = Readonly<
   Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'ownTables' | 'driverSecrets'> & {
-    /** Left out: no manager can be asked. */
+    /** If omitted, secrets from drivers are unavailable. */
     fetchSecret?: FetchSecret;
-    /** Of the host; left out: none. */
+    /** The daemon's defaults for tasks, if any. */
     defaults?: TaskDefaults;
     file: AssignmentFile;
     clock: Clock;
@@ -41,8 +41,8 @@ const WITHOUT_MANAGERS: FetchSecret = () =>
 const SAVE_AFTER_MS = 500;
 
 /**
- * All tasks of this host: one runner each. What the managers assign is the truth; what a former process of
- * this agent left running is adopted first, so that it is never started twice nor stopped for nothing.
+ * Manages all tasks on this host, with one runner each. The managers' assignments are authoritative. Containers left by
+ * an earlier agent process are adopted first, so that they are neither started twice nor stopped needlessly.
  */
 export class TaskManager {
   readonly #deps: TaskManagerDeps;
@@ -51,13 +51,16 @@ export class TaskManager {
   readonly #driverSecrets: DriverSecrets;
   readonly #ownTables: OwnTables;
   readonly #guard: PartitionGuard;
-  /** Containers of tasks that no assignment has named yet. */
+  /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
   #dataPathPort = 4789;
   #save: Timer | undefined;
   #saving: Promise<void> = Promise.resolve();
   #synchronized = false;
-  /** Of containers that no service made: whoever makes those asked for them. */
+  /**
+   * The network attachment tasks of standalone containers. They have no runner, because the code that creates the
+   * container requests them.
+   */
   #attachments = new Map<string, Task>();
 
   constructor(deps: TaskManagerDeps) {
@@ -76,8 +79,8 @@ export class TaskManager {
   }
 
   /**
-   * Takes over what runs here. The saved assignments give each container its task; containers of tasks that
-   * they do not name wait for the managers' word.
+   * Adopts the existing task containers, using the saved assignments to find their tasks. Containers without a saved
+   * task are kept until the managers send assignments.
    */
   async adopt(): Promise<void> {
     const { runtime, dataPlane, file, host } = this.#deps;
@@ -108,7 +111,7 @@ export class TaskManager {
     this.#guard.look();
   }
 
-  /** The managers knew at this monotonic time that this host lives. */
+  /** Records that the managers confirmed this host as alive at the given monotonic time. */
   seen(atMs: number): void {
     this.#guard.seen(atMs);
   }
@@ -136,7 +139,7 @@ export class TaskManager {
     for (const id of diff.removedTasks) this.#runners.get(id)?.remove();
     if (message.complete) {
       this.#synchronized = true;
-      // Runners of saved tasks that the managers do not list any more, and containers nobody knows.
+      // Remove the runners of saved tasks that are no longer assigned, and the containers that match no task.
       const listed = new Set(diff.tasks.map(({ id }) => id));
       for (const [id, runner] of this.#runners) if (!listed.has(id)) runner.remove();
       void this.#dropOrphans();
@@ -145,12 +148,12 @@ export class TaskManager {
     this.#saveSoon();
   }
 
-  /** What the managers show of this host's containers without a service, and as of which store index. */
+  /** Returns the attachment tasks of this host's standalone containers, and the store index that they reflect. */
   get attachments(): Readonly<{ byId: ReadonlyMap<string, Task>; revision: number }> {
     return { byId: this.#attachments, revision: this.#set.revision };
   }
 
-  /** Of the cluster, as far as this host has to do with them; also while no manager can be reached. */
+  /** Returns the cluster networks assigned to this host. This also works while no manager is reachable. */
   networks(): readonly Network[] {
     return this.#set.networks();
   }
@@ -167,7 +170,7 @@ export class TaskManager {
     return this.#runners.get(taskId)?.containerId;
   }
 
-  /** Of all tasks that are here, as their services name them. */
+  /** Returns the image references of all tasks on this host, as their services specify them. */
   images(): string[] {
     return [...this.#runners.values()].flatMap(({ task }) => task.spec?.container?.image ?? []);
   }
@@ -178,7 +181,7 @@ export class TaskManager {
     return ports.filter(({ publishMode }) => publishMode === 'host').map(portKey);
   }
 
-  /** Tasks here whose service is to be measured, with their containers where these are made. */
+  /** Returns the local tasks whose metrics should be sampled, with their containers if those exist. */
   measured(): MeasuredTask[] {
     const samplings = this.#set.samplings();
     if (samplings.size === 0) return [];
@@ -192,15 +195,16 @@ export class TaskManager {
     return measured;
   }
 
-  /** Stops and removes every task's container: on leaving the cluster. */
+  /** Stops and removes the containers of all tasks. Called when the node leaves the cluster. */
   async removeAll(): Promise<void> {
     this.#guard.close();
     const runners = [...this.#runners.values()];
     for (const runner of runners) runner.remove();
-    // Also before the managers have said a word: none of them is anybody's any more.
+    // Remove unmatched containers even if no assignments were ever received.
     this.#synchronized = true;
     await Promise.allSettled([...runners.map(({ done }) => done), this.#dropOrphans()]);
-    // Whoever leaves deletes the file next: written after that, it would be taken for the next cluster's.
+    // The caller deletes the assignment file next. A later write would be mistaken for the assignments of the next
+    // cluster.
     this.#save?.cancel();
     await this.#saving;
   }
@@ -209,7 +213,10 @@ export class TaskManager {
     return withTaskDefaults(task, this.#deps.defaults ?? NO_TASK_DEFAULTS);
   }
 
-  /** Running containers whose tasks the saved assignments did not name: their ports are known only now. */
+  /**
+   * Adopts the networking of running containers whose tasks were missing from the saved assignments. Their ports are
+   * only known now.
+   */
   #adoptNamed(tasks: readonly Task[]): void {
     const { dataPlane, host, log } = this.#deps;
     const wired = tasks.flatMap((task) => {

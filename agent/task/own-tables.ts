@@ -2,13 +2,16 @@ import type { Clock } from '../../shared/clock.ts';
 import { within } from '../../shared/within.ts';
 import type { DataPlane } from '../network/types.ts';
 
-/** A round takes 0.1 s, some seconds on a busy host. A data plane that is broken must not hold tasks for ever. */
+/**
+ * Maximum wait for the data plane, so that a broken one cannot block stops forever. An update takes 0.1 s, or a few
+ * seconds on a busy host.
+ */
 const SHOWN_WITHIN_MS = 10_000;
 
 /**
- * Whether this host's own tables still lead to tasks that it is to stop. The managers wait for hosts to take a task out of
- * their tables before it stops (`drain.ts`), but not for a host that they lost: when it is back, its first assignments
- * stop tasks that its clients are still led to.
+ * Tracks whether this host's load balancing tables are up to date. Before a task stops, the managers wait for all hosts
+ * to remove it from their tables (`drain.ts`), but they do not wait for a host that is down. When such a host
+ * reconnects, its first assignments can stop tasks that its own tables still route to.
  */
 export class OwnTables {
   readonly #dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>;
@@ -20,7 +23,7 @@ export class OwnTables {
     this.#clock = clock;
   }
 
-  /** The view of this revision came with a complete set: the one before it may be old. */
+  /** Records that a complete assignment set arrived with this revision. The tables may be stale until it is applied. */
   renewed(revision: number): void {
     const shown = Promise.withResolvers<void>();
     const look = (applied: number) => {
@@ -35,7 +38,7 @@ export class OwnTables {
     this.#renewal = renewal;
   }
 
-  /** Resolves when the tables show the last complete set: false when they did already. */
+  /** Waits until the tables reflect the last complete set. Returns false if they already did. */
   async caughtUp(): Promise<boolean> {
     const renewal = this.#renewal;
     await renewal;

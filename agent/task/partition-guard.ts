@@ -4,14 +4,14 @@ import { partitionPolicyOf } from '../../shared/model/partition.ts';
 import { isWanted } from '../../shared/model/task-state.ts';
 
 /**
- * Stops tasks whose services ask for it when this host has been out of the managers' sight for too long: by then they may
- * run elsewhere. Without such tasks it has no timer, and with them one that fires once in their time.
+ * Stops tasks when this host has been out of contact with the managers for longer than their service allows, because
+ * they may have been rescheduled. It uses one timer for the earliest deadline, and none if no task has this policy.
  */
 export class PartitionGuard {
   readonly #clock: Clock;
   readonly #tasks: () => Iterable<Task>;
   readonly #stop: (task: Task, afterMs: number) => void;
-  /** The leader knew then that this host lives. */
+  /** The last time at which the leader confirmed this host as alive. */
   #seenMs: number;
   #timer: Timer | undefined;
 
@@ -30,7 +30,7 @@ export class PartitionGuard {
     this.#seenMs = Math.max(this.#seenMs, atMs);
   }
 
-  /** To be called when tasks came. */
+  /** Stops overdue tasks and schedules the next check. Call it when tasks are added. */
   look(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -7,13 +7,13 @@ import { runInside } from '../container/run-inside.ts';
 import type { Stop } from '../container/stop-container.ts';
 import type { Runtime } from '../runtime/types.ts';
 
-/** Docker's. */
+/** Docker's default grace period. */
 const GRACE_MS = 10_000;
 const OUTPUT_BYTES = 1024;
 
 /**
- * Runs the command that the service wants to run in a task before its stop signal. It has the grace period, and the signal
- * what is left of it. One that fails is logged, and the task stops all the same.
+ * Runs the service's pre-stop command in a task's container. The command can use the whole grace period, and the
+ * remainder is returned for the stop signal. A failure is logged and does not prevent the stop.
  */
 export async function runPreStop(
   deps: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock; log: Log }>,
@@ -33,7 +33,7 @@ export async function runPreStop(
     { timeoutMs: graceMs, outputBytes: OUTPUT_BYTES },
     over.signal,
   );
-  // A command that asks the process to end may not live to see it.
+  // If the command makes the main process exit, the command may be killed before it finishes.
   await Promise.race([ran, exit]);
   over.abort();
   const result = await Promise.race([ran, exit.then(() => undefined)]);

@@ -1,19 +1,19 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 
-/** Most tasks are prepared by then; whatever takes longer is worth a word. */
+/** Delay before slow steps are reported. Most tasks are prepared within this time. */
 const SHOWN_AFTER_MS = 5_000;
 
-/** Takes the reason why a step has to be tried again. */
+/** Reports the reason why a step has to be retried. */
 export type Note = (why: string) => void;
 
 /**
- * Reports the steps that keep a task from its start: those that fail for now at once, others when they take long. Without
- * it an operator would only see a task that is "preparing".
+ * Reports the steps that are delaying a task's start. A step that is being retried is reported immediately, and other
+ * steps once they are slow. Otherwise an operator would only see "preparing".
  */
 export class Preparation {
   readonly #clock: Clock;
   readonly #report: (steps: string) => void;
-  /** With the reason of the last failure, empty when there was none. */
+  /** Maps each active step to its last error, or '' if it has not failed. */
   readonly #steps = new Map<string, string>();
   #timer: Timer | undefined;
   #isShown = false;
@@ -23,7 +23,7 @@ export class Preparation {
     this.#report = report;
   }
 
-  /** `step` says what is done, as in "pulling image web:1". */
+  /** Runs `work` as a step. `step` describes it, as in "pulling image web:1". */
   async during<T>(step: string, work: (note: Note) => Promise<T>): Promise<T> {
     this.#steps.set(step, '');
     this.#timer ??= this.#clock.after(SHOWN_AFTER_MS, () => this.#show());

@@ -1,6 +1,9 @@
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** What the task got, as Docker tells the container: `DOCKER_RESOURCE_GPU=UUID1,UUID2`, or a count. */
+/**
+ * Returns Docker's environment variables for a task's generic resources, such as `DOCKER_RESOURCE_GPU=UUID1,UUID2` or a
+ * count.
+ */
 export function resourceEnv(resources: readonly GenericResource[]): string[] {
   const values = new Map<string, string[]>();
   for (const { kind, value } of resources) {

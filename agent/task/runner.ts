@@ -46,7 +46,7 @@ import {
   wireTask,
 } from './wiring.ts';
 
-/** How the runner sees the rest of the agent. */
+/** The runner's dependencies on the rest of the agent. */
 export type RunnerDeps = Readonly<{
   runtime: Runtime;
   images: Images;
@@ -67,7 +67,7 @@ export type RunnerDeps = Readonly<{
   network: WiringDeps['network'];
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
-  /** Other hosts that may have the task's image; left out: there are none. */
+  /** Returns the other hosts that may have the task's image. If omitted, there are none. */
   neighboursOf?(taskId: string): ImageNeighbours;
   report(taskId: string, status: TaskStatus): void;
   clock: Clock;
@@ -75,20 +75,23 @@ export type RunnerDeps = Readonly<{
 }>;
 
 export interface VolumeSource extends AnonymousVolumes {
-  /** The named volume, made when it is missing; an empty name makes an anonymous one. */
+  /** Returns the named volume, creating it if necessary. An empty name creates an anonymous volume. */
   ensure(name: string, request: VolumeRequest): Promise<VolumeMount>;
 }
 
 const RETRY_FIRST_MS = 200;
 const RETRY_MOST_MS = 10_000;
-/** For the hosts to take an unhealthy task out of their back-ends. Its clients gain nothing when it lives for longer. */
+/**
+ * Maximum time for hosts to remove an unhealthy task from load balancing. Keeping it alive longer would not help its
+ * clients.
+ */
 const SICK_DRAIN_MS = 300;
 const SUMMARY_CHARS = 300;
 
 /**
- * One task of this host, from its assignment to its removal. The states it goes through, and why it stops, are
- * reported; it never starts a second container for a task. Re-adoption: given the container that a former
- * process of this agent made, it goes on where that one was.
+ * Runs one task from assignment to removal, and reports each state change and the reason for stopping. It never starts
+ * a second container for a task. If it is given a container from an earlier agent process, it resumes from that
+ * container's state.
  */
 export class TaskRunner {
   readonly #deps: RunnerDeps;
@@ -99,7 +102,7 @@ export class TaskRunner {
   #containerId: string | undefined;
   #hostname: string | undefined;
   #ports: readonly PortConfig[] = [];
-  /** The container whose networks are wired, or being wired. */
+  /** The id of the container whose networks are attached or being attached. */
   #attached: string | undefined;
   readonly #detached = new AbortController();
   #last: TaskState = TaskState.ASSIGNED;
@@ -132,8 +135,8 @@ export class TaskRunner {
   }
 
   /**
-   * A newer version of the task: only its desired state matters here, and whether some hosts may still send it new
-   * connections (`drainWaitsFor` is given): then a stop waits for a version that says otherwise, for a bounded time.
+   * Applies a newer version of the task, of which only the desired state matters. If `drainWaitsFor` is set, some hosts
+   * may still send the task new connections. A stop then waits, for a limited time, for an update that clears it.
    */
   update(task: Task, drainWaitsFor?: string): void {
     this.#task = task;
@@ -144,7 +147,7 @@ export class TaskRunner {
     this.#wake();
   }
 
-  /** The managers no longer list the task: whatever is left of it goes. */
+  /** Stops the task and removes its container, because it is no longer assigned to this node. */
   remove(): void {
     this.#drain.giveUp();
     this.#stop.abort(new ShoalError('cancelled', 'the task was removed'));
@@ -153,13 +156,14 @@ export class TaskRunner {
   }
 
   async #run(existing: Container | undefined): Promise<void> {
-    // A task that the managers gave up (its node was away for long) may still run here: it is stopped first.
+    // If the node was down for long, the managers may have marked the task as terminal while it still runs here. Stop
+    // it first.
     const isOver = isTerminal(this.#task.status?.state ?? TaskState.NEW);
     if (!isOver || existing?.state.status === 'running') {
       try {
         await this.#live(existing);
       } catch (error) {
-        // Before the start nothing ran: the task is refused. After it, it failed.
+        // An error before the start rejects the task. A later error fails it.
         if (this.#stop.signal.aborted) this.#report(TaskState.SHUTDOWN, 'shutdown');
         else if (this.#last < TaskState.STARTING)
           this.#report(TaskState.REJECTED, 'preparing', messageOf(error));
@@ -178,7 +182,7 @@ export class TaskRunner {
       this.#report(TaskState.PREPARING, 'preparing');
       await this.#prepare();
     } else if (existing.state.status === 'created') {
-      // The former process of this agent had not come to the start: its namespace may be half made.
+      // The previous agent process did not start the container, so its network namespace may be incomplete.
       await this.#patiently(() => this.#attach(existing.config));
     } else if (existing.config.network.mode === 'netns') {
       this.#attached = existing.config.id;
@@ -218,8 +222,8 @@ export class TaskRunner {
       );
     try {
       const [image, wiring, volumes] = await Promise.all([
-        // Not patiently: a registry that does not answer is a reason the operator must see, and the task's
-        // replacement, which the restart policy decides on, tries again.
+        // Do not retry the pull. The operator must see an unreachable registry, and the restart policy decides whether
+        // a replacement task tries again.
         steps.during(`pulling image ${spec.image}`, async () => {
           const auth = deps.registryAuth(spec.registryAuth);
           const neighbours = deps.neighboursOf?.(this.#task.id);
@@ -265,7 +269,7 @@ export class TaskRunner {
   async #attach(container: WiredContainer): Promise<Wiring | undefined> {
     const networks = this.#task.spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
-    // Another step of the preparation may fail meanwhile: nothing is wired after the task has let go.
+    // Another preparation step can fail concurrently. Do not attach networks after the task has been detached.
     const signal = AbortSignal.any([this.#stop.signal, this.#detached.signal]);
     signal.throwIfAborted();
     this.#attached = container.id;
@@ -274,12 +278,12 @@ export class TaskRunner {
     return wiring;
   }
 
-  /** Until the process ends by itself or is told to. Reports how it ended. */
+  /** Monitors the container until it exits or is stopped, and reports the outcome. */
   async #monitor(id: string, pid: number, ranMs: number): Promise<void> {
     const { runtime, clock } = this.#deps;
     const ended = new AbortController();
     const exit = this.#exitOf(id, ended.signal).finally(() => ended.abort());
-    // Answered below, or dropped when this function throws first.
+    // The rejection is handled below, or ignored if this function throws first.
     exit.catch(() => undefined);
     const signal = AbortSignal.any([ended.signal, this.#stop.signal]);
     const running = (healthy: boolean, message = 'started') => {
@@ -316,7 +320,7 @@ export class TaskRunner {
       exit.then((outcome) => ({ kind: 'exit' as const, outcome })),
       aborted(this.#stop.signal).then(() => ({ kind: 'stop' as const })),
       watching.then((verdict) =>
-        // No verdict: the monitor ended because the process did, or shall; the other two tell.
+        // Without a verdict, the process has exited or is being stopped. One of the other two promises settles then.
         verdict === undefined
           ? new Promise<never>(() => undefined)
           : { kind: 'sick' as const, verdict },
@@ -327,7 +331,7 @@ export class TaskRunner {
       return;
     }
     if (end.kind === 'sick' && this.#last === TaskState.RUNNING) {
-      // Out of the back-ends first, also when the stop is nobody's order.
+      // Take the task out of load balancing first, even though the managers did not request this stop.
       running(false);
       if (this.#task.networks.length > 0) {
         await within(clock, SICK_DRAIN_MS, Promise.race([exit, this.#drain.passed()]));
@@ -364,7 +368,7 @@ export class TaskRunner {
       );
   }
 
-  /** Its end, whatever containerd goes through meanwhile. */
+  /** Waits for the container to exit, retrying while containerd is unavailable. */
   async #exitOf(id: string, signal: AbortSignal): Promise<Outcome> {
     for (;;) {
       try {
@@ -417,7 +421,7 @@ export class TaskRunner {
     });
   }
 
-  /** READY holds a task until the managers want it running. */
+  /** Waits in the READY state until the desired state is RUNNING. */
   async #wantedRunning(): Promise<void> {
     while (this.#task.desiredState < TaskState.RUNNING) {
       this.#stop.signal.throwIfAborted();
@@ -430,7 +434,7 @@ export class TaskRunner {
 
   #files(note: Note): Promise<FileContent[]> {
     const deps = this.#deps;
-    // Kept over the tries: a driver may make new credentials for each request.
+    // Keep fetched values across retries, because a driver can issue new credentials for each request.
     const fetched = new Map<string, Secret>();
     const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
     return this.#patiently(async () => {
@@ -445,7 +449,10 @@ export class TaskRunner {
     }, note);
   }
 
-  /** Repeats what is only not possible now (no network yet, containerd away), until it works or the task shall stop. */
+  /**
+   * Retries `attempt` on `unavailable` errors, such as a missing network or a containerd outage, until it succeeds or
+   * the task is stopped.
+   */
   async #patiently<T>(attempt: () => Promise<T>, note?: Note): Promise<T> {
     for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
       this.#stop.signal.throwIfAborted();
@@ -465,7 +472,7 @@ export class TaskRunner {
     try {
       await unwireTask(this.#deps, this.#task.id, this.#attached);
     } catch (error) {
-      // Not the task's matter any more: reconciliation takes what is left.
+      // This does not fail the task. Reconciliation removes any leftovers.
       this.#deps.log.warn('cannot unwire a task', { task: this.#task.id, error: messageOf(error) });
     }
   }
@@ -476,7 +483,7 @@ export class TaskRunner {
     for (let delayMs = RETRY_FIRST_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MOST_MS)) {
       try {
         await removeWithVolumes(this.#deps, id);
-        // It may have ended between the host's adoption of it and this runner's.
+        // The container may have exited after the host networks adopted it but before this runner did.
         await this.#deps.hostNetworks.detach(id);
         this.#deps.health.forget(id);
         return;
@@ -491,7 +498,7 @@ export class TaskRunner {
   }
 }
 
-/** One line for `docker service ps`, which is a table; `docker inspect` of the container has the whole output. */
+/** Shortens output to one line for the `docker service ps` table. `docker inspect` on the container shows all of it. */
 function summary(output: string): string {
   const line = output.trim().replace(/\s+/g, ' ');
   return line.length > SUMMARY_CHARS ? `${line.slice(0, SUMMARY_CHARS)}…` : line;

@@ -1,7 +1,7 @@
 import type { Privileges } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ContainerSecurity } from '../runtime/options.ts';
 
-/** What confines a service's containers, as `docker run --security-opt` has it. */
+/** Converts a service's privileges to the equivalent of `docker run --security-opt`. */
 export function securityOf(privileges: Privileges): ContainerSecurity {
   const { noNewPrivileges, seccompMode, seccompProfile, apparmorMode, selinux } = privileges;
   const { disable = false, ...parts } = selinux ?? {};

@@ -2,16 +2,16 @@ import type { Task, Ulimit } from '../../shared/gen/shoal/v1/objects.ts';
 import type { LogDriverName } from '../../shared/model/log-driver.ts';
 import type { ContainerDefaults } from '../runtime/options.ts';
 
-/** Set by the host's administrator for all tasks whose service says nothing else. */
+/** The daemon's defaults for settings that a service does not specify. */
 export type TaskDefaults = Readonly<{
   nameservers: readonly string[];
   dnsSearch: readonly string[];
   dnsOptions: readonly string[];
   ulimits: readonly Readonly<Ulimit>[];
-  /** For services that name none; the options are for those that name none or this one. */
+  /** The default log driver. `logOptions` applies to services that specify this driver or none. */
   logDriver: LogDriverName;
   logOptions: Readonly<Record<string, string>>;
-  /** An init of their own, for containers that do not say. */
+  /** Whether to run an init process in containers that do not specify it. */
   init?: boolean;
 }> &
   ContainerDefaults;
@@ -25,7 +25,7 @@ export const NO_TASK_DEFAULTS: TaskDefaults = {
   logOptions: {},
 };
 
-/** The task with the host's settings where its service has none. Limits and log options count each by its name. */
+/** Returns the task with the daemon's defaults applied. Ulimits and log options are merged by name. */
 export function withTaskDefaults(task: Task, defaults: TaskDefaults): Task {
   const container = task.spec?.container;
   if (task.spec === undefined || container === undefined || defaults === NO_TASK_DEFAULTS) {

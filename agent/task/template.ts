@@ -17,11 +17,14 @@ export type HostFacts = Readonly<{
   hostname: string;
   architecture: string;
   os: string;
-  /** As its containers reach it: published ports answer there, and processes that listen on all addresses. */
+  /**
+   * The address at which containers reach this host, including its published ports and processes that listen on all
+   * addresses.
+   */
   address: string;
 }>;
 
-/** What `{{...}}` may name: Swarm's fields. */
+/** Returns the fields available to templates, which are the same as in Swarm. */
 export function templateData(task: Task, host: HostFacts): Fields {
   return new Fields({
     Service: new Fields({
@@ -38,10 +41,10 @@ export function templateData(task: Task, host: HostFacts): Fields {
   });
 }
 
-/** Throws ShoalError `invalid-argument` for a template that each task of the service would be rejected for. */
+/** Throws ShoalError `invalid-argument` if a template would cause every task of the service to be rejected. */
 export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   const { hostname = '', env = [], mounts = [] } = task?.container ?? {};
-  // As long as a host name may be: templates may cut it.
+  // Use placeholders of the maximum hostname length, because templates can slice them.
   const any = 'x'.repeat(64);
   const data = templateData(
     Task.fromPartial({
@@ -70,16 +73,16 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   }
 }
 
-/** Secrets and configs of this node, by id. */
+/** Looks up the secrets and configs assigned to this node by id. */
 export type HeldFiles = Readonly<{
   secret: (id: string) => Secret | undefined;
   config: (id: string) => Config | undefined;
 }>;
 
-/** `isSecret`: it has text of a secret in it, so that it must not lie on a disk. */
+/** The content of a secret or config. If `isSecret` is set, it contains secret data and must not be written to disk. */
 export type FileContent = Readonly<{ data: Uint8Array; isSecret: boolean }>;
 
-/** What the files of a task hold: its secrets, then its configs, in the order of its spec. */
+/** Returns the contents of a task's secrets followed by its configs, in spec order. */
 export function fileContents(task: Task, host: HostFacts, held: HeldFiles): FileContent[] {
   const { secrets = [], configs = [] } = task.spec?.container ?? {};
   return [
@@ -124,7 +127,7 @@ function filled(
   }
 }
 
-/** Throws ShoalError `unavailable` for one that is not here yet. */
+/** Returns the spec of a secret or config. Throws ShoalError `unavailable` if this node has not received it yet. */
 export function specOf(
   kind: 'secret' | 'config',
   name: string,
@@ -134,7 +137,10 @@ export function specOf(
   throw new ShoalError('unavailable', `${kind} ${name} has not reached this node yet`);
 }
 
-/** Swarm's: an environment variable of the service, and its other secrets and configs by their target. */
+/**
+ * Returns Swarm's template functions. `env` reads a variable of the service, and `secret` and `config` read its files
+ * by target name.
+ */
 function functionsOf(
   task: Task,
   context: Fields,

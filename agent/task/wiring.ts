@@ -1,5 +1,6 @@
-// A task's networks have two makers: the data plane for overlays, the host's own networks for node-local ones.
-// The data plane owns the namespace, the resolver and the host ports, unless the task is on node-local networks alone.
+// Two components attach a task's networks. The data plane handles overlay networks, and HostNetworks handles node-local
+// ones. The data plane owns the namespace, the resolver and the host ports, unless the task only has node-local
+// networks.
 import { ShoalError } from '../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../shared/ids.ts';
@@ -31,11 +32,14 @@ export type WiringDeps = Readonly<{
   network(id: string): Network | undefined;
 }>;
 
-/** A container that was made before keeps the addresses that its files name. */
+/** The container to attach. An existing container keeps its addresses, because its hosts file refers to them. */
 export type WiredContainer = Pick<ContainerConfig, 'id'> &
   Partial<Pick<ContainerConfig, 'network'>>;
 
-/** Repeating it is safe. Throws ShoalError `unavailable` while a network is not known here. */
+/**
+ * Attaches a task to its networks. It is idempotent. Throws ShoalError `unavailable` if this host has not received a
+ * network yet.
+ */
 export async function wireTask(
   deps: WiringDeps,
   task: Task,
@@ -70,7 +74,7 @@ export async function wireTask(
   return joined(shared, await deps.hostNetworks.attach(attachment, signal));
 }
 
-/** No error when nothing is there. */
+/** Detaches a task from its networks. Does nothing if it is not attached. */
 export async function unwireTask(
   deps: Pick<WiringDeps, 'dataPlane' | 'hostNetworks'>,
   taskId: string,
@@ -80,7 +84,7 @@ export async function unwireTask(
   await deps.dataPlane.detach(taskId);
 }
 
-/** The host ports that a container was given, dynamic ones too. */
+/** Returns the host ports assigned to a container, including dynamic ones. */
 export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
   return ports.map(({ protocol, target, published }) => ({
     name: '',
@@ -91,15 +95,16 @@ export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
   }));
 }
 
-/** Whether the data plane has no part in this container. */
+/** Reports whether a container only has node-local networks, so that the data plane is not involved. */
 export function isOnNodeLocalAlone(config: ContainerConfig): boolean {
   const endpoints = endpointsOf(config);
   return endpoints.length > 0 && endpoints.every(isNodeLocalEnd);
 }
 
 /**
- * The data plane's part of a task's wiring, from its container. The saved assignments may lack the task: they are written half
- * a second after a change, and may be unreadable. Its network would go while it runs.
+ * Reconstructs the data plane's attachment of a task from its container. The saved assignments can lack the task,
+ * because they are written half a second after a change and can be unreadable. Without this, the running task would
+ * lose its network.
  */
 export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | [] {
   const { network, hostname, labels } = config;
@@ -128,7 +133,10 @@ export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | 
   };
 }
 
-/** The other part, for `HostNetworks.adopt`; undefined when the task is on no node-local network. */
+/**
+ * Reconstructs the node-local attachment of a task for `HostNetworks.adopt`. Returns undefined if it has no node-local
+ * network.
+ */
 export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | undefined {
   const { id, name, hostname, labels, network, ports = [] } = config;
   const taskId = labels[TASK_ID_LABEL];
@@ -144,7 +152,7 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
       if (!isNodeLocalEnd(endpoint)) return [];
       return {
         network: endpoint.networkId,
-        // On a network that `docker network connect` added, the service has no name.
+        // The service name is not an alias on networks added with `docker network connect`.
         aliases: isId(endpoint.networkId)
           ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
           : endpoint.aliases,
@@ -205,7 +213,10 @@ function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
   return endpointId !== undefined;
 }
 
-/** `index` is the interface's place in a namespace of the data plane. Without both the host's networks choose the name. */
+/**
+ * Returns the interface name setting. `index` is the interface's position in a data plane namespace. If both arguments
+ * are undefined, HostNetworks chooses the name.
+ */
 function named(asked: string | undefined, index: number | undefined) {
   const interfaceName = asked ?? (index === undefined ? undefined : `eth${index}`);
   return interfaceName === undefined ? {} : { interfaceName };

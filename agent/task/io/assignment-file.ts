@@ -6,7 +6,10 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { AssignmentFile } from '../manager.ts';
 
-/** The assignments as one file, replaced whole. One that cannot be read counts as none: the managers send all again. */
+/**
+ * Stores the assignments in one file, which is replaced atomically. An unreadable file is treated as missing, because
+ * the managers resend all assignments.
+ */
 export function assignmentFile(path: string): AssignmentFile {
   // A save waits for the earlier ones, so the file always ends up with the latest assignments.
   const saves = new Limiter(1);

@@ -18,7 +18,7 @@ export const hasUnread: HasUnread = async (pid) => {
   return false;
 };
 
-/** A process that is gone has no sockets; without IPv6 the tables of IPv6 are missing. */
+/** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */
 function read(pid: number, table: 'tcp' | 'tcp6' | 'udp' | 'udp6'): Promise<string> {
   return readFile(`/proc/${pid}/net/${table}`, 'latin1').catch(() => '');
 }
