@@ -8,11 +8,16 @@ hostname "$name"
 awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | while read -r m; do umount -l "$m" 2>/dev/null; done
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
-if [ -f "$dir/../site/resolv.conf" ]; then
+resolv_conf=$dir/../site/resolv.conf
+if [ ! -f "$resolv_conf" ] && [ -n "${SHOAL_LOCAL_RESOLVER:-}" ]; then
+  resolv_conf=/run/resolv.conf
+  echo "nameserver $SHOAL_LOCAL_RESOLVER" >"$resolv_conf"
+fi
+if [ -f "$resolv_conf" ]; then
   # With systemd-resolved, /etc/resolv.conf is a link into /run, which is empty here.
   target=$(readlink -m /etc/resolv.conf)
   [[ $target != /run/* ]] || install -D /dev/null "$target"
-  mount --bind "$dir/../site/resolv.conf" "$target"
+  mount --bind "$resolv_conf" "$target"
 fi
 extra=()
 [ -f "$dir/shoald.args" ] && mapfile -t extra <"$dir/shoald.args"

@@ -7,7 +7,8 @@ export default {
   files: ['test/e2e/**/*.test.ts'],
   concurrency: 1,
   timeout: '10m',
-  environmentVariables: { PATH: clientPath('current') },
+  // Nothing listens on that resolver, so test hosts cannot look up external names.
+  environmentVariables: { PATH: clientPath('current'), SHOAL_LOCAL_RESOLVER: '127.0.0.1' },
   nonSemVerExperiments: { observeRunsFromConfig: true },
   observeRun,
 };
