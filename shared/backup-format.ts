@@ -1,9 +1,10 @@
 /**
- * A backup on disk: `SHOALBAK`, u16 version, u32 length of the header, the header as JSON, then
- * segments `u8 last | u32 length | ciphertext and tag`, and at the end the SHA-256 of all before it.
- * Each segment is one message of the backup (shared/backup.ts), sealed by AES-256-GCM under a key that
- * is made from the passphrase; its number is the nonce, header and `last` are authenticated with it:
- * no segment can be changed, moved or left out. The checksum tells damage from a wrong passphrase.
+ * The backup file format. A file consists of `SHOALBAK`, a u16 version, a u32 header length, the JSON header, a series
+ * of segments (`u8 last | u32 length | ciphertext and tag`), and the SHA-256 of all preceding bytes.
+ *
+ * Each segment is one backup message (shared/backup.ts), encrypted with AES-256-GCM under a key derived from the
+ * passphrase. The segment number is the nonce, and the header and `last` are authenticated as associated data, so no
+ * segment can be modified, reordered or dropped. The checksum distinguishes corruption from a wrong passphrase.
  */
 export const MAGIC = 'SHOALBAK';
 export const FILE_VERSION = 1;
@@ -14,7 +15,9 @@ export const CHECKSUM_BYTES = 32;
 const NONCE_BYTES = 12;
 const LARGEST_HEADER_BYTES = 64 << 10;
 
-/** How the key is made of the passphrase; 128 * N * r bytes of memory, some tenths of a second. */
+/**
+ * Parameters for deriving the key from the passphrase. Derivation takes 128 * N * r bytes and a few tenths of a second.
+ */
 export type KeyDerivation = Readonly<{
   name: 'scrypt';
   N: number;
@@ -26,14 +29,14 @@ export const SCRYPT = { name: 'scrypt', N: 1 << 16, r: 8, p: 1 } as const;
 
 export type FileHeader = Readonly<{
   clusterId: string;
-  /** RFC 3339. */
+  /** The creation time in RFC 3339 format. */
   createdAt: string;
   index: number;
   objects: number;
   kdf: KeyDerivation;
 }>;
 
-/** A backup file that cannot be used, and why. */
+/** A backup file cannot be used. The message gives the reason. */
 export class BackupFileError extends Error {}
 
 export function encodePreamble(header: FileHeader): Uint8Array {
@@ -47,7 +50,7 @@ export function encodePreamble(header: FileHeader): Uint8Array {
   return bytes;
 }
 
-/** Length of the header, from the file's first bytes. */
+/** Validates the first bytes of a backup file and returns the length of its header. */
 export function headerLength(preamble: Uint8Array): number {
   const magic = new TextDecoder().decode(preamble.subarray(0, MAGIC.length));
   if (preamble.length < PREAMBLE_BYTES || magic !== MAGIC) {
@@ -82,7 +85,7 @@ export function decodeHeader(bytes: Uint8Array): FileHeader {
     kdf?.name === 'scrypt' &&
     typeof kdf.salt === 'string';
   if (!isWhole) throw damaged('its header is not complete');
-  // The header is used before it is authenticated, so its costs are limited: it must not exhaust memory.
+  // The header is used before it is authenticated, so limit its parameters to prevent memory exhaustion.
   if (kdf.N > 1 << 20 || kdf.r > 16 || kdf.p > 16) throw damaged('its key derivation is absurd');
   return header;
 }
@@ -93,7 +96,7 @@ export function nonceOf(segment: number): Uint8Array {
   return nonce;
 }
 
-/** Returns the data that is authenticated with a segment besides its content. */
+/** Returns the associated data that is authenticated along with a segment. */
 export function associatedData(preamble: Uint8Array, isLast: boolean): Uint8Array {
   const bytes = new Uint8Array(preamble.length + 1);
   bytes.set(preamble);

@@ -1,12 +1,15 @@
 import { ShoalError } from './errors.ts';
 
 /**
- * A backup as it goes between manager, daemon and CLI: messages (BackupMessage of control.proto), each
- * after its length in four bytes, the header first.
+ * The wire format of a backup between the manager, the daemon and the CLI. It is a stream of BackupMessage values
+ * (control.proto), each prefixed with a four-byte length. The first message is the header.
  */
 export const BACKUP_FORMAT = 1;
 export const BACKUP_CONTENT_TYPE = 'application/vnd.shoal.backup';
-/** Chunks of a snapshot are below 1 MiB but for one large object; this is far above both. */
+/**
+ * Maximum message size. Snapshot chunks are below 1 MiB unless they hold a single large object, so this leaves ample
+ * margin.
+ */
 export const LARGEST_BACKUP_MESSAGE_BYTES = 16 << 20;
 
 const LENGTH_BYTES = 4;
@@ -18,7 +21,9 @@ export function backupFrame(message: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Cuts a stream of frames. Throws ShoalError `invalid-argument` for one that is none, or ends within one. */
+/**
+ * Splits a byte stream into backup messages. Throws ShoalError `invalid-argument` if a frame is too large or truncated.
+ */
 export async function* backupFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let parts: Uint8Array[] = [];
   let waiting = 0;

@@ -1,7 +1,6 @@
 /**
- * A bounded queue between those who produce and one who reads. Full, it makes producers wait (`push`) or
- * refuses (`offer`). What is in it when it is closed or fails is still read, unless the signal aborts: then
- * nobody is there to read it.
+ * A bounded queue with multiple producers and one consumer. When it is full, `push` waits and `offer` rejects the item.
+ * Queued items can still be read after `close` or `fail`, but they are discarded if the signal aborts.
  */
 export class Channel<T> implements AsyncIterable<T> {
   readonly #capacity: number;
@@ -21,7 +20,7 @@ export class Channel<T> implements AsyncIterable<T> {
     return this.#items.length >= this.#capacity;
   }
 
-  /** False when it is full or closed: the item is lost, and the caller decides what that means. */
+  /** Adds an item without waiting. Returns false and drops the item if the channel is full or closed. */
   offer(item: T): boolean {
     if (this.#isClosed || this.isFull) return false;
     this.#items.push(item);
@@ -29,7 +28,7 @@ export class Channel<T> implements AsyncIterable<T> {
     return true;
   }
 
-  /** Resolves once there was room; false: closed, the item is dropped. */
+  /** Adds an item, waiting for capacity if necessary. Returns false and drops the item if the channel is closed. */
   async push(item: T): Promise<boolean> {
     while (this.isFull && !this.#isClosed) {
       await new Promise<void>((resolve) => this.#room.push(resolve));
@@ -37,7 +36,7 @@ export class Channel<T> implements AsyncIterable<T> {
     return this.offer(item);
   }
 
-  /** Pushes all items of a source until it ends or the channel is closed; rejects when the source breaks. */
+  /** Pushes all items of a source until it ends or the channel closes. Rejects if the source fails. */
   async take(source: AsyncIterable<T>): Promise<void> {
     for await (const item of source) if (!(await this.push(item))) return;
   }
@@ -48,14 +47,14 @@ export class Channel<T> implements AsyncIterable<T> {
     for (const wake of this.#room.splice(0)) wake();
   }
 
-  /** As `close`, but the reader gets `error` after the last item. */
+  /** Closes the channel. The consumer gets `error` after the last queued item. */
   fail(error: unknown): void {
     if (this.#isClosed) return;
     this.#error = error;
     this.close();
   }
 
-  /** For one reader. Leaving the loop closes the channel. */
+  /** Yields the items to the single consumer. Exiting the loop closes the channel. */
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     try {
       for (;;) {

@@ -1,11 +1,11 @@
-/** A timer that has not fired yet. Cancelling one that fired is a no-op. */
+/** A pending timer. Cancelling a timer that has already fired is a no-op. */
 export interface Timer {
   cancel(): void;
 }
 
 /**
- * Time as an argument. `now` is wall time for what people read (milliseconds since 1970);
- * `monotonicMs` is for intervals and never goes back.
+ * An injectable clock. `now` returns wall time in milliseconds since the Unix epoch, for timestamps. `monotonicMs`
+ * never goes backwards and is for measuring intervals.
  */
 export interface Clock {
   now(): number;

@@ -1,15 +1,15 @@
 import { ShoalError } from './errors.ts';
 
 /**
- * One shape of JSON and the value it stands for, in both directions, written once. Clients read a
- * spec, change a field and send all of it back, so a field that only one direction knows is lost data.
+ * Converts between a JSON shape and a value, with both directions defined in one place. Clients read a spec, change a
+ * field and send the whole spec back, so a field that is handled in only one direction would lose data.
  *
- * null and a missing field mean the same on the way in, as Go clients leave out or null what is empty.
+ * Decoding treats null and a missing field the same, because Go clients use either for an empty value.
  */
 export type Codec<T> = Readonly<{
-  /** Throws ShoalError `invalid-argument` naming `path` on a wrong type. */
+  /** Throws ShoalError `invalid-argument` that names `path` if the JSON has the wrong type. */
   decode(json: unknown, path: string): T;
-  /** undefined: the field is left out. */
+  /** Returns undefined to omit the field. */
   encode(value: T): unknown;
 }>;
 
@@ -24,7 +24,7 @@ export function invalidJson(path: string, expected: string, json: unknown): Shoa
 
 const missing = (json: unknown): json is null | undefined => json === null || json === undefined;
 
-/** A codec for values that decode from nothing to `zero` and pass through as they are otherwise. */
+/** Returns a codec that passes values through unchanged and decodes a missing value as `zero`. */
 function plain<T>(zero: T, expected: string, accepts: (json: unknown) => json is T): Codec<T> {
   return {
     decode(json, path) {
@@ -48,7 +48,9 @@ export const ratio = plain(
   (json): json is number => typeof json === 'number' && Number.isFinite(json),
 );
 
-/** Whole numbers in [low, high]; the widest range is +-(2^53 - 1), which JSON numbers keep exactly. */
+/**
+ * Returns a codec for integers in [low, high]. The widest range is +-(2^53 - 1), which JSON numbers represent exactly.
+ */
 export function whole(low: number, high: number): Codec<number> {
   return {
     decode(json, path) {
@@ -88,7 +90,7 @@ export function mapOf<T>(item: Codec<T>): Codec<{ [key: string]: T }> {
     decode(json, path) {
       if (missing(json)) return {};
       if (!isObject(json)) throw invalidJson(path, 'an object', json);
-      // fromEntries and not assignment: a label called __proto__ stays a label.
+      // Use fromEntries instead of assignment, so that a label named __proto__ stays an ordinary key.
       return Object.fromEntries(
         Object.entries(json).map(([key, value]) => [key, item.decode(value, `${path}.${key}`)]),
       );
@@ -112,7 +114,7 @@ export const base64: Codec<Buffer> = {
   encode: (value) => value.toString('base64'),
 };
 
-/** Left out when it is what nothing decodes to: Go's `omitempty`. */
+/** Omits empty values when encoding, like Go's `omitempty`. */
 export function sparse<T>(inner: Codec<T>): Codec<T> {
   return {
     decode: inner.decode,
@@ -120,7 +122,7 @@ export function sparse<T>(inner: Codec<T>): Codec<T> {
   };
 }
 
-/** Given or not given are different things: Go's pointer fields. */
+/** Distinguishes an absent value from a zero value, like a pointer field in Go. */
 export function maybe<T>(inner: Codec<T>): Codec<T | undefined> {
   return {
     decode: (json, path) => (missing(json) ? undefined : inner.decode(json, path)),
@@ -128,7 +130,7 @@ export function maybe<T>(inner: Codec<T>): Codec<T | undefined> {
   };
 }
 
-/** A numeric enum as its JSON words; the first word is what nothing decodes to. */
+/** Returns a codec that maps JSON strings to enum values. A missing value decodes to the first entry. */
 export function words<T>(table: Readonly<Record<string, T>>): Codec<T> {
   const byWord = new Map(Object.entries(table));
   const byValue = new Map(Object.entries(table).map(([word, value]) => [value, word]));
@@ -149,7 +151,7 @@ export function words<T>(table: Readonly<Record<string, T>>): Codec<T> {
   };
 }
 
-/** Another value for the same JSON. */
+/** Adapts a codec to another value type, keeping the same JSON representation. */
 export function via<A, B>(
   inner: Codec<A>,
   decode: (value: A, path: string) => B,
@@ -166,10 +168,9 @@ export type FieldTable<T> = {
 };
 
 /**
- * An object, field by field, in JSON order. Names match in any case, as in Go. Fields it does not
- * name are ignored, but those in `refused` are known to Docker and not served here: anything but an
- * empty value there throws `unimplemented` with the field's name, for dropping it would change what
- * the client asked for.
+ * Returns a codec for an object, whose fields are encoded in table order. As in Go, names match case-insensitively and
+ * unknown fields are ignored. `refused` lists Docker fields that Shoal does not support. A non-empty value in one of
+ * them throws `unimplemented` with the field's name, because ignoring it would change the meaning of the request.
  */
 export function struct<T extends object>(
   table: FieldTable<T>,
@@ -209,7 +210,7 @@ export function struct<T extends object>(
   };
 }
 
-/** As `struct`, but a name it does not know is refused: for shapes that only this API has. */
+/** Like `struct`, but rejects unknown fields. Use it for types that exist only in Shoal's API. */
 export function exact<T extends object>(table: FieldTable<T>): Codec<T> {
   const inner = struct(table);
   const names = Object.values<readonly [string, unknown]>(table).map(([name]) => name);
@@ -240,7 +241,7 @@ function isEmpty(value: unknown): boolean {
   return isObject(value) && Object.keys(value).length === 0;
 }
 
-/** Throws for the first part that asks for something: `{"NoNewPrivileges": false}` does not. */
+/** Throws for the first non-empty value in `json`. Zero values, as in `{"NoNewPrivileges": false}`, are accepted. */
 function refuse(json: unknown, path: string): void {
   if (isObject(json)) {
     for (const [name, value] of Object.entries(json)) refuse(value, `${path}.${name}`);

@@ -1,6 +1,6 @@
 import { messageOf } from './errors.ts';
 
-// Errors of containerd and of the C programs arrive as text, so the message is matched instead of a code.
+// Errors from containerd and the C helpers arrive as text, so match the message instead of an error code.
 const FULL = /\b(ENOSPC|EDQUOT)\b|no space left on|disk quota exceeded/i;
 const UNWRITABLE = /\b(EROFS|EIO)\b|read-only file system|input\/output error/i;
 

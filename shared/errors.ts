@@ -1,24 +1,24 @@
 /**
- * What went wrong, in words that callers branch on. Edges map these once: gRPC in
- * `shared/rpc/status.ts`, HTTP in the Engine API.
+ * The error categories that callers branch on. They are mapped to gRPC status codes in `shared/rpc/status.ts`, and to
+ * HTTP status codes in the Engine API.
  */
 export type ErrorCode =
-  | 'invalid-argument' // the request is wrong whatever the state is; the message names the field
+  | 'invalid-argument' // The request is invalid in any state. The message names the field.
   | 'not-found'
   | 'already-exists'
-  | 'failed-precondition' // the state forbids it; the message says what to do first
-  | 'out-of-sequence' // the version given is not the stored one: read again, then retry
+  | 'failed-precondition' // The current state forbids the request. The message says what to do first.
+  | 'out-of-sequence' // The given version is stale. Read the object again, then retry.
   | 'permission-denied'
   | 'unauthenticated'
   | 'resource-exhausted'
-  | 'unavailable' // nothing was done; trying again later may work
-  | 'unknown-outcome' // a write whose result is not known: read before any retry
+  | 'unavailable' // Nothing was done. A later retry may succeed.
+  | 'unknown-outcome' // A write may or may not have been applied. Read before retrying.
   | 'deadline-exceeded'
   | 'cancelled'
   | 'unimplemented'
   | 'internal';
 
-/** The one error class that crosses subsystem and process borders. A lower error goes in as `cause`. */
+/** The only error class that crosses subsystem and process boundaries. Pass the underlying error as `cause`. */
 export class ShoalError extends Error {
   override readonly name = 'ShoalError';
   readonly code: ErrorCode;
@@ -28,9 +28,9 @@ export class ShoalError extends Error {
   }
 }
 
-/** Thrown by writes on a manager that is not the leader, before anything was done. */
+/** Thrown by a write on a manager that is not the leader. The write had no effect. */
 export class NotLeaderError extends ShoalError {
-  /** Node id of the leader, when one is known. */
+  /** The node ID of the leader, if it is known. */
   readonly leader: string | undefined;
   constructor(leader: string | undefined, options?: ErrorOptions) {
     super(
@@ -42,7 +42,7 @@ export class NotLeaderError extends ShoalError {
   }
 }
 
-/** The cluster knows the calling node no more: an operator removed it. Its certificate opens nothing again. */
+/** The calling node was removed from the cluster. Its certificate is permanently rejected. */
 export class NodeRemovedError extends ShoalError {
   readonly nodeId: string;
   constructor(nodeId: string, options?: ErrorOptions) {
@@ -59,7 +59,7 @@ export function isShoalError(error: unknown, code?: ErrorCode): error is ShoalEr
   return error instanceof ShoalError && (code === undefined || error.code === code);
 }
 
-/** For log lines and wrapping: the message of whatever was thrown. */
+/** Returns the message of any thrown value, for logging or wrapping. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,8 +1,8 @@
 import { nearest } from './nearest.ts';
 
 /**
- * One line for what Node's parseArgs refuses, with the flag that was probably meant. Undefined when the error is another
- * one.
+ * Returns a one-line message for an error from Node's parseArgs, with a suggestion for a misspelled flag. Returns
+ * undefined for other errors.
  */
 export function flagErrorText(error: unknown, known: readonly string[]): string | undefined {
   if (!(error instanceof Error) || !('code' in error)) return undefined;

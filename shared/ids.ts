@@ -4,8 +4,8 @@ const ID_LENGTH = 25;
 const ID_PATTERN = /^[0-9a-z]{25}$/;
 
 /**
- * A new object id: 25 characters of [0-9a-z], as Swarm's, from 128 random bits. Ids are never
- * used again, so equal ids always mean the same object.
+ * Returns a new object ID in Swarm's format, which encodes 128 random bits as 25 characters of [0-9a-z]. IDs are never
+ * reused, so equal IDs always refer to the same object.
  */
 export function newId(random: Random): string {
   const bytes = random.bytes(16);
@@ -18,7 +18,7 @@ export function isId(raw: string): boolean {
   return ID_PATTERN.test(raw);
 }
 
-/** 64 hex digits, as Docker names containers, processes in them, and volumes that nobody named. */
+/** Returns a new ID of 64 hex digits, the format that Docker uses for containers, execs and anonymous volumes. */
 export function newHexId(random: Random): string {
   return Buffer.from(random.bytes(32)).toString('hex');
 }

@@ -1,4 +1,4 @@
-/** JSON with integers beyond 2^53, which `JSON.parse` would round. */
+/** Handles JSON with integers beyond 2^53, which `JSON.parse` would round. */
 
 /** Older browsers lack `rawJSON`, and pass no source text to a reviver. */
 const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
@@ -23,7 +23,7 @@ export function parseExactJson(
   });
 }
 
-/** Returns another value for a service's `ForceUpdate`. A count that is too large to increment starts again. */
+/** Returns the next value for a service's `ForceUpdate`. A counter that is too large to increment restarts at 1. */
 export function nextForceUpdate(count: unknown): number {
   return Number.isSafeInteger(count) ? Number(count) + 1 : 1;
 }

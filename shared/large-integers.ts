@@ -1,5 +1,6 @@
-// Docker's integer fields have 64 bits, and stored numbers have 53: managers and agents cannot decode larger ones. A larger value is
-// therefore stored as the nearest safe integer, which is as good as unlimited, and its exact digits are stored beside it.
+// Docker's integer fields have 64 bits, but managers and agents can only decode stored numbers of up to 53 bits. A
+// larger value is therefore stored as the largest safe integer, which is effectively unlimited, and its exact digits
+// are stored separately.
 import { type Codec, isObject } from './codec.ts';
 import { ShoalError } from './errors.ts';
 import type { LargeIntegers } from './gen/shoal/v1/objects.ts';
@@ -8,9 +9,12 @@ import { exactInteger } from './json-integers.ts';
 type WithLargeIntegers<T> = T & { largeIntegers?: LargeIntegers | undefined };
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
-/** Go clients cannot decode a list that has a value beyond the range of its field. */
+/**
+ * The fields that are uint64 in Docker. The range must be enforced, because one out-of-range value would make Go
+ * clients fail to decode an entire list.
+ */
 const UNSIGNED = /\.(forceupdate|maxattempts|maxreplicas|parallelism)$/;
-/** Deeper than any field of a spec. Unknown fields can be nested without bound. */
+/** Maximum traversal depth, which exceeds that of any spec field. Unknown fields can be nested arbitrarily deep. */
 const MAX_DEPTH = 8;
 
 /** Extends an object's codec to 64-bit integers, so that clients read back exactly what they sent. */

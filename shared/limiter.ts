@@ -1,7 +1,4 @@
-/**
- * Lets at most `limit` pieces of work run at once; the rest wait in the order they came. The line is as
- * long as its callers make it: each waits for its own turn.
- */
+/** Limits the number of concurrent operations to `limit`. Further operations wait in an unbounded FIFO queue. */
 export class Limiter {
   readonly #limit: number;
   readonly #waiting: Array<() => void> = [];
@@ -15,19 +12,22 @@ export class Limiter {
     return this.#running > 0;
   }
 
-  /** Who comes now has to wait. */
+  /** Whether a new operation would have to wait. */
   get isFull(): boolean {
     return this.#running >= this.#limit;
   }
 
-  /** Rejects with the signal's reason when it aborts before the work's turn; later it is the work's own matter. */
+  /**
+   * Runs `work` when a slot is free. Rejects with the signal's reason if it aborts during the wait. Once started,
+   * `work` must handle the signal itself.
+   */
   async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     await this.#turn(signal);
     try {
       return await work();
     } finally {
       const next = this.#waiting.shift();
-      // The place goes to the next in line at once, so that a newcomer cannot take it.
+      // Hand the slot directly to the next waiter, so that a new caller cannot take it first.
       if (next === undefined) this.#running -= 1;
       else next();
     }

@@ -1,13 +1,13 @@
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFields = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Structured log lines. Secrets, tokens and keys never go into a message or a field. */
+/** A structured logger. Never put secrets, tokens or keys in a message or a field. */
 export interface Log {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** The same log with fields added to each line. */
+  /** Returns a logger that adds `fields` to every line. */
   with(fields: LogFields): Log;
 }
 

@@ -1,46 +1,49 @@
 import type { ClusterSpec } from './gen/shoal/v1/objects.ts';
 
 /**
- * What shoald tells a manager process on its standard input, as one JSON text: how to be the manager of this
- * node. Goes over a pipe because a bootstrap carries the cluster's signing key, which must not lie in argv, in
- * the environment or on a disk in clear.
+ * The startup configuration that shoald sends to a manager process as JSON on standard input. It uses a pipe because a
+ * bootstrap includes the cluster's signing key, which must not appear in argv, in the environment, or unencrypted on
+ * disk.
  */
 export type ManagerStart = Readonly<{
   nodeId: string;
   clusterId: string;
-  /** Raft log and snapshots. */
+  /** The directory for the Raft log and snapshots. */
   stateDir: string;
-  /** node.pem (key and certificate) and ca.crt; written anew by shoald when renewed. */
+  /** The directory with node.pem (key and certificate) and ca.crt. shoald rewrites them on renewal. */
   certificateDir: string;
-  /** Unix socket for this host's own shoald. */
+  /** The Unix socket on which the manager serves the local shoald. */
   socketPath: string;
-  /** host:port to listen on and to be reached at, for gRPC and for Raft. */
+  /** The listen and advertise addresses for gRPC and Raft, as host:port. */
   listenAddress: string;
   advertiseAddress: string;
   raftListenAddress: string;
   raftAdvertiseAddress: string;
-  /** What opens log and TLS key when they lock themselves, as `swarm unlock-key` shows it. */
+  /** The key that decrypts the Raft log and the TLS key when autolock is on, as printed by `swarm unlock-key`. */
   unlockKey?: string;
-  /** Program of the operator's that makes hosts and takes them back, an absolute path. */
+  /** The absolute path of the operator's program that provisions and removes hosts for node autoscaling. */
   hostProgram?: string;
   mode: ManagerMode;
 }>;
 
 export type ManagerMode =
-  /** The first manager of a new cluster. */
+  /** Start as the first manager of a new cluster. */
   | Readonly<{ kind: 'bootstrap'; bootstrap: ClusterBootstrap }>
-  /** Goes on from its log; without one, or when it was removed, it asks a manager in `remotes` (host:port) to be added. */
+  /**
+   * Resume from the Raft log. If there is no log, or this member was removed, ask a manager in `remotes` (host:port) to
+   * add it.
+   */
   | Readonly<{ kind: 'run'; remotes: readonly string[] }>
-  /** The first manager of a cluster that was lost, with the state of a backup. */
+  /** Start as the first manager of a cluster that is restored from a backup. */
   | Readonly<{ kind: 'restore'; restore: ClusterRestore }>
-  /** Goes on from its log as the only member: the other managers are lost for good. */
+  /** Resume from the Raft log as the only member, because the other managers are permanently lost. */
   | Readonly<{ kind: 'force-new' }>;
 
 export type ClusterRestore = Readonly<{
   hostname: string;
-  /** Of the backup. */
+  /** The index at which the backup was taken. */
   index: number;
-  /** Chunks of the store's snapshot, base64. */
+  /** The chunks of the store snapshot, in base64. */
   chunks: readonly string[];
 }>;
 
@@ -53,13 +56,16 @@ export type ClusterBootstrap = Readonly<{
   defaultAddressPools: readonly string[];
   subnetSize: number;
   dataPathPort: number;
-  /** As the rest, judged already and without anything left out (`model/cluster-spec.ts`). */
+  /**
+   * The cluster spec. Like the other fields, it is already validated and has its defaults filled in
+   * (`model/cluster-spec.ts`).
+   */
   spec: ClusterSpec;
 }>;
 
-/** Ports of a cluster's nodes, the same as Swarm's, so that firewall rules for Swarm fit. */
+/** The default cluster ports. They match Swarm's, so that existing firewall rules keep working. */
 export const CONTROL_PORT = 2377;
 export const RAFT_PORT = 7946;
 export const DATA_PATH_PORT = 4789;
-/** Not one of Swarm's: images between nodes. */
+/** The port for image transfers between nodes. Swarm has no equivalent. */
 export const IMAGE_PORT = 7947;

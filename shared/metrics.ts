@@ -3,12 +3,12 @@ import type { Metric, MetricSample } from './gen/shoal/v1/control.ts';
 type Labels = Readonly<Record<string, string>>;
 type Values = number | readonly (readonly [Labels, number])[];
 
-/** A value that goes up and down; several of them by their labels. */
+/** Creates a gauge with a single value, or with one value per label set. */
 export function gauge(name: string, help: string, values: Values): Metric {
   return { name, help, type: 'gauge', samples: samples(values) };
 }
 
-/** A value that only grows until its program restarts. `name` ends in `_total`. */
+/** Creates a counter, which only increases until the process restarts. `name` must end in `_total`. */
 export function counter(name: string, help: string, values: Values): Metric {
   return { name, help, type: 'counter', samples: samples(values) };
 }
@@ -22,13 +22,16 @@ const OPEN_METRICS = 'application/openmetrics-text';
 
 export type MetricsText = Readonly<{ contentType: string; body: string }>;
 
-/** The text that Prometheus reads: OpenMetrics where `accept`, a header of HTTP, asks for it, else the older format. */
+/**
+ * Formats metrics for Prometheus. Uses OpenMetrics if the HTTP Accept header requests it, and otherwise the classic
+ * text format.
+ */
 export function metricsText(metrics: readonly Metric[], accept = ''): MetricsText {
   const isOpen = accept.includes(OPEN_METRICS);
   const lines: string[] = [];
   for (const { name, help, type, samples } of together(metrics)) {
     if (samples.length === 0) continue;
-    // There a counter is known by its name without the ending that its samples have.
+    // In OpenMetrics, the family name of a counter omits the `_total` suffix of its samples.
     const family = isOpen && type === 'counter' ? name.replace(/_total$/, '') : name;
     lines.push(`# HELP ${family} ${escaped(help, false)}`, `# TYPE ${family} ${type}`);
     for (const { labels, value } of samples) lines.push(`${name}${labelsText(labels)} ${value}`);
@@ -38,7 +41,7 @@ export function metricsText(metrics: readonly Metric[], accept = ''): MetricsTex
   return { contentType: `${version}; charset=utf-8`, body: `${lines.join('\n')}\n` };
 }
 
-/** Samples of one name stand in one place: both programs of a host tell of themselves. */
+/** Merges metrics with the same name, because shoald and the manager both report process metrics. */
 function together(metrics: readonly Metric[]): Iterable<Metric> {
   const byName = new Map<string, Metric>();
   for (const metric of metrics) {

@@ -1,4 +1,4 @@
-/** Whether a text like /proc/self/mountinfo has a mount at `path`. */
+/** Reports whether the contents of /proc/self/mountinfo list a mount at `path`. */
 export function hasMountAt(mountinfo: string, path: string): boolean {
   return mountinfo.split('\n').some((line) => {
     const target = line.split(' ')[4] ?? '';

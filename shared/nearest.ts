@@ -1,7 +1,7 @@
-/** Two slips, or a word in another spelling of its case and dashes. */
+/** Maximum edit distance for a suggestion. Differences in case, dashes and underscores are not counted. */
 const MOST_SLIPS = 2;
 
-/** Of `known` the word that was probably meant by `given`; undefined when none is near. */
+/** Returns the word in `known` that is closest to `given`, for "did you mean" hints, or undefined if none is close. */
 export function nearest(given: string, known: readonly string[]): string | undefined {
   const plain = bare(given);
   let best: string | undefined;
@@ -17,7 +17,7 @@ export function nearest(given: string, known: readonly string[]): string | undef
 
 const bare = (word: string) => word.toLowerCase().replace(/[-_]/g, '');
 
-/** Insertions, removals and replacements from one to the other; counts no further than `limit`. */
+/** Returns the Levenshtein distance of two strings, or `limit` if their lengths already differ by that much. */
 function distance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit;
   let above = Array.from({ length: b.length + 1 }, (_, index) => index);

@@ -1,23 +1,24 @@
 import type { Clock, Timer } from './clock.ts';
 
-/** While somebody uses it, time is looked at this often: a thread that is late for a look did not run. */
+/** Interval at which the clock samples the time while it is in use. A late sample means that the thread was stalled. */
 const LOOK_MS = 500;
-/** Between two looks no more than this counts. */
+/** Maximum time that is counted between two samples. */
 const STRIDE_MS = 750;
-/** A timer this late shares its turn with messages that nobody has read yet. */
+/** A timer that fires this late may be running ahead of messages that arrived during a stall and are still unread. */
 const LATE_MS = 50;
-/** How long those have to be read, and questions asked before a stall to be answered. */
+/** Grace period after a stall, for reading pending messages and receiving responses to earlier requests. */
 const SETTLE_MS = 250;
 
 /**
- * The time in which this thread ran: a clock for those who judge others by their silence. While a thread has no
- * processor, is stopped or works on one thing only, it reads nothing, so that everybody seems silent to it.
+ * A clock that counts only the time in which this thread was able to run. Use it for failure detectors. A thread that
+ * is descheduled, stopped or blocked reads no messages, so with a normal clock all of its peers would appear to have
+ * timed out.
  *
- * - Of each pause at most `STRIDE_MS` counts, whatever its length. A time-out of 3 s therefore ends after five looks
- *   at the latest, also on a machine that is always busy.
- * - After a pause, timers wait until what arrived meanwhile has been read, once: the second time they fire.
+ * - A stall of any length counts as at most `STRIDE_MS`. A 3 s timeout therefore expires after at most five samples,
+ *   even on a machine that is always busy.
+ * - After a stall, a timer is postponed so that pending messages are read first. Each timer is postponed at most once.
  *
- * Its times are comparable with each other only, not with those of the clock below.
+ * Its monotonic times are comparable only with each other, and not with those of the underlying clock.
  */
 class OwnTime implements Clock {
   readonly #clock: Clock;
@@ -94,7 +95,7 @@ class OwnTime implements Clock {
     const nowMs = this.#clock.monotonicMs();
     const passedMs = nowMs - this.#lookedMs;
     this.#lookedMs = nowMs;
-    // Without looks in between nothing is known of the time that passed.
+    // A stall can be detected only while sampling is active.
     const isStall = this.#look !== undefined && passedMs > STRIDE_MS;
     if (isStall) this.#stalledMs = nowMs;
     this.#ownMs += isStall ? STRIDE_MS : passedMs;
@@ -112,7 +113,7 @@ class OwnTime implements Clock {
 
 const known = new WeakMap<Clock, Clock>();
 
-/** The own time of the thread in which the timers of `clock` fire; one for all who ask. */
+/** Returns the stall-aware clock for the thread in which the timers of `clock` fire. All callers share one instance. */
 export function ownTime(clock: Clock): Clock {
   const present = known.get(clock);
   if (present !== undefined) return present;

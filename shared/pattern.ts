@@ -55,7 +55,10 @@ export function matchingAny(
   });
 }
 
-/** Compiles an expression in JavaScript's syntax, which earlier versions accepted and stored. Undefined if it is invalid. */
+/**
+ * Compiles an expression in JavaScript's syntax, which older versions accepted and stored. Returns undefined if it is
+ * invalid.
+ */
 export function compileLegacyPattern(source: string, flags = ''): Pattern | undefined {
   try {
     const expression = new RegExp(source, flags);

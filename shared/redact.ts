@@ -2,12 +2,12 @@ const MAX_LENGTH = 300;
 const SHORTEST_SECRET = 3;
 
 /**
- * An error text of a server as it may be kept and shown: one line, at most 300 characters, without the secrets that the
- * server was given. Redis repeats the arguments of a command that it does not know, and AUTH may be such a one.
+ * Makes a server's error message safe to store and display. The result is one line of at most 300 characters, with
+ * `secrets` masked. For example, Redis echoes the arguments of an unknown command, which could be AUTH.
  */
 export function redact(text: string, secrets: readonly string[]): string {
   let clean = text;
-  // Longest first: one secret may hold another one.
+  // Mask the longest secret first, because one secret can contain another.
   for (const secret of [...secrets].sort((a, b) => b.length - a.length)) {
     if (secret.length >= SHORTEST_SECRET) clean = clean.replaceAll(secret, '***');
   }

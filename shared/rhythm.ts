@@ -1,24 +1,27 @@
-/** Later than this many periods, a sign of life is late; below it lie the jitter of timers and networks. */
+/** A heartbeat gap above this number of periods counts as late. Shorter gaps are normal timer and network jitter. */
 const LATE_PERIODS = 1.5;
-/** For each millisecond that signs were late lately, so much more silence is normal. */
+/** Milliseconds added to the timeout for each millisecond by which heartbeats were recently late. */
 const SPARE_PER_LATE = 2;
-/** No patience grows beyond so many times what it is for a regular sender. */
+/** Maximum timeout, as a multiple of the timeout for a regular sender. */
 const MOST = 2;
-/** The longest gap counts half after so many periods. */
+/** The half-life of the longest recorded gap, in heartbeat periods. */
 const HALF_LIFE_PERIODS = 10;
-/** A longer silence was an absence: it tells nothing of how regular the sender is when it is there. */
+/**
+ * A gap above this number of periods is an outage. It is ignored, because it does not reflect the sender's normal
+ * jitter.
+ */
 const ABSENT_PERIODS = 8;
 
 /**
- * How regularly one sender gives signs of life. On a busy host its gaps grow long before it is silent for good, so
- * they tell how much silence is normal. The longest gap and not mean and deviation: what starves a process comes in
- * bursts, which a mean hides.
+ * Tracks the regularity of one sender's heartbeats, to compute an adaptive failure timeout. On a busy host the gaps
+ * grow long while the sender is still alive, so they indicate how much silence to tolerate. The longest gap is used
+ * instead of the mean and deviation, because CPU starvation comes in bursts that a mean would hide.
  */
 export class Rhythm {
   #heardMs: number | undefined;
   #longestMs = 0;
 
-  /** Signs that are told twice, or out of order, change nothing. */
+  /** Records a heartbeat. Duplicate and out-of-order heartbeats have no effect. */
   heard(atMs: number, periodMs: number): void {
     const gapMs = this.#heardMs === undefined ? 0 : atMs - this.#heardMs;
     if (gapMs < 0) return;
@@ -28,7 +31,7 @@ export class Rhythm {
     this.#longestMs = Math.max(gapMs, faded);
   }
 
-  /** How long silence is normal: `leastMs` for a regular sender, up to twice that. */
+  /** Returns the failure timeout, which is `leastMs` for a regular sender and at most twice that. */
   patienceMs(leastMs: number, periodMs: number): number {
     const lateMs = Math.max(0, this.#longestMs - LATE_PERIODS * periodMs);
     return Math.min(MOST * leastMs, leastMs + Math.round(SPARE_PER_LATE * lateMs));

@@ -1,9 +1,9 @@
 /**
- * Docker's multiplexed streams (attach, exec, logs): before each piece a head of 8 bytes, the stream's number,
- * three zeros and the length as a big-endian uint32.
+ * Docker's multiplexed stream format for attach, exec and logs. Each frame has an 8-byte header with the stream number,
+ * three zeros, and the payload length as a big-endian uint32.
  */
 
-/** Which stream a frame belongs to: 1 stdout, 2 stderr, 3 an error of the server's own. */
+/** The stream of a frame: 1 for stdout, 2 for stderr, and 3 for an error from the server itself. */
 export type StreamNumber = 1 | 2 | 3;
 
 const HEADER_BYTES = 8;
@@ -17,7 +17,7 @@ export function frame(stream: StreamNumber, data: Uint8Array): Uint8Array {
   return framed;
 }
 
-/** Takes the stream apart again. Give it the bytes as they come. */
+/** Splits a multiplexed stream into frames incrementally. */
 export class FrameReader {
   #rest: Uint8Array = new Uint8Array(0);
 

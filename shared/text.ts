@@ -2,7 +2,7 @@ import { ShoalError } from './errors.ts';
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252';
 
-/** `text` has no byte-order mark, and its lines end with `\n`. */
+/** Decoded text without a byte order mark and with LF line endings, and its original encoding. */
 export type DecodedText = Readonly<{ text: string; encoding: TextEncoding }>;
 
 const MARKS: readonly (readonly [TextEncoding, readonly number[]])[] = [
@@ -12,9 +12,9 @@ const MARKS: readonly (readonly [TextEncoding, readonly number[]])[] = [
 ];
 
 /**
- * Decodes a text file as people save it: UTF-8, UTF-16 or windows-1252, with or without a byte-order mark, with line
- * ends of any system. Throws ShoalError `invalid-argument` with the cause for everything that is not certain: a wrong
- * guess would change a passphrase or a name silently. Payloads (secrets, configs) are bytes and never come here.
+ * Decodes a user-written text file in UTF-8, UTF-16 or windows-1252, with or without a byte order mark, and with any
+ * line endings. Throws ShoalError `invalid-argument` if the encoding is ambiguous, because a wrong guess would silently
+ * change a passphrase or name. Secret and config payloads are raw bytes and are never decoded.
  */
 export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = encodingOf(bytes);
@@ -28,31 +28,37 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   return { text: decoded.replace(/\r\n?/g, '\n'), encoding };
 }
 
-/** The same for JSON that a program or a person sends: programs may write any character of UTF-8 into its strings. */
+/**
+ * Like `decodeText`, but for JSON. Any valid UTF-8 is accepted as is, because programs can put any character in a JSON
+ * string.
+ */
 export function decodeJsonText(bytes: Uint8Array): string {
   const text = bytes.includes(0) ? undefined : decodeAs('utf-8', bytes);
   return text ?? decodeText(bytes).text;
 }
 
 /**
- * Reads a word or a PEM text, both ASCII, that a client took from a file as if that were UTF-8: drops what it made of
- * a byte-order mark and of the second bytes of UTF-16.
+ * Repairs an ASCII token or PEM text that a client read from a file while assuming UTF-8. Removes the remains of a byte
+ * order mark and the NUL bytes of UTF-16.
  */
 export function asciiText(text: string): string {
   return text.replace(/[\0\uFEFF\uFFFD]/g, '').replace(/\r\n?/g, '\n');
 }
 
-/** Keeps names, commands and messages that others wrote from steering a terminal. One line becomes no two. */
+/**
+ * Replaces control characters, including newlines, with `?`, so that untrusted text cannot control a terminal or span
+ * several lines.
+ */
 export function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, '?');
 }
 
-/** Tab, line feed, form feed and carriage return are all that text has of them. */
+/** Matches control characters other than tab, line feed, form feed and carriage return. */
 const UNPRINTABLE = /(?![\t\n\f\r])\p{Cc}/u;
 
 /**
- * Bytes of another code page (Cyrillic, Greek, Central European, DOS, Mac, East Asian) are valid windows-1252 nearly
- * always, but give words that no Western language has.
+ * Patterns that indicate another code page (Cyrillic, Greek, Central European, DOS, Mac or East Asian). Such bytes are
+ * almost always valid windows-1252, but decode to words that no Western language has.
  */
 const UNLIKELY_WESTERN = [
   /[À-ÿŠŒŽšœžŸƒ]{4}/u,
@@ -66,7 +72,7 @@ function encodingOf(bytes: Uint8Array): TextEncoding {
   }
   const marked = MARKS.find(([, mark]) => startsWith(bytes, mark));
   if (marked !== undefined) return marked[0];
-  // Text has no NUL, but UTF-16 has one in each character of ASCII.
+  // Text never contains NUL, but UTF-16 has a NUL byte in every ASCII character.
   if (bytes.includes(0)) return unmarkedUtf16(bytes);
   return decodeAs('utf-8', bytes) === undefined ? 'windows-1252' : 'utf-8';
 }
@@ -79,7 +85,7 @@ function unmarkedUtf16(bytes: Uint8Array): TextEncoding {
   }
   if (even === 0) return 'utf-16le';
   if (odd === 0) return 'utf-16be';
-  // The wrong order gives characters that do not exist: a line feed becomes U+0A00.
+  // The wrong byte order produces unassigned characters. For example, a line feed becomes U+0A00.
   const isText = (encoding: TextEncoding) => {
     const decoded = decodeAs(encoding, bytes);
     return decoded !== undefined && !UNPRINTABLE.test(decoded) && !/[\p{Cn}\p{Co}]/u.test(decoded);
@@ -89,7 +95,7 @@ function unmarkedUtf16(bytes: Uint8Array): TextEncoding {
   return isLittle ? 'utf-16le' : 'utf-16be';
 }
 
-/** Undefined when the bytes are not valid in that encoding. */
+/** Decodes the bytes, or returns undefined if they are not valid in that encoding. */
 function decodeAs(encoding: TextEncoding, bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);

@@ -1,6 +1,6 @@
 import { type Clock, sleep } from './clock.ts';
 
-/** Whether the promise settles within the time. */
+/** Reports whether the promise settles within `delayMs`. */
 export async function within(
   clock: Clock,
   delayMs: number,

@@ -1,46 +1,54 @@
 import type { Caller } from './caller.ts';
 
-/** Proof of an identity that comes with each request. */
+/** A credential that accompanies each request. */
 export type Credential =
-  /** Of `Authorization: Bearer SECRET`. */
+  /** The token from `Authorization: Bearer SECRET`. */
   | Readonly<{ kind: 'token'; secret: string }>
-  /** Of the cookie that `sessionCookie` made. */
+  /** The secret from the cookie that `sessionCookie` set. */
   | Readonly<{ kind: 'session'; secret: string }>
-  /** Common name of a client certificate that TLS has verified. */
+  /** The common name of a client certificate that TLS has verified. */
   | Readonly<{ kind: 'certificate'; name: string }>;
 
-/** Proof that begins a session. */
+/** A credential that starts a session. */
 export type SignIn =
   | Readonly<{ kind: 'password'; name: string; password: string }>
-  /** Works once, for minutes: `shoal user link`. */
+  /** A single-use link from `shoal user link`, which is valid for a few minutes. */
   | Readonly<{ kind: 'link'; secret: string }>
-  /** Answer of the provider of identities: the whole address that it sent the browser back to, and `ProviderPage.state`. */
+  /**
+   * The response from the identity provider: the full URL to which it redirected the browser, and `ProviderPage.state`.
+   */
   | Readonly<{ kind: 'provider'; url: string; state: string }>;
 
 export type PasswordChange = Readonly<{ name: string; password: string; wanted: string }>;
 
-/** Page of the provider that the browser is sent to. */
+/** The identity provider's sign-in page, to which the browser is redirected. */
 export type ProviderPage = Readonly<{
   url: string;
-  /** To be kept in `providerCookie` until the browser is back. */
+  /** Store this value with `providerCookie` until the browser returns. */
   state: string;
 }>;
 
 export type Session = Readonly<{ secret: string; caller: Caller; expiresAtMs: number }>;
 
-/** Turns credentials into callers. `from`: the client's address, for the audit log and against guessing. */
+/**
+ * Authenticates credentials and manages sessions. `from` is the client's address, which is used for the audit log and
+ * to throttle guessing.
+ */
 export interface Authenticator {
   /**
-   * Throws ShoalError `unauthenticated` for a credential that is wrong, expired or revoked, `unavailable` while no manager can
-   * tell.
+   * Returns the caller for a credential. Throws ShoalError `unauthenticated` if the credential is wrong, expired or
+   * revoked, and `unavailable` if no manager can verify it.
    */
   identify(credential: Credential, from: string, signal?: AbortSignal): Promise<Caller>;
-  /** Throws ShoalError `unauthenticated`, and `resource-exhausted` after too many failures. */
+  /** Starts a session. Throws ShoalError `unauthenticated`, or `resource-exhausted` after too many failures. */
   signIn(proof: SignIn, from: string, signal?: AbortSignal): Promise<Session>;
-  /** Ends all sessions of the user, and begins one. Throws as `signIn` does. */
+  /** Changes the password, ends all sessions of the user, and starts a new one. Throws the same errors as `signIn`. */
   changePassword(change: PasswordChange, from: string, signal?: AbortSignal): Promise<Session>;
-  /** Undefined: the cluster has no provider of identities. `redirectUrl`: where the browser comes back to, on this server. */
+  /**
+   * Starts a sign-in at the identity provider, or returns undefined if the cluster has none. `redirectUrl` is the URL
+   * on this server to which the browser returns.
+   */
   beginProviderSignIn(redirectUrl: string, signal?: AbortSignal): Promise<ProviderPage | undefined>;
-  /** Ends the session; one that is over already is no error. */
+  /** Ends a session. It is not an error if the session has already ended. */
   signOut(secret: string, signal?: AbortSignal): Promise<void>;
 }

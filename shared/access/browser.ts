@@ -1,44 +1,48 @@
-/** Headers by which a browser says where a request comes from. */
+/** The request method and the headers that identify the origin of a browser request. */
 export type BrowserOrigin = Readonly<{
   method: string;
-  /** `Host`: name and port as the browser knows them. */
+  /** The `Host` header, with the name and port that the browser used. */
   host: string | undefined;
-  /** `Origin`. */
+  /** The `Origin` header. */
   origin: string | undefined;
-  /** `Sec-Fetch-Site`. */
+  /** The `Sec-Fetch-Site` header. */
   site: string | undefined;
 }>;
 
-/** `__Host-`: browsers take it over HTTPS alone, and from no other name of the domain. */
+/** With the `__Host-` prefix, browsers accept the cookie only over HTTPS and only from this exact host name. */
 const COOKIE = '__Host-shoal-session';
 const PROVIDER_COOKIE = '__Host-shoal-provider';
 const PROVIDER_SECONDS = 600;
 
 /**
- * Whether a request with a session comes from a page of this server. Browsers add the cookie to requests of other pages too, so
- * one without this is refused, and so is a sign-in: else another page could sign its visitor in as somebody else.
+ * Reports whether a request comes from a page of this server, to prevent cross-site request forgery. Browsers also
+ * attach the session cookie to requests from other pages, so those must be rejected. Sign-in requests need the same
+ * check, or another page could sign its visitor in as a different user.
  */
 export function isFromOwnPage({ method, host, origin, site }: BrowserOrigin): boolean {
   if (host === undefined) return false;
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return false;
   if (origin !== undefined) return origin === `https://${host}`;
-  // Browsers of the last years send one of the two with each request that changes something.
+  // Current browsers send `Origin` or `Sec-Fetch-Site` with every state-changing request.
   return method === 'GET' || method === 'HEAD' || site === 'same-origin';
 }
 
-/** Value of `Set-Cookie`. Scripts cannot read it; an empty secret removes it. */
+/** Returns the `Set-Cookie` value for a session. Scripts cannot read the cookie. An empty secret deletes it. */
 export function sessionCookie(secret: string, lifeMs: number): string {
   const seconds = secret === '' ? 0 : Math.max(0, Math.floor(lifeMs / 1_000));
   return `${COOKIE}=${secret}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Strict`;
 }
 
-/** Keeps `ProviderPage.state` while the browser is at the provider, for ten minutes. It comes back from there by a link: Lax. */
+/**
+ * Returns the `Set-Cookie` value that stores `ProviderPage.state` for ten minutes. The cookie is SameSite=Lax, because
+ * the browser returns from the identity provider by a cross-site navigation.
+ */
 export function providerCookie(state: string): string {
   const seconds = state === '' ? 0 : PROVIDER_SECONDS;
   return `${PROVIDER_COOKIE}=${state}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Lax`;
 }
 
-/** The secret in the header `Cookie`. */
+/** Returns the session secret from a `Cookie` header. */
 export function sessionIn(cookies: string | undefined): string | undefined {
   return cookieIn(cookies, COOKIE);
 }
@@ -53,7 +57,7 @@ function cookieIn(cookies: string | undefined, name: string): string | undefined
   return found?.slice(name.length + 1) || undefined;
 }
 
-/** The secret in the header `Authorization`. */
+/** Returns the bearer token from an `Authorization` header. */
 export function bearerIn(authorization: string | undefined): string | undefined {
   return /^Bearer +([^\s]+) *$/i.exec(authorization ?? '')?.[1];
 }

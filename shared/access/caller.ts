@@ -1,28 +1,31 @@
 import type { Role } from './roles.ts';
 import { type Scope, WHOLE_CLUSTER } from './scope.ts';
 
-/** By which a request came: a socket of this host, or a credential. */
+/** How a request was authenticated: through a local socket, or with one of the credential types. */
 export type Way = 'socket' | 'certificate' | 'token' | 'session';
 
-/** Person or program that makes a request. */
+/** The user or program that makes a request. */
 export type Caller = Readonly<{
-  /** Name of the user, of the certificate where the cluster has no users; `root` for the socket. */
+  /** The user name. It is the certificate name if the cluster has no users, and `root` for the local socket. */
   name: string;
   role: Role;
   scope: Scope;
   /**
-   * May use the hosts themselves: containers without a service, builds, `exec`, mounts of a host's folders. That equals root on
-   * the hosts. Admins always may.
+   * Whether the caller has host access: standalone containers, builds, `exec` and bind mounts. This is equivalent to
+   * root on the hosts. Admins always have it.
    */
   mayUseHosts: boolean;
   way: Way;
-  /** Id of the token or session, by which managers find its rights; else empty. */
+  /** The ID of the token or session, which managers use to look up its permissions. Empty for other callers. */
   credentialId: string;
-  /** Address of the client; empty on a socket of this host. */
+  /** The client's address, or empty for the local socket. */
   from: string;
 }>;
 
-/** Root and the socket's group: the administrators of the host, and of the cluster where it is a manager. */
+/**
+ * The caller on the local socket, which is root or a member of the socket's group. These users administer the host, and
+ * also the cluster if the host is a manager.
+ */
 export const SOCKET_CALLER: Caller = {
   name: 'root',
   role: 'admin',

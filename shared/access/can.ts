@@ -2,7 +2,10 @@ import type { Caller } from './caller.ts';
 import { hasRole, type Role } from './roles.ts';
 import { isInScope, type Named } from './scope.ts';
 
-/** `use`: to refer to an object from a service, whose containers then reach it. */
+/**
+ * An action on an object. `use` means referring to it from a service, which gives the service's containers access to
+ * it.
+ */
 export type Action = 'read' | 'use' | 'change';
 
 export type AccessKind =
@@ -18,7 +21,9 @@ export type AccessKind =
   | 'audit'
   | 'host';
 
-/** Tasks count with the name and the labels of their service, tokens and sessions with the name of their user. */
+/**
+ * An object to authorize. A task uses the name and labels of its service. A token or session uses the name of its user.
+ */
 export type AccessObject = Named & Readonly<{ kind: AccessKind }>;
 
 type Need = Readonly<{ role: Role; isScoped: boolean }>;
@@ -26,7 +31,10 @@ type Need = Readonly<{ role: Role; isScoped: boolean }>;
 const all = (role: Role): Need => ({ role, isScoped: false });
 const within = (role: Role): Need => ({ role, isScoped: true });
 
-/** Roles that each action needs. Networks and nodes are shown to all: services are described by them. */
+/**
+ * The role required for each action. Networks and nodes are readable regardless of scope, because services refer to
+ * them.
+ */
 const NEEDS: Readonly<Record<Exclude<AccessKind, 'host'>, Readonly<Record<Action, Need>>>> = {
   service: { read: within('viewer'), use: within('operator'), change: within('operator') },
   task: { read: within('viewer'), use: within('operator'), change: within('operator') },
@@ -44,7 +52,7 @@ export function can(caller: Caller, action: Action, object: AccessObject): boole
   return missingRight(caller, action, object) === undefined;
 }
 
-/** The right that the caller lacks, in a sentence for people; undefined when nothing is missing. */
+/** Returns a message that explains which permission the caller lacks, or undefined if the action is allowed. */
 export function missingRight(
   caller: Caller,
   action: Action,

@@ -1,30 +1,36 @@
 import { messageOf, ShoalError } from '../errors.ts';
 import type { Caller, Way } from './caller.ts';
 
-/** Metadata of a call that this host makes for somebody else than itself. */
+/** The RPC metadata key that identifies the user on whose behalf this host makes a call. */
 export const CLAIM_KEY = 'shoal-caller';
 
 /**
- * Identity in whose name a host calls its managers. They look the rights up themselves, so that a host can claim less than it may
- * itself, and never more.
+ * The identity on whose behalf a host calls the managers. The managers look up its permissions themselves, so a claim
+ * can only reduce the host's own permissions.
  */
 export type Claim = Readonly<{
   way: Exclude<Way, 'socket'>;
   name: string;
-  /** Of a token or session; else empty. */
+  /** The ID of the token or session, or empty for a certificate. */
   credentialId: string;
   from: string;
 }>;
 
-/** Metadata for calls in the name of the caller; none for the host's own socket, which is the host itself. */
+/**
+ * Returns the metadata for calls on behalf of `caller`. Returns undefined for the local socket, which acts as the host
+ * itself.
+ */
 export function claimOf(caller: Caller): Readonly<Record<string, string>> | undefined {
   const { way, name, credentialId, from } = caller;
   if (way === 'socket') return undefined;
-  // Metadata is ASCII, names of certificates may be anything.
+  // Metadata must be ASCII, but certificate names can contain any character.
   return { [CLAIM_KEY]: encodeURIComponent(JSON.stringify([way, name, credentialId, from])) };
 }
 
-/** Throws ShoalError `unauthenticated` for what `claimOf` did not write: it must never count as no claim. */
+/**
+ * Parses the output of `claimOf`. Throws ShoalError `unauthenticated` for malformed input, which must never be treated
+ * as the absence of a claim.
+ */
 export function parseClaim(text: string): Claim {
   const [way, name, credentialId, from] = partsOf(text);
   const isKnown = way === 'certificate' || way === 'token' || way === 'session';

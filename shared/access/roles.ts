@@ -1,10 +1,10 @@
 import { ShoalError } from '../errors.ts';
 
-/** In order: each may do what those before it may. */
+/** The roles in ascending order. Each role includes the permissions of the previous ones. */
 const ROLES = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Throws ShoalError `invalid-argument`. */
+/** Parses a role name. Throws ShoalError `invalid-argument` if it is unknown. */
 export function parseRole(text: string): Role {
   const word = text.trim().toLowerCase();
   const role = ROLES.find((known) => known === word);

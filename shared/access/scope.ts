@@ -1,18 +1,18 @@
-/** Part of the cluster: objects whose name begins with one of the prefixes, or that have one of the labels. */
+/** Selects the objects whose name starts with one of the prefixes, or that have one of the labels. */
 export type Limit = Readonly<{
   prefixes: readonly string[];
   /** `key` or `key=value`. */
   labels: readonly string[];
 }>;
 
-/** An object is in scope when all limits include it: that of a user, and that of the token it uses. */
+/** An object is in scope if every limit includes it, such as the limit of a user and the limit of the token in use. */
 export type Scope = readonly Limit[];
 
 export type Named = Readonly<{ name: string; labels: Readonly<Record<string, string>> }>;
 
 export const WHOLE_CLUSTER: Scope = [];
 
-/** A limit without prefixes and labels is none. */
+/** Combines limits into a scope. A limit with no prefixes and no labels is ignored. */
 export function scopeOf(...limits: readonly (Limit | undefined)[]): Scope {
   return limits.filter(
     (limit) => limit !== undefined && limit.prefixes.length + limit.labels.length > 0,

@@ -1,7 +1,7 @@
 import type { Step } from './plan.ts';
 import { type ServiceSpec, STACK_LABEL } from './spec.ts';
 
-/** The Engine API, as far as stacks need it. */
+/** The subset of the Engine API that stack operations use. */
 export interface ClusterApi {
   get<T>(path: string): Promise<T>;
   /** Like `get`, but keeps integers beyond 2^53 exact for sending the object back. */
@@ -12,10 +12,16 @@ export interface ClusterApi {
 
 type Warned = Readonly<{ Warnings?: readonly string[] | null }> | undefined;
 
-/** Managers note how an update goes, so that a spec may be older when it is sent than when it was read. */
+/**
+ * Maximum number of update attempts. Managers record rollout progress in the service, so its version can change between
+ * a read and a write.
+ */
 const ATTEMPTS = 5;
 
-/** Changes an object as it stands now, and never what somebody else changed in between. */
+/**
+ * Updates an object based on its current version and retries on a conflict, so that a concurrent change is never
+ * overwritten.
+ */
 export async function changeObject<
   T extends Readonly<{ Version: { Index: number }; Spec: object }>,
 >(
@@ -37,7 +43,7 @@ export async function changeObject<
 
 type Live = Readonly<{ Version: { Index: number }; Spec: ServiceSpec }>;
 
-/** `asksRegistry`: images that are new get the digest that their names have now. */
+/** Applies one step of a plan. With `asksRegistry`, new or changed images are pinned to their current digest. */
 export async function applyStep(
   api: ClusterApi,
   step: Step,
@@ -80,7 +86,9 @@ type Platform = Readonly<{ architecture?: string; os?: string }>;
 
 export type FoundImage = Readonly<{ name: string; platforms: readonly Platform[] }>;
 
-/** The image that a name stands for now, with its digest; undefined for a name that has one, and where nobody knows it. */
+/**
+ * Resolves an image name to its current digest. Returns undefined if the name already has a digest or the lookup fails.
+ */
 export async function findImage(
   api: ClusterApi,
   image: string,
@@ -101,10 +109,10 @@ export async function findImage(
   return { name: `${image}@${Descriptor.digest}`, platforms: Platforms ?? [] };
 }
 
-/** As docker pins it: all tasks run the same, on hosts that can. */
+/** Pins the image digest and its platforms as docker does, so that all tasks run the same image on compatible nodes. */
 export function withFoundImage(spec: ServiceSpec, { name, platforms }: FoundImage): ServiceSpec {
   const { ContainerSpec, Placement } = spec.TaskTemplate;
-  // Hosts name the variants of arm in other words.
+  // Omit the architecture for arm, because nodes report its variants under different names.
   const Platforms = platforms.map(({ architecture = '', os = '' }) => ({
     ...(architecture !== 'arm' && { Architecture: architecture }),
     OS: os,
@@ -126,12 +134,15 @@ type Named = Readonly<{
   Spec?: Readonly<{ Name: string }>;
 }>;
 
-/** The query that lists what belongs to a stack. */
+/** Returns the query string that filters objects by stack. */
 export function ofStack(stack: string): string {
   return `filters=${encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }))}`;
 }
 
-/** Removes a stack's services, then what only they used; `tell` gets each one's kind and name. False: there is no such stack. */
+/**
+ * Removes a stack's services, then its secrets, configs and networks. `tell` receives the kind and name of each object.
+ * Returns false if the stack does not exist.
+ */
 export async function removeStack(
   api: ClusterApi,
   stack: string,

@@ -3,7 +3,7 @@ type Capabilities = Readonly<{
   CapabilityDrop?: readonly string[];
 }>;
 
-/** Named as docker names them; one that is added is not dropped. */
+/** Normalizes capability names as docker does. A capability that is both added and dropped is only added. */
 export function capabilities(add: readonly string[], drop: readonly string[]): Capabilities {
   const added = normal(add);
   const dropped = normal(drop).filter((each) => !added.includes(each));

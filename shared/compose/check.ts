@@ -5,16 +5,18 @@ import { Entry } from './reader.ts';
 import { COMPOSE } from './schema.ts';
 import type { Shape, Word } from './shape.ts';
 
-/** A remark on a place of a file. */
+/** A message about a location in a Compose file. */
 export type Note = Readonly<{ place: Place; path: string; text: string }>;
 
 export const noteText = ({ place, path, text }: Note) =>
   `${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`;
 
-/** `faults` are mistakes; `idle` are keys without effect, and values that are not what they look like. */
+/** `faults` are errors. `idle` are warnings about keys that have no effect and values that are likely to be misread. */
 export type Findings = Readonly<{ faults: readonly Note[]; idle: readonly Note[] }>;
 
-/** Judges a compose file by the specification, whole: people mend all in one go. */
+/**
+ * Validates a Compose file against the specification. Reports all problems, so that the user can fix them in one pass.
+ */
 export function check(file: Node): Findings {
   const faults: Note[] = [];
   const idle: Note[] = [];
@@ -91,7 +93,7 @@ export function check(file: Node): Findings {
   return { faults: once(faults), idle: once(idle) };
 }
 
-/** Parts that services share by anchors are told once. */
+/** Removes duplicate notes, which occur when services share a section through a YAML anchor. */
 function once(notes: readonly Note[]): readonly Note[] {
   const keyOf = ({ place, path, text }: Note) =>
     `${placeText(place)} ${path.slice(path.lastIndexOf('.') + 1)} ${text}`;

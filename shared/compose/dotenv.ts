@@ -4,13 +4,16 @@ const BLANK = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*(=?)[^\S\n]*/y;
 const QUOTED = /'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"/sy;
 const BARE = /[^\n]*/y;
-/** Between double quotes; a backslash before any other letter stays. `$$` is a dollar that begins no variable. */
+/**
+ * The escape sequences in double-quoted values. Any other backslash is kept. `\$` becomes `$$`, which is not
+ * interpolated.
+ */
 const ESCAPE = /\\([nrt"\\$])/g;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', $: '$$' };
 
 /**
- * Reads a `.env` file: quotes, comments, `export`, values over several lines, and variables, of the file itself too. A name
- * without a value has undefined. Throws an Error that names the line.
+ * Parses a `.env` file. Supports quotes, comments, `export`, multi-line values, and variable references, including
+ * those to earlier lines. A name without a value maps to undefined. Throws an Error that names the invalid line.
  */
 export function parseDotenv(
   text: string,

@@ -1,6 +1,7 @@
 /**
- * `KEY=VALUE` lines as `docker service create --env-file` reads them: `#` starts a comment line, nothing is unquoted, and
- * a KEY alone takes its value from the environment, or is left out. Throws an Error that names the line.
+ * Parses `KEY=VALUE` lines as `docker service create --env-file` does. `#` starts a comment line, and quotes are kept.
+ * A bare KEY takes its value from the environment, or is omitted if it is unset. Throws an Error that names the invalid
+ * line.
  */
 export function envOfFile(
   text: string,

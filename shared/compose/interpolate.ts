@@ -2,15 +2,15 @@ import { isList, isMapping, type Node, type Place, withEntries, wrongAt } from '
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** `unset` stands in for a variable that has neither a value nor a default; `why` is given with `?`. */
+/** Returns the substitute for a variable that has no value and no default. `why` is the message of `${NAME:?why}`. */
 export type Unset = (name: string, why: string | undefined) => string;
 
 const NAME = /[a-z_]\w*/iy;
 
 /**
- * Fills in `$NAME`, `${NAME}`, `${NAME:-other}`, `${NAME:+other}` and `${NAME:?why}` as compose does; without the colon an empty
- * value counts. `other` may have variables itself. `$$` is a dollar, as is one that begins no name. Throws an Error for
- * braces that are left open or hold something else.
+ * Expands `$NAME`, `${NAME}`, `${NAME:-other}`, `${NAME:+other}` and `${NAME:?why}` as Compose does. Without the colon,
+ * an empty value counts as set. `other` can itself contain variables. `$$`, or a `$` that is not followed by a name, is
+ * a literal dollar sign. Throws an Error for unclosed or malformed braces.
  */
 export function expanded(text: string, variables: Variables, unset: Unset): string {
   let result = '';
@@ -68,7 +68,7 @@ function nameAt(text: string, at: number): string {
 const valueIn = (variables: Variables, name: string) =>
   Object.hasOwn(variables, name) ? variables[name] : undefined;
 
-/** Fills in variables everywhere but in keys. Throws ShoalError `invalid-argument` that names the place. */
+/** Expands variables in all values, but not in keys. Throws ShoalError `invalid-argument` with the location. */
 export function interpolated(
   node: Node,
   variables: Variables,
@@ -98,7 +98,7 @@ export function interpolated(
   }
 }
 
-/** The text in a file that stands for this one. */
+/** Escapes dollar signs so that interpolation leaves the text unchanged. */
 export function escaped(text: string): string {
   return text.replaceAll('$', '$$$$');
 }

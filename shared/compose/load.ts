@@ -22,11 +22,11 @@ import { absolutePath, folderOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
 
-/** What compose files refer to. */
+/** Provides access to the other files that a Compose file refers to. */
 export interface ComposeFiles {
-  /** One more compose file; relative paths in it begin at `folder`. */
+  /** Parses another Compose file, whose relative paths are resolved against `folder`. */
   parse(path: string, folder: string): Node;
-  /** A text file; undefined when there is none. */
+  /** Returns the contents of a text file, or undefined if it does not exist. */
   text(path: string): string | undefined;
 }
 
@@ -34,21 +34,24 @@ export type LoadOptions = Readonly<{
   variables: Variables;
   profiles: readonly string[];
   files: ComposeFiles;
-  /** Stands in for a variable without a value; throws where that is a mistake. */
+  /** Returns the substitute for an unset variable, or throws if unset variables are not allowed. */
   unset: (name: string, place: Place) => string;
 }>;
 
 export type Loaded = Readonly<{
-  /** As one file without variables, anchors, `extends`, `include`, `env_file` and relative paths. */
+  /** The merged file, with variables, anchors, `extends`, `include`, `env_file` and relative paths resolved. */
   tree: Tree;
-  /** Keys without effect, and values that are not what they look like. */
+  /** Warnings about keys that have no effect and values that are likely to be misread. */
   notes: readonly Note[];
   placeOf(path: string): Place;
-  /** Runs a reader of `tree`: its errors get the place in the files. */
+  /** Calls a function that reads `tree`, and adds the source file and line to any PlaceError that it throws. */
   reading<T>(read: () => T): T;
 }>;
 
-/** Reads compose files, each laid over the one before. Throws ShoalError `invalid-argument` that names file and line. */
+/**
+ * Loads and merges Compose files, with later files overriding earlier ones. Throws ShoalError `invalid-argument` that
+ * names the file and line.
+ */
 export function loadCompose(roots: readonly Node[], options: LoadOptions): Loaded {
   const notes: Note[] = [];
   const merged = new Loader(options).merged(roots, options.variables);
@@ -79,10 +82,10 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
   };
 }
 
-/** Mistakes beyond these are counted. */
+/** Maximum number of errors that are listed. The rest are only counted. */
 const MOST_TOLD = 20;
 
-/** Of the value, or of what it would be in. */
+/** Returns the location of the value at `path`, or of its nearest existing ancestor. */
 function nearestPlace(places: ReadonlyMap<string, Place>, path: string): Place {
   for (
     let at = path;
@@ -95,7 +98,7 @@ function nearestPlace(places: ReadonlyMap<string, Place>, path: string): Place {
   return places.get('') ?? { file: '', line: 1, folder: '' };
 }
 
-/** Files may include and extend each other: no deeper than this. */
+/** Maximum nesting depth of included files. */
 const MOST_DEEP = 50;
 
 class Loader {
@@ -135,7 +138,7 @@ class Loader {
     return included.reduce((all, each) => this.#included(all, each, variables, depth), own);
   }
 
-  /** `include`: a project of its own, with its own folder and `.env`. */
+  /** Loads an `include` entry as a separate project with its own directory and `.env`, and adds it to `file`. */
   #included(file: Node, entry: Node, variables: Variables, depth: number): Node {
     const { folder } = entry.place;
     const pathsOf = (node: Node | undefined) =>
@@ -158,7 +161,7 @@ class Loader {
     return this.#joined(file, other, entry.place);
   }
 
-  /** The parts of an included file beside those of the file: nothing may be there twice. */
+  /** Adds the definitions of an included file to `file`. Throws if both define the same name differently. */
   #joined(file: Node, other: Node, place: Place): Node {
     const result = new Map(entriesOf(file));
     for (const [part, node] of entriesOf(other)) {
@@ -229,7 +232,7 @@ function atFile<T>(path: string, read: () => T): T {
   }
 }
 
-/** The value of a part, changed. */
+/** Maps the entries of a top-level section, such as `services`. An entry is removed if `change` returns undefined. */
 function withPart(
   file: Node,
   part: string,
@@ -244,7 +247,7 @@ function withPart(
   return withEntries(file, [...entriesOf(file), [part, withEntries(node, entries)]]);
 }
 
-/** Removes the keys for which compose treats an empty string, usually from an unset variable, as not given. */
+/** Removes the keys for which Compose treats an empty string, usually from an unset variable, as absent. */
 function withoutEmptyNames(file: Node): Node {
   const without = (keys: readonly string[]) => (_: string, node: Node) =>
     isMapping(node.value)
@@ -259,7 +262,7 @@ function withoutEmptyNames(file: Node): Node {
   );
 }
 
-/** Leaves out services of other profiles. */
+/** Removes the services whose profiles are not active. */
 function withProfiles(file: Node, { profiles }: LoadOptions): Node {
   const away = new Map<string, string>();
   for (const [name, service] of entriesOf(childOf(file, 'services'))) {
@@ -290,7 +293,7 @@ function withProfiles(file: Node, { profiles }: LoadOptions): Node {
   });
 }
 
-/** Carries variables and labels of files over to `environment` and `labels`. */
+/** Merges the contents of `env_file` into `environment`, and of `label_file` into `labels`. */
 function withEnvironments(file: Node, options: LoadOptions, notes: Note[]): Node {
   return withPart(file, 'services', (_, service) => {
     const entries = new Map(entriesOf(service));
@@ -313,7 +316,7 @@ function withEnvironments(file: Node, options: LoadOptions, notes: Note[]): Node
   });
 }
 
-/** An empty variable takes its value from the environment, as with docker. */
+/** Fills in empty variables from the environment, as docker does. */
 function withValues(node: Node, variables: Variables): Node {
   return withEntries(
     node,
@@ -325,8 +328,8 @@ function withValues(node: Node, variables: Variables): Node {
 }
 
 /**
- * A file by its path alone is read as `docker stack deploy` reads it, quotes and all. The long form, which docker does not
- * take, is read as the Compose Specification says.
+ * Reads one `env_file` entry. A plain path is parsed as `docker stack deploy` does, which keeps quotes in values. The
+ * long form, which docker does not accept, is parsed according to the Compose Specification.
  */
 function variablesOf(
   entry: Node,
@@ -364,7 +367,7 @@ function variablesOf(
   });
 }
 
-/** A service carries its seccomp profile itself: the file is not on the hosts. */
+/** Inlines seccomp profiles into the services, because the profile files do not exist on the nodes. */
 function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Node {
   const inlined = (option: Node): Node => {
     const name = seccompFile(String(option.value));
@@ -386,7 +389,7 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
   });
 }
 
-/** Makes relative paths absolute, each from the folder of its file. */
+/** Resolves each relative path against the directory of the file that contains it. */
 function withPaths(file: Node, home: string): Node {
   const absolute = (node: Node): Node => {
     const { value, place } = node;

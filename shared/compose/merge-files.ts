@@ -11,13 +11,13 @@ import {
 import { absolutePath } from './paths.ts';
 import { shortPorts } from './ports.ts';
 
-/** Of the paths in a service. */
+/** Paths within a service whose values are replaced instead of merged. */
 const REPLACED = /^(command|entrypoint|healthcheck\.test|ulimits\.[^.]+|env_file\.path)$/;
 const PAIRS =
   /^(environment|annotations|sysctls|(build\.|deploy\.)?labels|build\.(args|ssh|additional_contexts))$/;
 const NAMES = /^(networks|depends_on|models)$/;
 
-/** What makes entries of a list the same: the later one takes the place of the earlier. */
+/** Functions that return the merge key of a list entry. A later entry overrides an earlier one with the same key. */
 const IDENTITIES: Readonly<Record<string, (entry: Node) => string>> = {
   ports: portOf,
   volumes: (entry) => targetOf(entry, (text) => text.split(':')[1] ?? text).replace(/\/+$/, ''),
@@ -25,12 +25,12 @@ const IDENTITIES: Readonly<Record<string, (entry: Node) => string>> = {
   configs: (entry) => absolutePath('/', targetOf(entry, String)),
 };
 
-/** Lays one compose file over another, as the Compose Specification says. */
+/** Merges an override file into a base file according to the Compose Specification. */
 export function mergedFiles(base: Node, over: Node): Node {
   return merged(base, over, []);
 }
 
-/** The same for two descriptions of a service, as `extends` needs it. */
+/** Merges two definitions of a service, for `extends`. */
 export function mergedServices(base: Node, over: Node): Node {
   return merged(base, over, ['services', '']);
 }
@@ -95,7 +95,7 @@ function mergedLists(
   return [...result.values()];
 }
 
-/** `[a, b]` is `{a: , b: }`. */
+/** Converts the list form `[a, b]` to the mapping form `{a: , b: }`. */
 function namesAsMapping(node: Node, key: string): Node {
   if (!isList(node.value)) return node;
   const started = new Map([['condition', { value: 'service_started', place: node.place }]]);
@@ -106,7 +106,7 @@ function namesAsMapping(node: Node, key: string): Node {
   );
 }
 
-/** `[A=1, B]` is `{A: 1, B: }`. */
+/** Converts the list form `[A=1, B]` to the mapping form `{A: 1, B: }`. */
 export function pairsAsMapping(node: Node): Node {
   if (!isList(node.value)) return node;
   const entries = node.value.map((each) => {

@@ -2,8 +2,8 @@ import { sameValue } from '../model/equal.ts';
 import { isTree, type Tree } from './reader.ts';
 
 /**
- * Carries what changed between two versions over to a third. A field that is the same in both keeps what `live` says, also
- * where neither knows it.
+ * Performs a three-way merge that applies the changes between `before` and `after` to `live`. A field that is equal or
+ * absent in both versions keeps its live value.
  */
 export function merged(live: Tree, before: Tree, after: Tree): Tree {
   const result: Record<string, unknown> = { ...live };

@@ -1,17 +1,20 @@
 import { ShoalError } from '../errors.ts';
 import type { Tree } from './reader.ts';
 
-/** Where a value stands. Relative paths in it begin at `folder`; empty: in a page, which has no files. */
+/**
+ * The source location of a value. Relative paths are resolved against `folder`, which is empty in the dashboard because
+ * it cannot read files.
+ */
 export type Place = Readonly<{ file: string; line: number; folder: string }>;
 export type Scalar = string | number | boolean | null;
 
-/** A value of a compose file that knows its place, through merges of files too. */
+/** A value in a Compose file with its source location, which is preserved when files are merged. */
 export type Node = Readonly<{
   value: Scalar | readonly Node[] | ReadonlyMap<string, Node>;
   place: Place;
-  /** For the merge of files. */
+  /** The `!reset` or `!override` tag, which controls merging. */
   tag?: 'reset' | 'override';
-  /** A number as the file has it, where its text is another: `0123` is 83. */
+  /** The source text of a number, if it differs from the value. For example, `0123` has the value 83. */
   written?: string;
 }>;
 
@@ -20,7 +23,7 @@ export type Mapping = ReadonlyMap<string, Node>;
 export const isMapping = (value: Node['value']): value is Mapping => value instanceof Map;
 export const isList = (value: Node['value']): value is readonly Node[] => Array.isArray(value);
 
-/** The node below a key; undefined where there is none, or nothing in it. */
+/** Returns the child with the given key, or undefined if it is missing or null. */
 export function childOf(node: Node | undefined, key: string): Node | undefined {
   const child = node && isMapping(node.value) ? node.value.get(key) : undefined;
   return child === undefined || child.value === null ? undefined : child;
@@ -30,12 +33,12 @@ export function entriesOf(node: Node | undefined): readonly (readonly [string, N
   return node && isMapping(node.value) ? [...node.value] : [];
 }
 
-/** The same node with other keys. */
+/** Returns a copy of the node with different mapping entries. */
 export function withEntries(node: Node, entries: Iterable<readonly [string, Node]>): Node {
   return { ...node, value: new Map(entries) };
 }
 
-/** A value that a program made, as if it stood at one place. */
+/** Converts a plain value to a node tree in which every node has the same location. */
 export function nodeOf(value: unknown, place: Place): Node {
   if (Array.isArray(value)) return { value: value.map((each) => nodeOf(each, place)), place };
   if (typeof value === 'object' && value !== null) {
@@ -45,7 +48,7 @@ export function nodeOf(value: unknown, place: Place): Node {
   return { value: value as Scalar, place };
 }
 
-/** Without places. */
+/** Converts a node tree to a plain value without locations. */
 export function plain(node: Node): unknown {
   const { value } = node;
   if (isList(value)) return value.map(plain);
@@ -57,7 +60,7 @@ export const plainTree = (node: Node) => plain(node) as Tree;
 
 export const below = (path: string, key: string) => (path === '' ? key : `${path}.${key}`);
 
-/** The places of all values, by the paths that `Entry` gives them. */
+/** Returns the location of every value, keyed by its `Entry` path. */
 export function placesOf(node: Node): ReadonlyMap<string, Place> {
   const places = new Map<string, Place>();
   const visit = (each: Node, path: string): void => {
@@ -73,12 +76,12 @@ export function placesOf(node: Node): ReadonlyMap<string, Place> {
   return places;
 }
 
-/** `compose.yaml:12`; without a file, `line 12`. */
+/** Formats a location as `compose.yaml:12`, or as `line 12` if there is no file name. */
 export function placeText({ file, line }: Place): string {
   return file === '' ? `line ${line}` : `${file}:${line}`;
 }
 
-/** The error for a value that is wrong: names its place, what it is, and what would be right. */
+/** Returns an `invalid-argument` error whose message is prefixed with the location. */
 export function wrongAt(place: Place, text: string): ShoalError {
   return new ShoalError('invalid-argument', `${placeText(place)}: ${text}`);
 }

@@ -1,4 +1,4 @@
-/** `path` from `folder`, without `.` and `..`; `~` is `home`. */
+/** Resolves `path` against `folder` and removes `.` and `..` components. A leading `~` expands to `home`. */
 export function absolutePath(folder: string, path: string, home = ''): string {
   const whole = /^~(\/|$)/.test(path)
     ? home + path.slice(1)

@@ -9,18 +9,18 @@ import { withoutDefaults } from './without-defaults.ts';
 export type FileBody = Readonly<{
   Name: string;
   Labels: Readonly<Record<string, string>>;
-  /** In base64. */
+  /** The content in base64. */
   Data: string;
   Driver?: StackFile['driver'];
   Templating?: Readonly<{ Name: string }>;
 }>;
 
-/** In the order in which they are done. */
+/** One step of a deployment. The variants are listed in execution order. */
 export type Step =
   | Readonly<{ kind: 'create-network'; name: string; network: NetworkBody }>
   | Readonly<{ kind: 'create-secret' | 'create-config'; name: string; file: FileBody }>
   | Readonly<{ kind: 'create'; name: string; spec: ServiceSpec }>
-  /** `replaces`: its tasks are not as they were. `change` gives the next spec from the present one. */
+  /** `replaces` is set if the update replaces the tasks. `change` computes the new spec from the live spec. */
   | Readonly<{
       kind: 'update';
       name: string;
@@ -30,8 +30,9 @@ export type Step =
   | Readonly<{ kind: 'remove'; name: string }>;
 
 /**
- * Steps from one version of a stack to the next; none when nothing changes. `before` is the file that the cluster's services
- * were written as: only the difference is carried over to them, so that what the file has no words for stays.
+ * Returns the steps that turn one version of a stack into the next. `before` is the Compose representation of the
+ * running services. Only the differences are applied to the live specs, so settings that Compose cannot express are
+ * preserved.
  */
 export function planOf(
   before: Stack | undefined,
@@ -44,7 +45,7 @@ export function planOf(
     ...after.networks
       .filter(({ Name }) => !existingNetworks.has(Name))
       .map((network): Step => ({ kind: 'create-network', name: network.Name, network })),
-    // First, so that their ports are free.
+    // Remove services first, to free their ports.
     ...[...old.keys()]
       .filter((name) => !wanted.has(name))
       .map((name): Step => ({ kind: 'remove', name })),

@@ -3,11 +3,14 @@ import type { PortSpec } from './spec.ts';
 const SHORT =
   /^(?:(\[[\da-f:.]+\]|[\d.]*):)?(?:(\d*)(?:-(\d+))?:)?(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i;
 
-/** `8080:80`, `127.0.0.1:8000-8002:80-82/udp`, `80`; undefined for other texts. */
+/**
+ * Parses the short port syntax, such as `8080:80`, `127.0.0.1:8000-8002:80-82/udp` or `80`. Returns undefined if it is
+ * invalid.
+ */
 export function shortPorts(
   text: string,
 ): Readonly<{ address: string; ports: readonly PortSpec[] }> | undefined {
-  // `8080:80` could also be an address and a port.
+  // Add an empty address, because `8080:80` would otherwise match as an address and a port.
   const match = SHORT.exec(/^\d+(-\d+)?:\d/.test(text) ? `:${text}` : text);
   if (match === null) return undefined;
   const [, address = '', from = '', fromLast = from, to = '', toLast = to, protocol = 'tcp'] =
@@ -15,7 +18,7 @@ export function shortPorts(
   const [first, last] = [Number(to), Number(toLast)];
   const published = Number(fromLast) - Number(from);
   const targets = last - first;
-  // One target may have a range of ports.
+  // Both ranges must have the same length, unless a range is published for a single target port.
   if (targets < 0 || published < 0 || (from !== '' && targets !== published && targets !== 0))
     return undefined;
   const width = from === '' ? targets : published;

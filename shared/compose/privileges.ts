@@ -1,4 +1,4 @@
-// `security_opt` and swap of a compose file as fields of a service, and back.
+// Converts the `security_opt` and swap settings of a Compose file to service spec fields, and back.
 import { type Entry, type Tree, wrong } from './reader.ts';
 import type { PrivilegesSpec, ServiceSpec } from './spec.ts';
 
@@ -10,14 +10,17 @@ export function readPrivileges(options: readonly string[]): PrivilegesSpec {
   return all;
 }
 
-/** For an option that services have no field for. */
+/** Returns a warning if services do not support the security option. */
 export function securityRemark(option: string): string | undefined {
   return (seccompFile(option) ?? privilegeOf(option, {})) === undefined
     ? 'has no effect in a cluster: services take no-new-privileges, seccomp, label and apparmor=unconfined'
     : undefined;
 }
 
-/** The file that the option names. The loader puts its content in its place. */
+/**
+ * Returns the path of the seccomp profile that an option refers to. The loader replaces the path with the file's
+ * content.
+ */
 export function seccompFile(option: string): string | undefined {
   return /^seccomp[=:](?!\{|unconfined$|builtin$)(.+)$/.exec(option)?.[1];
 }
@@ -51,7 +54,7 @@ function seccompOf(value: string): PrivilegesSpec | undefined {
   return { Seccomp: { Mode: 'custom', Profile: btoa(bytes.join('')) } };
 }
 
-/** `memswap_limit` counts memory and swap together; a service names the swap alone. */
+/** Reads the swap settings. `memswap_limit` is memory plus swap, whereas a service spec limits only the swap. */
 export function readSwap(
   service: Entry,
   memoryBytes = 0,

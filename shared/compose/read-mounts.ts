@@ -5,7 +5,10 @@ import { Entry, filled, PlaceError, wrong } from './reader.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions, type MountSpec } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 
-/** `volumes`, `tmpfs` and `shm_size` of a service. For one target `volumes` wins: docker reads only that key. */
+/**
+ * Reads the `volumes`, `tmpfs` and `shm_size` keys of a service. For the same target, `volumes` wins, because docker
+ * reads only that key.
+ */
 export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
   const volumes = service.at('volumes');
   const tmpfs = service.at('tmpfs');
@@ -14,13 +17,13 @@ export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
   for (const each of [...lines.map(shortTmpfs), ...sharedMemory(service.at('shm_size'))]) {
     if (!mounts.some(({ Target }) => placeOf(Target) === placeOf(each.Target))) mounts.push(each);
   }
-  // In the order that `writeStack` gives, so that a running service equals its file.
+  // Use the same order as `writeStack`, so that a running service compares equal to its file.
   return mounts.sort((a, b) => Number(hasTmpfsOptions(a)) - Number(hasTmpfsOptions(b)));
 }
 
 const placeOf = (target = '') => target.replace(/\/+$/, '');
 
-/** `/run`, or `/run:size=64m,mode=755,uid=1000,exec`. */
+/** Parses a `tmpfs` entry such as `/run` or `/run:size=64m,mode=755,uid=1000,exec`. */
 function shortTmpfs(entry: Entry): MountSpec {
   const [Target = '', words = ''] = entry.text.split(/:(.*)/);
   if (!Target.startsWith('/')) throw wrong(entry.path, 'PATH or PATH:OPTIONS', entry.value);
@@ -33,7 +36,7 @@ function shortTmpfs(entry: Entry): MountSpec {
   } catch (error) {
     throw new PlaceError(entry.path, messageOf(error));
   }
-  // A share of the host's memory has no field, and stays an option.
+  // The API has no field for a size that is a percentage of host memory, so such a size stays a mount option.
   const isFixed = options.get('size')?.endsWith('%') === false;
   const taken = ['ro', 'rw', 'mode', ...(isFixed ? ['size'] : [])];
   const Options = [...options]
@@ -41,7 +44,7 @@ function shortTmpfs(entry: Entry): MountSpec {
     .map(([name, value]) => (value === undefined ? [name] : [name, value]));
   const SizeBytes = isFixed ? new Entry(options.get('size'), entry.path).bytes : 0;
   const Mode = options.has('mode') ? new Entry(options.get('mode'), entry.path).mode : 0;
-  // In the API 0 is the default, and managers do not keep it.
+  // Omit zero values. The API treats 0 as the default, and managers do not store it.
   const fields = {
     ...(SizeBytes > 0 && { SizeBytes }),
     ...(Mode > 0 && { Mode }),
@@ -60,7 +63,7 @@ function sharedMemory(size: Entry): MountSpec[] {
   return [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: size.bytes } }];
 }
 
-/** `NAME:/path:ro`, `/host:/path`, or a mapping. */
+/** Parses a `volumes` entry: `NAME:/path:ro`, `/host:/path`, or the long syntax. */
 function mount(entry: Entry, around: Surroundings): MountSpec {
   if (typeof entry.value === 'string') return shortMount(entry, entry.value, around);
   const at = (key: string) => entry.at(key);

@@ -19,7 +19,7 @@ import {
 import type { Surroundings } from './surroundings.ts';
 import { labelsOfService } from './x-labels.ts';
 
-/** The body of `POST /services/create` for one service of a compose file. */
+/** Converts one service of a Compose file to the body of `POST /services/create`. */
 export function readService(name: string, service: Entry, around: Surroundings): ServiceSpec {
   const { stack } = around;
   const ofStack = stack === '' ? {} : { [STACK_LABEL]: stack };
@@ -51,7 +51,8 @@ export function readService(name: string, service: Entry, around: Surroundings):
     Mode: mode,
     TaskTemplate: {
       ContainerSpec: container(service, ofStack, around),
-      // Empty ones count: without them docker's next deployment of a stack would replace all tasks.
+      // In a stack, send `Resources` even if it is empty. Otherwise the next `docker stack deploy` would replace all
+      // tasks.
       ...((stack !== '' || [limits, reservations, swap].some(isFilled)) && {
         Resources: {
           ...(isFilled(limits) && { Limits: limits }),
@@ -76,7 +77,7 @@ export function readService(name: string, service: Entry, around: Surroundings):
   };
 }
 
-/** Without what is as if it was not given: managers do not keep it either. */
+/** Removes fields with empty values, except those in `kept`. Managers do not store such fields either. */
 function sparse<T extends object>(fields: T, ...kept: readonly (keyof T)[]): T {
   const says = (value: unknown) =>
     typeof value === 'object' && value !== null ? isFilled(value) : Boolean(value);
@@ -95,7 +96,7 @@ function ownLabels(service: Entry): Readonly<Record<string, string>> {
   }
 }
 
-/** `deploy.restart_policy`, or else `restart` of compose, as docker carries it over. */
+/** Reads `deploy.restart_policy`, or else converts `restart` as docker does. */
 function restart(service: Entry, isJob: boolean) {
   const policy = service.at('deploy').at('restart_policy');
   if (policy.isGiven) {
@@ -109,14 +110,14 @@ function restart(service: Entry, isJob: boolean) {
     };
   }
   const word = service.at('restart');
-  // A text of YAML 1.1, or `no` without quotes.
+  // A YAML 1.1 tool turns an unquoted `no` into false.
   if (!word.isGiven || word.value === false || word.text === '' || word.text === 'no') return {};
   const [, name, attempts = '0'] =
     /^(always|unless-stopped|on-failure)(?::(\d+))?$/.exec(word.text) ?? [];
   if (name === undefined) {
     throw wrong(word.path, 'no, always, unless-stopped, on-failure or on-failure:3', word.value);
   }
-  // A job that began anew after each success would have no end.
+  // A job that restarted after each success would never finish.
   const Condition = name === 'on-failure' || isJob ? 'on-failure' : 'any';
   return {
     RestartPolicy: { Condition, ...(Number(attempts) > 0 && { MaxAttempts: Number(attempts) }) },
@@ -142,10 +143,10 @@ function placement(service: Entry, isAlways: boolean) {
   return isAlways || isFilled(filled) ? { Placement: filled } : {};
 }
 
-/** As hosts name their processors. */
+/** Maps platform architecture names to the names that nodes report. */
 const PROCESSORS: Readonly<Record<string, string>> = { amd64: 'x86_64', arm64: 'aarch64' };
 
-/** `linux/amd64` as constraints. */
+/** Converts a platform such as `linux/amd64` to placement constraints. */
 function platform(entry: Entry): readonly string[] {
   if (!entry.isGiven) return [];
   const [os = '', processor] = entry.text.split('/');
@@ -155,7 +156,10 @@ function platform(entry: Entry): readonly string[] {
   ];
 }
 
-/** `isRun`: others wait for its end, or it has a schedule. Then it is a job, if the file does not say otherwise. */
+/**
+ * Returns the service mode. `isRun` is set if the service has a schedule or others wait for it to complete. The mode
+ * then defaults to `replicated-job`.
+ */
 function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpec['Mode']> {
   const deploy = service.at('deploy');
   const mode = deploy.at('mode');
@@ -241,10 +245,10 @@ function container(
   );
 }
 
-/** Docker sorts what has no order, so that two clients give the same service. */
+/** Sorts unordered lists as docker does, so that both clients produce the same spec. */
 const compare = (a = '', b = '') => (a < b ? -1 : a > b ? 1 : 0);
 
-/** A name without a value takes the variable away that the image has. */
+/** Converts `environment` to a sorted list. A name without a value unsets the image's variable. */
 function environment({ pairs }: Entry): readonly string[] {
   const last = new Map(pairs);
   return [...last]
@@ -252,7 +256,7 @@ function environment({ pairs }: Entry): readonly string[] {
     .sort(compare);
 }
 
-/** `name:address` of the file is `address name` of the API. */
+/** Converts `extra_hosts` entries from `name:address` to the API's `address name`. */
 function hosts(entry: Entry): readonly string[] {
   const lines: readonly (readonly [string, string])[] = Array.isArray(entry.value)
     ? entry.texts.map((text) => {
@@ -328,7 +332,7 @@ function resources(entry: Entry): ResourcesSpec {
 function update(entry: Entry): UpdateSpec {
   return sparse(
     {
-      // Without a number the API takes all at once.
+      // Default to 1, because the API treats 0 as updating all tasks at once.
       Parallelism: entry.at('parallelism').isGiven ? entry.at('parallelism').count : 1,
       ...entry.at('delay').as('Delay', ({ durationNs }) => durationNs),
       ...entry.at('failure_action').as('FailureAction', ({ text }) => text),
@@ -340,7 +344,9 @@ function update(entry: Entry): UpdateSpec {
   );
 }
 
-/** Each service of a stack is in the stack's own network, unless it names others. */
+/**
+ * Returns the network attachments of a service. A stack service without `networks` joins the stack's default network.
+ */
 function networks(name: string, entry: Entry, around: Surroundings) {
   const isDefault = !entry.isGiven;
   if (isDefault && around.stack === '') return [];
@@ -367,10 +373,10 @@ function networks(name: string, entry: Entry, around: Surroundings) {
     .sort((a, b) => compare(a.Target, b.Target));
 }
 
-/** They know no names. */
+/** Networks without DNS-based service discovery, on which the service name is not added as an alias. */
 const LOCAL_NETWORKS = ['host', 'bridge', 'none'];
 
-/** `8080:80`, `8000-8002:80-82/udp`, `80`, or a mapping. */
+/** Parses a `ports` entry: `8080:80`, `8000-8002:80-82/udp`, `80`, or the long syntax. */
 function ports(entry: Entry): readonly PortSpec[] {
   if (typeof entry.value !== 'object') {
     const short = shortPorts(entry.text);

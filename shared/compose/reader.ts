@@ -8,7 +8,7 @@ export function isTree(value: unknown): value is Tree {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A value that is wrong: `path` is its place in the file, as `services.web.ports[0]`. */
+/** An invalid value in a Compose file. `path` locates it, for example `services.web.ports[0]`. */
 export class PlaceError extends ShoalError {
   readonly path: string;
   constructor(path: string, text: string) {
@@ -22,7 +22,10 @@ export function wrong(path: string, expected: string, value?: unknown): PlaceErr
   return new PlaceError(path, `expected ${expected}${given}`);
 }
 
-/** A value of a compose file and its place. Each reader throws ShoalError `invalid-argument` for what it cannot take. */
+/**
+ * A value in a Compose file with its path. Each getter throws ShoalError `invalid-argument` if the value has the wrong
+ * type.
+ */
 export class Entry {
   readonly value: unknown;
   readonly path: string;
@@ -43,7 +46,7 @@ export class Entry {
     throw wrong(this.path, 'a text', value);
   }
 
-  /** With the words of YAML 1.1, which are texts today. */
+  /** The value as a boolean. Also accepts YAML 1.1 booleans such as `yes`, which YAML 1.2 parses as strings. */
   get flag(): boolean {
     if (typeof this.value === 'boolean') return this.value;
     const word = String(this.value).toLowerCase();
@@ -73,14 +76,14 @@ export class Entry {
     return Number.parseInt(digits, 8);
   }
 
-  /** `1m30s`; a number is seconds. */
+  /** The value as a duration such as `1m30s`. A number means seconds. */
   get durationNs(): number {
     const ms = typeof this.value === 'number' ? this.value * 1000 : parseDuration(this.text);
     if (ms !== undefined) return msToNs(ms);
     throw wrong(this.path, 'a duration, for example 30s', this.value);
   }
 
-  /** `512m`, `1.5g`, or bytes. */
+  /** The value as a size such as `512m` or `1.5g`. A plain number means bytes. */
   get bytes(): number {
     const match = /^(\d+(?:\.\d+)?) *([kmgt]?)(?:i?b)?$/i.exec(this.text.trim());
     if (match === null) throw wrong(this.path, 'a size, for example 512m', this.value);
@@ -93,17 +96,17 @@ export class Entry {
     return this.value.map((item, index) => new Entry(item, `${this.path}[${index}]`));
   }
 
-  /** A list, or the one text that stands for it. */
+  /** The value as a list of strings. A single string counts as a list of one. */
   get texts(): readonly string[] {
     return Array.isArray(this.value) ? this.list.map((each) => each.text) : [this.text];
   }
 
-  /** As a list, or as one text that a shell would split. */
+  /** The value as a command. A single string is split as a shell would split it. */
   get command(): readonly string[] {
     return Array.isArray(this.value) ? this.texts : words(this.text, this.path);
   }
 
-  /** `KEY: value`, or a list of `KEY=value`; a key without a value has undefined. */
+  /** The entries of a mapping or of a list of `KEY=value` strings. A key without a value is paired with undefined. */
   get pairs(): readonly (readonly [string, string | undefined])[] {
     if (Array.isArray(this.value)) {
       return this.texts.map((text) => {
@@ -123,13 +126,13 @@ export class Entry {
     return Object.entries(this.value).map(([key, value]) => [key, this.#child(key, value)]);
   }
 
-  /** One without a value where the key is missing. */
+  /** Returns the child with the given key. If the key is missing, the returned entry has no value. */
   at(key: string): Entry {
     if (this.isGiven && !isTree(this.value)) throw wrong(this.path, 'a mapping', this.value);
     return this.#child(key, isTree(this.value) ? this.value[key] : undefined);
   }
 
-  /** What `read` makes of it, as an entry of an object; none where nothing is given. */
+  /** Returns `{ [name]: read(this) }` for spreading into an object, or `{}` if the entry has no value. */
   as<Name extends string, T>(name: Name, read: (entry: Entry) => T): { [key in Name]?: T } {
     return this.isGiven ? ({ [name]: read(this) } as { [key in Name]?: T }) : {};
   }
@@ -139,7 +142,7 @@ export class Entry {
   }
 }
 
-/** Splits as a shell does: blanks part words, quotes and backslashes keep them. */
+/** Splits a command into words as a shell does. Whitespace separates words unless it is quoted or escaped. */
 export function words(text: string, path: string): readonly string[] {
   const found: string[] = [];
   let word: string | undefined;
@@ -166,7 +169,7 @@ export function words(text: string, path: string): readonly string[] {
 
 export const isFilled = (fields: object) => Object.keys(fields).length > 0;
 
-/** The fields as an entry of an object; none where they are empty. */
+/** Returns `{ [name]: fields }` for spreading into an object, or `{}` if `fields` is empty. */
 export function filled<Name extends string, T extends object>(
   name: Name,
   fields: T,

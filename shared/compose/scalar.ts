@@ -7,8 +7,8 @@ const WORDS: ReadonlyMap<string, Scalar> = new Map<string, Scalar>([
 ]);
 
 /**
- * The value of an unquoted word. `yes` and `on` stay words, as `22:22` does: YAML 1.1 made a truth and a number of sixties of
- * them. `0440` is octal as in 1.1: modes of files are written so.
+ * Resolves an unquoted YAML scalar. Unlike in YAML 1.1, `yes` and `on` are not booleans and `22:22` is not a base-60
+ * number. `0440` is octal as in YAML 1.1, because file modes are written that way.
  */
 export function scalarOf(text: string): Scalar {
   const word = WORDS.get(text);
@@ -20,6 +20,6 @@ export function scalarOf(text: string): Scalar {
   if (/^0(x[\da-f]+|b[01]+)$/i.test(digits)) return Number(digits);
   if (!/^[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?$/i.test(digits)) return text;
   const number = Number(digits);
-  // Ids of twenty digits would lose their end.
+  // Keep very long integers, such as 20-digit IDs, as strings. As numbers they would lose precision.
   return Number.isSafeInteger(number) || !/^[-+]?\d+$/.test(digits) ? number : text;
 }

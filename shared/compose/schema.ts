@@ -288,7 +288,7 @@ const content = {
   template_driver: text,
 };
 
-/** All keys of the Compose Specification, and what each does in a cluster. */
+/** The schema of the Compose Specification. Keys that have no effect in a cluster are marked with `idle`. */
 export const COMPOSE: Shape = keys({
   version: text,
   name: text,

@@ -1,19 +1,19 @@
-/** Scalars that `Entry` reads; `text` also takes numbers, as people leave out quotes. */
+/** The scalar types that `Entry` reads. `text` also accepts numbers, because users often omit quotes. */
 export type Word = 'text' | 'flag' | 'number' | 'count' | 'mode' | 'duration' | 'bytes';
 
-/** What may stand at a place of a compose file. */
+/** The schema of one value in a Compose file. */
 export type Shape =
-  /** `remark`: what people should know about a value that is right. */
+  /** A scalar. `remark` returns an optional warning about a valid value. */
   | Readonly<{ kind: 'word'; word: Word; remark?: (text: string) => string | undefined }>
   | Readonly<{ kind: 'choice'; words: readonly string[] }>
   | Readonly<{ kind: 'list'; of: Shape }>
-  /** Any keys. */
+  /** A mapping with arbitrary keys. */
   | Readonly<{ kind: 'map'; of: Shape }>
   | Readonly<{ kind: 'keys'; keys: Readonly<Record<string, Shape>> }>
-  /** At most one word, one list and one mapping: what stands there says which is meant. */
+  /** A union of at most one scalar, one list and one mapping. The type of the value selects the alternative. */
   | Readonly<{ kind: 'either'; of: readonly Shape[] }>
   | Readonly<{ kind: 'anything' }>
-  /** Known to the specification, and without effect in a cluster: `instead` says what to do. */
+  /** A key that is in the specification but has no effect in a cluster. `instead` suggests an alternative. */
   | Readonly<{ kind: 'idle'; instead: string }>;
 
 export const text: Shape = { kind: 'word', word: 'text' };
@@ -41,5 +41,5 @@ export const either = (...of: readonly Shape[]): Shape => ({ kind: 'either', of 
 export const idle = (instead = ''): Shape => ({ kind: 'idle', instead });
 
 export const texts = either(text, list(text));
-/** `KEY: value`, or a list of `KEY=value`. */
+/** A mapping, or a list of `KEY=value` strings. */
 export const pairs = either(list(text), map(text));

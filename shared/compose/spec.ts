@@ -1,4 +1,4 @@
-/** The parts of a service's spec, as the Engine API has it, that compose files have words for. */
+/** The parts of the Engine API's service spec that Compose files can express. */
 export type Words = Readonly<Record<string, string>>;
 
 export type ResourcesSpec = Readonly<{
@@ -36,7 +36,7 @@ export type MountSpec = Readonly<{
   TmpfsOptions?: Readonly<{
     SizeBytes?: number;
     Mode?: number;
-    /** `["exec"]`, `["uid", "1000"]`. */
+    /** Mount options, such as `["exec"]` or `["uid", "1000"]`. */
     Options?: readonly (readonly string[])[];
   }>;
   VolumeOptions?: Readonly<{
@@ -47,14 +47,14 @@ export type MountSpec = Readonly<{
   }>;
 }>;
 
-/** Values of `bind.recursive`, each with its field; `enabled` has none. */
+/** The values of `bind.recursive` with their API fields. `enabled` is the default and has no field. */
 export const BIND_RECURSIVE = [
   ['disabled', 'NonRecursive'],
   ['writable', 'ReadOnlyNonRecursive'],
   ['readonly', 'ReadOnlyForceRecursive'],
 ] as const;
 
-/** Only the key `tmpfs` has words for them. */
+/** Reports whether a mount has tmpfs options, which only the Compose key `tmpfs` can express. */
 export function hasTmpfsOptions({ TmpfsOptions }: MountSpec): boolean {
   return (TmpfsOptions?.Options?.length ?? 0) > 0;
 }
@@ -170,7 +170,7 @@ export type ServiceSpec = Readonly<{
   EndpointSpec?: Readonly<{ Mode?: string; Ports?: readonly PortSpec[] }>;
 }>;
 
-/** On all that belongs to a stack. */
+/** The label on every object that belongs to a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
-/** The image as the file names it: the spec's may have a digest. */
+/** The label that holds the image name as written in the Compose file. The image in the spec may also have a digest. */
 export const IMAGE_LABEL = 'com.docker.stack.image';

@@ -25,37 +25,38 @@ export type NetworkBody = Readonly<{
   }>;
 }>;
 
-/** A secret or config that the stack makes itself. */
+/** A secret or config that the stack creates, as opposed to an external one. */
 export type StackFile = Readonly<{
   kind: 'secret' | 'config';
   name: string;
   labels: Words;
-  /** `golang`: placeholders in it are filled in for each task. */
+  /** The template driver. With `golang`, placeholders in the content are expanded for each task. */
   template: string;
-  /** Of a secret that a plugin has: then its content is empty. */
+  /** The plugin that provides a secret. If it is set, the content is empty. */
   driver?: Readonly<{ Name: string; Options?: Words }>;
-  /** Where its bytes are. */
+  /** The source of the content. */
   source: Readonly<{ kind: 'file' | 'environment' | 'content'; text: string; path: string }>;
 }>;
 
 export type Wait = 'started' | 'healthy' | 'completed';
 
-/** A service begins when the other one is so far. Names are those in the cluster. */
+/** A dependency: `service` is deployed once `on` has reached the state `until`. Names include the stack prefix. */
 export type Need = Readonly<{ service: string; on: string; until: Wait }>;
 
 export type Stack = Readonly<{
   services: readonly ServiceSpec[];
-  /** Its own, as far as services use them. */
+  /** The stack's non-external networks that at least one service uses. */
   networks: readonly NetworkBody[];
   files: readonly StackFile[];
   needs: readonly Need[];
-  /** Services for which the file says no number of tasks. */
+  /** Services for which the file specifies no replica count. */
   uncounted: ReadonlySet<string>;
 }>;
 
 /**
- * Makes of a compose file what `docker stack deploy` makes of it. Without the name of a stack its services have their names in the
- * file, and refer to networks, volumes, secrets and configs of the cluster by name. Throws PlaceError.
+ * Converts a Compose file to the same objects that `docker stack deploy` creates. If `stack` is empty, service names
+ * get no prefix, and services refer to the cluster's networks, volumes, secrets and configs directly by name. Throws
+ * PlaceError.
  */
 export function readStack(tree: Tree, stack: string): Stack {
   const file = new Entry(tree, '');
@@ -71,7 +72,7 @@ export function readStack(tree: Tree, stack: string): Stack {
     );
   const declared = needsBy(needsOf);
   checkCircles(declared, file);
-  // `docker stack deploy` accepts links that form a cycle. Such links set no order.
+  // `docker stack deploy` accepts links that form a cycle. In that case, links do not affect the order.
   const withImplied = [...declared, ...needsBy(impliedNeeds)];
   const needs = inCircles(withImplied).size === 0 ? withImplied : declared;
   const around = surroundings(file, stack, used, needs);
@@ -133,7 +134,7 @@ function impliedNeeds(service: Entry, file: Entry): readonly (readonly [string, 
     .map((name) => [name, 'started']);
 }
 
-/** Returns the services that wait for each other, or for such a service. */
+/** Returns the services that are part of a dependency cycle or depend on one. */
 function inCircles(needs: readonly Need[]): ReadonlySet<string> {
   const open = new Set(needs.map(({ service }) => service));
   const isFree = (name: string) =>
@@ -211,7 +212,7 @@ function volumeOptions(options: Entry, stack: string): MountSpec['VolumeOptions'
   };
 }
 
-/** Undefined for one that is not the stack's own. */
+/** Returns the create request for one of the stack's networks, or undefined if the network is external. */
 function ownNetwork(file: Entry, key: string, stack: string): NetworkBody | undefined {
   const options = file.at('networks').at(key);
   if (isExternal(options)) return undefined;

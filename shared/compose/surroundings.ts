@@ -1,13 +1,16 @@
 import type { Entry } from './reader.ts';
 import type { MountSpec } from './spec.ts';
 
-/** The rest of a file, as far as one of its services refers to it. */
+/** The context that is needed to convert one service of a Compose file. */
 export type Surroundings = Readonly<{
-  /** Empty: the service is in no stack, and its name is whole. */
+  /** The stack name. If it is empty, service names get no prefix. */
   stack: string;
-  /** The name in the cluster of what the file calls so. Throws ShoalError `invalid-argument` for what it does not have. */
+  /**
+   * Returns the cluster-wide name for a key of the file. Throws ShoalError `invalid-argument` if the key is not
+   * declared.
+   */
   nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
-  /** Whether another service waits for the end of this one. */
+  /** Reports whether another service waits for this one to complete. */
   isAwaited: (service: string) => boolean;
   volume: (name: string) => MountSpec['VolumeOptions'];
 }>;

@@ -1,8 +1,8 @@
 import type { MountSpec, ServiceSpec, UpdateSpec } from './spec.ts';
 
 /**
- * Returns the spec without the default values that the API shows whether or not a file named them. Two specs that differ only in
- * those values describe the same service.
+ * Returns the spec without the default values that the API reports whether or not a file set them. Two specs that
+ * differ only in those values describe the same service.
  */
 export function withoutDefaults(spec: ServiceSpec): ServiceSpec {
   const { ContainerSpec: container, RestartPolicy: restart } = spec.TaskTemplate;
@@ -34,7 +34,7 @@ function without<T extends object>(fields: T | undefined, defaults: Partial<T>):
   ) as T;
 }
 
-/** Returns `owner` with another value for one field, or without the field if the value is empty. */
+/** Returns a copy of `owner` with one field replaced, or with the field removed if the value is empty. */
 function replaced<T extends object>(owner: T, name: keyof T, value: object): T {
   const { [name]: _, ...others } = owner;
   return (Object.keys(value).length > 0 ? { ...owner, [name]: value } : others) as T;

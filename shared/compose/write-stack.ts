@@ -19,8 +19,8 @@ import {
 import { withoutDefaults } from './without-defaults.ts';
 
 /**
- * The compose file that describes services as they run: `readStack` makes the same specs of it again, but for what compose
- * files have no words for. Everything that services refer to is there by its name in the cluster.
+ * Generates a Compose file from running services. `readStack` converts it back to the same specs, except for settings
+ * that Compose cannot express. The file declares every network, volume, secret and config that the services refer to.
  */
 export function writeStack(
   services: readonly ServiceSpec[],
@@ -41,7 +41,7 @@ function shortName(name: string, stack: string): string {
 
 type Kind = 'networks' | 'volumes' | 'secrets' | 'configs';
 
-/** What services refer to, by key of the file. */
+/** Collects the top-level networks, volumes, secrets and configs that the services refer to. */
 class Parts {
   readonly #stack: string;
   readonly #found = new Map<Kind, Map<string, Tree>>();
@@ -50,7 +50,10 @@ class Parts {
     this.#stack = stack;
   }
 
-  /** The key of what the cluster calls `name`. Those of the stack itself lose its name; `labels` show the stack of one that has its own. */
+  /**
+   * Declares an object and returns its key in the Compose file, which is its name without the stack prefix. `labels`
+   * identify an object that belongs to the stack but has a custom name.
+   */
   keyOf(kind: Kind, name: string, options: Tree = {}, labels: Words = {}): string {
     if (this.#stack === '') return name;
     const key = shortName(name, this.#stack);
@@ -73,7 +76,7 @@ class Parts {
   }
 }
 
-/** Leaves out what is not given, and what says nothing. */
+/** Returns the fields without those that are undefined or empty. */
 function tree(fields: Readonly<Record<string, unknown>>): Tree {
   return Object.fromEntries(
     Object.entries(fields).filter(([, value]) => {
@@ -93,7 +96,8 @@ function serviceTree(
   const container = task.ContainerSpec ?? {};
   const networks = (task.Networks ?? []).map(({ Target = '', Aliases = [], DriverOpts }) => {
     const key = parts.keyOf('networks', networkName(Target));
-    // Clients add the service's name after the file's aliases, which may have it too.
+    // Clients append the service name to the aliases. Remove only that last occurrence, because the file may list the
+    // name too.
     const aliases = Aliases.filter((_, index) => index !== Aliases.lastIndexOf(name));
     return [key, tree({ aliases, driver_opts: DriverOpts })] as const;
   });
@@ -115,7 +119,7 @@ function serviceTree(
   });
 }
 
-/** As the file had it, unless somebody has changed it since. */
+/** Returns the image name as written in the original Compose file, unless the image has been changed since. */
 function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
   const named = Labels?.[IMAGE_LABEL];
   const live = TaskTemplate.ContainerSpec?.Image?.replace(/@sha256:.*$/, '');
@@ -183,7 +187,7 @@ function containerTree(container: ContainerSpec, parts: Parts): Tree {
   };
 }
 
-/** As a mapping where it can be one: a name that stands there twice needs the list. */
+/** Writes the environment as a mapping, or as a list if a name occurs more than once. */
 function environment(lines: readonly string[]): unknown {
   const pairs = lines.map((line) => {
     const at = line.indexOf('=');
@@ -345,7 +349,7 @@ const SIZES = [
   ['k', 2 ** 10],
 ] as const;
 
-/** Exact: in the largest unit that goes into it. */
+/** Formats a size exactly, in the largest unit that divides it. */
 function sizeText(bytes: number): string {
   const [unit, size] = SIZES.find(([, each]) => bytes % each === 0) ?? ['', 1];
   return `${bytes / size}${unit}`;
@@ -365,7 +369,7 @@ function duration(ns: number | undefined): string | undefined {
   return ns === 0 ? '0s' : `${ns / size}${unit}`;
 }
 
-/** Readers fill variables in: what is no variable must not look like one. */
+/** Escapes dollar signs in all strings, so that they are not interpolated when the file is loaded. */
 function escapedTree(value: unknown): unknown {
   if (typeof value === 'string') return escaped(value);
   if (Array.isArray(value)) return value.map(escapedTree);

@@ -1,7 +1,10 @@
-/** Key of a compose file's service, or of its `deploy`: a tree of the settings that labels list flat. */
+/** The extension key of a Compose service or its `deploy` section. It holds the `autoscale.*` settings as a tree. */
 const KEY = 'x-autoscale';
 
-/** Returns the settings of the tree: `{down: {stabilize: 5m}}` is `down.stabilize`. Throws an Error that names the place. */
+/**
+ * Flattens the tree to dotted keys, so that `{down: {stabilize: 5m}}` sets `down.stabilize`. Throws an Error that names
+ * the invalid path.
+ */
 export function settingsOfTree(tree: unknown): Record<string, string> {
   const settings: Record<string, string> = {};
   const put = (key: string, value: string, path: string) => {
@@ -23,7 +26,7 @@ export function settingsOfTree(tree: unknown): Record<string, string> {
         });
         break;
       case 'on-error':
-        // Holding is the default.
+        // `hold` is the default and needs no setting.
         if (value !== 'hold') putLeaves(put, key, value, path);
         break;
       case 'warmup':
@@ -36,7 +39,7 @@ export function settingsOfTree(tree: unknown): Record<string, string> {
   return settings;
 }
 
-/** Returns the labels for each service of a compose file that has the key. */
+/** Returns the autoscaling labels for each service of a Compose file that has `x-autoscale`. */
 export function labelsOfCompose(file: unknown): Record<string, Record<string, string>> {
   const services = isTree(file) ? file.services : undefined;
   const found: Record<string, Record<string, string>> = {};
@@ -55,7 +58,7 @@ export function labelsOfCompose(file: unknown): Record<string, Record<string, st
 type Put = (key: string, value: string, path: string) => void;
 type Tree = Readonly<Record<string, unknown>>;
 
-/** These have several settings; other metrics have one value. */
+/** External metric sources, which have several settings. Other metrics have a single value. */
 const SOURCES = ['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'];
 const TARGETS = ['target', 'cores', 'per-replica', 'average'];
 
@@ -100,7 +103,10 @@ function putLeaves(put: Put, key: string, value: unknown, path: string): void {
   }
 }
 
-/** `{add: 4, per: 15s}`, `{percent: 100, per: 15s}`, or the words themselves. */
+/**
+ * Converts a scaling policy, such as `{add: 4, per: 15s}` or `{percent: 100, per: 15s}`, to label syntax. A string is
+ * returned unchanged.
+ */
 function policyText(policy: unknown, path: string): string {
   if (!isTree(policy)) return leaf(policy, path);
   const { per, percent, add, remove, tasks } = policy;

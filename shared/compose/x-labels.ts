@@ -1,7 +1,7 @@
 import { isTree, PlaceError, type Tree } from './reader.ts';
 import { labelsOfCompose } from './x-autoscale.ts';
 
-/** The labels that stand for `x-autoscale` and `x-cron` of a service or of its `deploy`. */
+/** Converts the `x-autoscale` and `x-cron` keys of a service or its `deploy` section to labels. */
 export function labelsOfService(service: unknown): Readonly<Record<string, string>> {
   const tree = isTree(service) ? service : {};
   const deploy: Tree = isTree(tree.deploy) ? tree.deploy : {};
@@ -9,7 +9,10 @@ export function labelsOfService(service: unknown): Readonly<Record<string, strin
   return { ...labelsOfCompose({ services: { '': service } })[''], ...cronLabels(cron) };
 }
 
-/** `x-cron: "0 3 * * *"`, or a mapping with `schedule` and the other settings of `docs/jobs.md`. */
+/**
+ * Converts `x-cron` to labels. It is a schedule such as `"0 3 * * *"`, or a mapping with `schedule` and the other
+ * settings in `docs/jobs.md`.
+ */
 function cronLabels(cron: unknown): Readonly<Record<string, string>> {
   if (cron === undefined || cron === null) return {};
   const settings = isTree(cron) ? cron : { schedule: cron };

@@ -1,4 +1,4 @@
-/** Of all answers: nothing is framed, kept, guessed at, or lent to other pages. */
+/** Security headers for all responses. They disable framing, caching, MIME sniffing, referrers and cross-origin use. */
 export const PAGE_HEADERS = {
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'cache-control': 'no-store',
@@ -9,8 +9,9 @@ export const PAGE_HEADERS = {
 } as const;
 
 /**
- * Scripts, styles and calls of this server only. What the page itself holds, and the style elements of the terminal, carry the
- * nonce. `others`: where the page looks for another manager.
+ * Returns a Content Security Policy that allows scripts, styles and requests from this server only. Inline scripts and
+ * the terminal's style elements must carry the nonce. `others` lists the managers that the page may contact for
+ * failover.
  */
 export function contentPolicy(nonce: string, others: readonly string[] = []): string {
   return [

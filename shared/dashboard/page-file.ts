@@ -1,4 +1,4 @@
-/** A file of the page as browsers get it. */
+/** A dashboard file as it is served to browsers. */
 export type PageFile = Readonly<{
   type: string;
   text: string;

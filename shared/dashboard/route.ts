@@ -1,14 +1,14 @@
 export type PageRoute =
   | Readonly<{ kind: 'file'; name: string }>
-  /** Path and query for the Engine API. */
+  /** An Engine API request. `target` is its path and query. */
   | Readonly<{ kind: 'api'; target: string }>
   | Readonly<{ kind: 'refuse'; status: number; message: string }>;
 
 const NAME = '[\\w.-]+';
 
 /**
- * The calls that the page makes. A fault in the page cannot reach more: no images, no builds, no values of secrets, no
- * containers with rights of their own.
+ * The allowlist of Engine API requests. It limits what a bug in the page can do, by excluding images, builds, secret
+ * values, and the creation of standalone containers, which could be privileged.
  */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
@@ -18,7 +18,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `(tasks|containers)/${NAME}/logs`,
     `nodes/${NAME}`,
     `exec/${NAME}/(json|ws)`,
-    // Names of images have slashes, ports and tags.
+    // Image names can contain slashes, ports and tags.
     'distribution/[\\w.:/-]+/json',
   ],
   POST: [
@@ -33,11 +33,13 @@ const PATTERNS = new Map(
   Object.entries(CALLS).map(([method, calls]) => [method, new RegExp(`^(${calls.join('|')})$`)]),
 );
 
-/** Names that neither begin nor end with a dot, so that none leads out of the folders. */
+/**
+ * Matches the names of servable files. No path component can start or end with a dot, which prevents path traversal.
+ */
 const FILE =
   /^(?:(?:web|shared|lib)\/(?:[\w-]+(?:\.[\w-]+)*\/)*)?[\w-]+(?:\.[\w-]+)*\.(?:js|css|html|svg)$/;
 
-/** `path` is below the page, without a slash before it. */
+/** Routes a request to a file or to the Engine API. `path` is relative to the page and has no leading slash. */
 export function routeOf(method: string, path: string, query: string): PageRoute {
   if (path.startsWith('api/')) {
     const call = path.slice('api/'.length);

@@ -3,15 +3,15 @@ import { createHash, createHmac } from 'node:crypto';
 export type AwsKeys = Readonly<{ id: string; secret: string; sessionToken: string }>;
 
 export type AwsRequest = Readonly<{
-  /** As AWS names it in signatures: `s3`, `logs`. */
+  /** The AWS service name used in signatures, such as `s3` or `logs`. */
   service: string;
   method: string;
-  /** With its port where the URL has one, as the header says it. */
+  /** The value of the Host header, including the port if the URL has one. */
   host: string;
-  /** Not encoded yet. */
+  /** The path, before percent-encoding. */
   path: string;
   query: Readonly<Record<string, string>>;
-  /** Further ones to sign, with names in lower case. */
+  /** Additional headers to sign, with lowercase names. */
   headers?: Readonly<Record<string, string>>;
   /** SHA-256 of the body, in hex. */
   bodyHash: string;
@@ -21,7 +21,7 @@ export type AwsRequest = Readonly<{
 const ALGORITHM = 'AWS4-HMAC-SHA256';
 export const EMPTY_HASH = sha256('');
 
-/** The target of a request and the headers that sign it, by AWS Signature Version 4. */
+/** Signs a request with AWS Signature Version 4. Returns the encoded request target and the headers to send. */
 export function signed(
   { service, method, host, path, query, headers: own, bodyHash, atMs }: AwsRequest,
   region: string,
@@ -71,7 +71,7 @@ export function signed(
   };
 }
 
-/** As AWS wants it: all but letters, digits and `-._~`. */
+/** Percent-encodes everything except letters, digits and `-._~`, as AWS requires. */
 function encoded(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*]/g,

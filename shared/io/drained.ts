@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream';
 
-/** After a write that returned false: resolves when the stream takes more, or has closed. */
+/** Waits until a stream drains or closes. Call it after a write returns false. */
 export function drained(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

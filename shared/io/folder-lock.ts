@@ -3,17 +3,17 @@ import { join } from 'node:path';
 import { isDiskFault } from '../disk-errors.ts';
 import { ShoalError } from '../errors.ts';
 
-/** Name of the file in a folder that is locked. */
+/** The name of the lock file in a locked directory. */
 export const FOLDER_LOCK = 'lock';
 const RETRY_MS = 1_000;
 
 /**
- * Locks a folder for this process, and returns how to unlock it. Throws `failed-precondition`
- * with the words of `inUse` while another process has it. The lock names its process by number and start, and the
- * folder by its inode: a process that is gone and a folder that was copied hold none.
+ * Locks a directory for this process and returns a function that unlocks it. Throws `failed-precondition` with the
+ * message `inUse` if another process holds the lock. The lock file records the PID, the process start time and the
+ * directory's inode, so it is void if the process has exited or the directory was copied.
  *
- * A full or read-only disk must not prevent a start. In that case the function only checks that no other process
- * holds the lock, and writes the lock file as soon as the disk allows it.
+ * A full or read-only disk must not prevent startup. In that case, the function only checks that no other process holds
+ * the lock, and writes the lock file as soon as the disk allows it.
  */
 export function lockFolder(folder: string, inUse: string): () => void {
   let unlock = lockIfWritable(folder, inUse);
@@ -65,7 +65,7 @@ function takeLock(folder: string, inUse: string): () => void {
   throw new ShoalError('failed-precondition', inUse);
 }
 
-/** Whether a process that lives has locked the folder. */
+/** Reports whether a running process holds the lock on the directory. */
 export function isLocked(folder: string): boolean {
   try {
     return isHeld(join(folder, FOLDER_LOCK), statSync(folder).ino);
@@ -80,11 +80,12 @@ function isHeld(path: string, ino: number): boolean {
   return Number(inode) === ino && startOf(Number(pid)) === start;
 }
 
-/** Empty for a process that is not there, or has ended and was not noticed by its parent yet. */
+/** Returns the start time of a process, or an empty string if the process does not exist or is a zombie. */
 function startOf(pid: number): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The name in brackets may hold spaces; its state follows, and the start is the 20th field after it.
+    // The command name in parentheses can contain spaces. After it, the state is the 1st field and the start time is
+    // the 20th.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return fields[0] === 'Z' ? '' : (fields[19] ?? '');
   } catch {

@@ -8,13 +8,14 @@ const CHECK_MS = 3_000;
 const ADDON = join(LIB_FOLDER, 'malloc-trim.node');
 
 /**
- * Gives memory back while this thread idles. V8 collects when something allocates: what a start or a
- * burst of work left behind would stay for as long as the daemon idles after it (measured after a start:
- * 10 MiB in shoald, 8 in the manager). A young generation of 1 MiB from the outset does that too, but
- * takes up to twice the CPU in large scheduling rounds. The main thread also gives back what the C library holds
- * of freed buffers (13 MiB in shoald after an image's import). Needs `--expose-gc`, does nothing without it.
- * Holds no process open. `isAtWork` reports work that leaves this thread little to do: a collection would drop the code that it
- * is about to run again.
+ * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
+ * startup or a burst of work would stay for as long as the daemon is idle (after startup, 10 MiB in shoald and 8 MiB in
+ * the manager). A fixed 1 MiB young generation would also avoid this, but costs up to twice the CPU in large scheduling
+ * rounds. The main thread also releases freed buffers that the C library holds (13 MiB in shoald after an image
+ * import).
+ *
+ * The function does nothing without `--expose-gc`, and does not keep the process alive. `isAtWork` reports work that
+ * uses little CPU on this thread. A collection during such work would discard compiled code that is about to run again.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   if (globalThis.gc === undefined) return;
@@ -24,7 +25,7 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   let seen = cpuAndTimeMs();
   const check = (checks: number) => {
     const now = cpuAndTimeMs();
-    // A burst is none the less one in a longer time.
+    // Divide by at most one check interval, so that a longer interval does not average out a burst.
     const share = (now.cpuMs - seen.cpuMs) / Math.min(CHECK_MS, now.timeMs - seen.timeMs);
     const busyRatio = isAtWork() ? 1 : share;
     seen = now;
@@ -47,7 +48,10 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   checkLater();
 }
 
-/** CPU and not the loop's utilization: on a host with more work than cores that counts the waiting too (2 to 10 times). */
+/**
+ * Returns this thread's CPU time and the current time. Event loop utilization is not used, because on an overloaded
+ * host it includes time spent waiting for a core and reads 2 to 10 times too high.
+ */
 function cpuAndTimeMs(): Readonly<{ cpuMs: number; timeMs: number }> {
   const { user, system } = process.threadCpuUsage();
   return { cpuMs: (user + system) / 1_000, timeMs: performance.now() };
@@ -57,17 +61,20 @@ function heapBytes(): number {
   return getHeapStatistics().total_physical_size;
 }
 
-/** The memory of the whole process is the main thread's to watch. */
+/** Returns the RSS of the process on the main thread, and only the heap size on a worker thread. */
 function heldBytes(): number {
   return isMainThread ? process.memoryUsage.rss() : heapBytes();
 }
 
-/** Of the last resort: any other keeps the freed pages in a pool, and so in the process. It collects two or three times. */
+/**
+ * Runs a last-resort collection, which makes two or three passes. Other flavors keep the freed pages in a pool instead
+ * of returning them to the kernel.
+ */
 function collectTwice(): void {
   globalThis.gc?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });
 }
 
-/** Nothing where the addon could not be built. */
+/** Loads the native addon. Returns an empty object if it was not built. */
 function loadAddon(): { mallocTrim?: () => void; collect?: () => void } {
   const addon = { exports: {} };
   try {

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import type { Metric } from '../gen/shoal/v1/control.ts';
 import { counter, gauge } from '../metrics.ts';
 
-/** What this process takes, by the names that Prometheus' own clients use. */
+/** Returns the resource usage of this process, under the metric names that the official Prometheus clients use. */
 export function processMetrics(program: string): Metric[] {
   const { userCPUTime, systemCPUTime } = process.resourceUsage();
   const of = (value: number) => [[{ program }, value]] as const;

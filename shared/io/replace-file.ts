@@ -6,10 +6,10 @@ import { syncDirectory } from './disk-sync.ts';
 
 type Writer<T> = (file: FileHandle) => Promise<T>;
 
-/** Also matches the names that earlier versions used. */
+/** Matches temporary file names, including those that older versions used. */
 const TEMPORARY = /\.(tmp|new)$/;
 
-/** Queues of the paths that are being written. */
+/** One queue for each path that is being written. */
 const queues = new Map<string, Limiter>();
 /** Temporary files that this process is writing. */
 const unfinished = new Set<string>();
@@ -40,8 +40,9 @@ export async function replaceFile<T = void>(
 }
 
 /**
- * Replaces a file atomically, but does not wait for the disk. The file survives a crash of this process. After a power loss it can
- * be old, empty or missing, so use this function only for files that Shoal can do without or writes again.
+ * Replaces a file atomically, but does not sync it to disk. The file survives a crash of this process. After a power
+ * loss it can be stale, empty or missing, so use this function only for files that are optional or that Shoal
+ * recreates.
  */
 export function replaceFileSync(path: string, content: string | Uint8Array): void {
   const temporary = temporaryPath(path);
@@ -54,7 +55,7 @@ export function replaceFileSync(path: string, content: string | Uint8Array): voi
   }
 }
 
-/** Reports whether a file name is that of an unfinished write. */
+/** Reports whether a file name belongs to an unfinished write. */
 export function isTemporaryFile(name: string): boolean {
   return TEMPORARY.test(name);
 }

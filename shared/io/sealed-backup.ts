@@ -14,10 +14,12 @@ import { BackupMessage } from '../gen/shoal/v1/control.ts';
 export const BACKUP_CIPHER = 'aes-256-gcm';
 const SALT_BYTES = 16;
 
-/** Some bytes of a backup file, and how many objects all of it has. */
+/** A chunk of a backup file, and the total number of objects in the backup. */
 export type SealedPart = Readonly<{ bytes: Uint8Array; objects: number }>;
 
-/** The bytes of the file that the messages of a backup make under a passphrase, in order. Returns its header. */
+/**
+ * Encrypts the messages of a backup with a passphrase. Yields the bytes of the file in order, and returns its header.
+ */
 export async function* sealBackup(
   passphrase: string,
   messages: AsyncIterable<Uint8Array>,
@@ -38,7 +40,7 @@ export async function* sealBackup(
     head.writeUInt32BE((waiting?.length ?? 0) + TAG_BYTES, 1);
     return part(Buffer.concat([head, ...sealed]), header.objects);
   };
-  // One message is held back: the last one is marked as last.
+  // Buffer one message, because the final segment must be marked as the last.
   let waiting: Uint8Array | undefined;
   for await (const message of messages) {
     if (begun === undefined) {

@@ -25,7 +25,10 @@ export async function readStateText(path: string, remedy: string): Promise<strin
   }
 }
 
-/** Returns the content of a JSON state file, or undefined if it does not exist. Throws DamagedFileError unless it has the shape. */
+/**
+ * Returns the content of a JSON state file, or undefined if it does not exist. Throws DamagedFileError if the content
+ * does not match `shape`.
+ */
 export async function readStateFile<T>(
   path: string,
   shape: Shape,
@@ -40,7 +43,7 @@ export async function readStateFile<T>(
   throw new DamagedFileError(path, 'a field is missing or has the wrong type', remedy);
 }
 
-/** For `catch`: returns a DamagedFileError and throws every other error. */
+/** A `catch` handler that returns a DamagedFileError and rethrows every other error. */
 export function ifDamaged(error: unknown): DamagedFileError {
   if (error instanceof DamagedFileError) return error;
   throw error;

@@ -11,7 +11,10 @@ export const systemClock: Clock = {
   },
 };
 
-/** An id takes 16 bytes, and asking the kernel's generator for so few costs ten times their copying. */
+/**
+ * A pool of random bytes. An ID needs only 16 bytes, and requesting so few from the system costs ten times as much as
+ * copying them.
+ */
 const pool = new Uint8Array(4_096);
 let poolAt = pool.length;
 
@@ -24,7 +27,7 @@ export const systemRandom: Random = {
       poolAt = 0;
     }
     const bytes = pool.slice(poolAt, poolAt + length);
-    // What was handed out may become a secret: it must not lie here as well.
+    // Erase the returned bytes from the pool, because they may become a secret.
     pool.fill(0, poolAt, poolAt + length);
     poolAt += length;
     return bytes;

@@ -2,12 +2,12 @@ import { createReadStream } from 'node:fs';
 import { messageOf, ShoalError } from '../errors.ts';
 import { type DecodedText, decodeText } from '../text.ts';
 
-/** People write no longer ones; a larger file is the wrong one. */
+/** Maximum size of a text file. A larger file was almost certainly specified by mistake. */
 export const TEXT_MAX_BYTES = 16 * 1024 * 1024;
 
 /**
- * Reads a text file that a person wrote, as decodeText() does; `-` is standard input. Throws an Error that names the
- * file.
+ * Reads a user-written text file and decodes it with decodeText(). `-` means standard input. Throws an Error that names
+ * the file.
  */
 export async function readTextFile(path: string): Promise<DecodedText & { bytes: Uint8Array }> {
   try {
@@ -34,7 +34,7 @@ async function readAll(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** Returns why the system refused a file, in words. */
+/** Returns a readable reason for a file system error. */
 export function fileReason(error: unknown): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === 'ENOENT') return 'there is no such file';

@@ -7,7 +7,8 @@ let runner: Readonly<{ script: Script; context: { work?: unknown } }> | undefine
 
 /**
  * Runs synchronous `work` and interrupts it after about 250 ms of CPU time. Returns undefined if it was interrupted.
- * V8 measures wall time, so on a busy host `work` is restarted until it has had its CPU time. It must have no side effects.
+ * V8's timeout measures wall time, so on a busy host `work` is restarted until it has used that CPU time. It must
+ * therefore have no side effects.
  */
 export function withinTimeLimit<T extends object>(work: () => T): T | undefined {
   runner ??= { script: new Script('work()'), context: createContext({}) };

@@ -1,16 +1,16 @@
 import { ShoalError } from '../errors.ts';
 
 /**
- * Label of a service, or of a network for all services on it that have none of their own: the services whose tasks may
- * connect to it there. Docker's API has no field for it.
+ * The label that lists the services whose tasks can connect to a service. On a network, it is the default for all
+ * attached services that lack the label. Docker's API has no field for this.
  */
 export const ALLOW_FROM_LABEL = 'shoal.allow-from';
-/** Of the services of a stack, whose names begin with it. */
+/** The label that names a service's stack. The stack name is also the prefix of the service name. */
 const STACK_LABEL = 'com.docker.stack.namespace';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Throws ShoalError `invalid-argument` for a list that cannot be read. */
+/** Validates the label. Throws ShoalError `invalid-argument` if it is not a list of service names. */
 export function checkAllowFrom(labels: Labels): void {
   const value = labels[ALLOW_FROM_LABEL];
   if (value === undefined) return;
@@ -22,7 +22,10 @@ export function checkAllowFrom(labels: Labels): void {
   );
 }
 
-/** Names of services that may connect; undefined: all. In a stack the short names of its services do as well. */
+/**
+ * Returns the names of the services that can connect, or undefined if all can. Within a stack, names also match without
+ * the stack prefix.
+ */
 export function allowedServices(service: Labels, network: Labels): string[] | undefined {
   const value = service[ALLOW_FROM_LABEL] ?? network[ALLOW_FROM_LABEL];
   if (value === undefined) return undefined;

@@ -1,12 +1,13 @@
 import type { Task } from '../gen/shoal/v1/objects.ts';
 
-// A container that no service made, on a network of the cluster, is stored as a task of no service: it holds its address
-// and stands in the view of the network's hosts like any other. Managers of before it existed read it, too.
+// A standalone container on a cluster network is stored as a task without a service. The task holds the container's
+// address and is distributed to the network's nodes like any other task. Managers that predate attachments can also
+// read it.
 
-/** Docker's word for it, where other tasks have `container`. */
+/** Docker's runtime name for an attachment task. Other tasks have the runtime `container`. */
 export const ATTACHMENT_RUNTIME = 'attachment';
 
-/** Of its spec's network: the addresses that it asks for. */
+/** Options on the network in the task's spec that request specific addresses. */
 export const ADDRESS_OPTION = 'address';
 export const ADDRESS6_OPTION = 'address6';
 

@@ -3,8 +3,9 @@ import type { Settings } from './autoscale-settings.ts';
 import { settingsOf } from './autoscale-settings-of.ts';
 
 /**
- * The settings of a spec with some of them changed. What is unset goes with everything below it
- * (`redis-list.mails`, `up`; `*` is everything); a spec that was off is on again unless `mode` is among what is set.
+ * Returns the settings of a spec after applying `set` and `unset`. Unsetting a key such as `up` or `redis-list.mails`
+ * also removes the keys under it, and `*` removes all keys. If autoscaling was off, it is turned back on unless `set`
+ * includes `mode`.
  */
 export function changedSettings(
   spec: AutoscaleSpec | undefined,
@@ -14,7 +15,7 @@ export function changedSettings(
   const settings = spec === undefined ? {} : settingsOf(spec);
   if (unset.includes('*')) return { ...set };
   if (settings.mode === 'off') delete settings.mode;
-  // Both ways at once replace each of them.
+  // Setting `tolerance` replaces both `tolerance.up` and `tolerance.down`.
   const gone = Object.hasOwn(set, 'tolerance') ? [...unset, 'tolerance'] : unset;
   for (const key of Object.keys(settings)) {
     if (gone.some((prefix) => key === prefix || key.startsWith(`${prefix}.`))) delete settings[key];

@@ -71,7 +71,7 @@ export const COMMON_LEAVES = {
   'credentials-secret': secret,
   'certificate-secret': secret,
 } as const;
-/** Sources outside the cluster: their own leaves, those that they need first. */
+/** The external metric sources with their specific keys. Required keys are listed first. */
 export const SOURCES = {
   'redis-list': { address, key: anyText('a key'), database: count, tls: flag, sentinel },
   'redis-stream': {
@@ -96,7 +96,7 @@ export const OPTIONAL_LEAVES: ReadonlySet<string> = new Set([
   'path',
 ]);
 
-/** Of a schedule or source, in its key. */
+/** A valid name for a schedule or source within a setting key. */
 export const PART = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
 
 export const SCALARS: ReadonlySet<string> = new Set([
@@ -113,14 +113,14 @@ export function hasLeaf(kind: SourceKey, leaf: string): boolean {
   return Object.hasOwn(SOURCES[kind], leaf) || Object.hasOwn(COMMON_LEAVES, leaf);
 }
 
-/** Whether there may be settings of this key or below it: `up`, `redis-list.mails`. */
+/** Reports whether a string is a setting key or a prefix of one, such as `up` or `redis-list.mails`. */
 export function isKnownPrefix(prefix: string): boolean {
   const [kind = ''] = prefix.split('.', 1);
   if (isSource(kind) || kind === 'schedule') return true;
   return [...SCALARS].some((key) => key === prefix || key.startsWith(`${prefix}.`));
 }
 
-/** Every key that could stand where `key` stands: names are the operator's, and kept. */
+/** Returns the valid keys from which to suggest a correction for `key`. A source or schedule name in `key` is kept. */
 export function knownNear(key: string): string[] {
   const parts = key.split('.');
   const name = parts.length === 3 ? `.${parts[1]}` : '';

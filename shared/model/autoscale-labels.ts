@@ -2,26 +2,35 @@ import type { AutoscaleSpec } from '../gen/shoal/v1/autoscale.ts';
 import type { ServiceSpec } from '../gen/shoal/v1/objects.ts';
 import { parseSettings, type Settings } from './autoscale-settings.ts';
 
-/** A service says in labels how it is scaled: `autoscale.max=20`. Labels are what stock clients carry. */
+/**
+ * The prefix of autoscaling labels, such as `autoscale.max=20`. Labels are used because unmodified Docker clients can
+ * set them.
+ */
 export const AUTOSCALE_PREFIX = 'autoscale.';
 
-/** Labels of the scripts that people scale Swarm's services by. */
+/** The label that third-party autoscaling scripts for Swarm use. */
 const ALIAS = 'swarm.autoscaler';
 const ALIAS_SETTINGS: Readonly<Record<string, string>> = {
   [`${ALIAS}.minimum`]: 'min',
   [`${ALIAS}.maximum`]: 'max',
 };
-/** Those scripts add a task above 85 % and take one away below 25 %: no target is the same. */
+/**
+ * The CPU target used for the alias. The scripts add a task above 85% and remove one below 25%, which no single target
+ * reproduces.
+ */
 const ALIAS_CPU = '70%';
 
 type Labels = Readonly<Record<string, string>>;
 
 export type LabelsResult =
   | Readonly<{ ok: true; spec: AutoscaleSpec; warnings: readonly string[] }>
-  /** Each names its label. */
+  /** Each error message names its label. */
   | Readonly<{ ok: false; errors: readonly string[] }>;
 
-/** What the labels say of scaling; undefined: nothing. Any `autoscale.*` switches it on, but for `autoscale.enable=false`. */
+/**
+ * Parses the autoscaling labels, or returns undefined if there are none. Any `autoscale.*` label enables autoscaling,
+ * unless `autoscale.enable=false` is set.
+ */
 export function parseAutoscaleLabels(labels: Labels): LabelsResult | undefined {
   const own = Object.keys(labels).filter((label) => label.startsWith(AUTOSCALE_PREFIX));
   if (own.length > 0) {
@@ -57,7 +66,7 @@ function read(
   };
 }
 
-/** Stored objects are never changed, and each is asked about once a second: read once, remembered as long as it lives. */
+/** A cache of parsed labels. Stored objects are immutable, and each one is queried every second. */
 const remembered = new WeakMap<Labels, AutoscaleSpec | undefined>();
 
 export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
@@ -69,9 +78,9 @@ export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
 }
 
 /**
- * How the service is scaled: as its spec says, else as its labels say; undefined: it is not, also when
- * that is switched off or the service has no replicas. Labels that say nothing sensible were refused when
- * the service was declared, and count as none here. Throws nothing.
+ * Returns the autoscaling spec from the service spec, or else from its labels. Returns undefined if autoscaling is not
+ * configured, is off, or the service is not replicated. Never throws. Invalid labels are rejected when the service is
+ * created or updated, and are ignored here.
  */
 export function effectiveAutoscale(spec: ServiceSpec): AutoscaleSpec | undefined {
   if (spec.mode !== undefined && spec.mode.$case !== 'replicated') return undefined;
@@ -79,7 +88,7 @@ export function effectiveAutoscale(spec: ServiceSpec): AutoscaleSpec | undefined
   return said === undefined || said.mode === 'off' ? undefined : said;
 }
 
-/** Whether its count is the autoscaler's to choose: it is scaled, and not only told what it should be. */
+/** Reports whether the autoscaler controls the replica count, which is not the case in `recommend` mode. */
 export function followsLoad(spec: ServiceSpec): boolean {
   const scaled = effectiveAutoscale(spec);
   return scaled !== undefined && scaled.mode !== 'recommend';

@@ -22,8 +22,8 @@ import {
 } from './autoscale-words.ts';
 
 /**
- * The settings that say the spec: what `parseSettings` makes the same spec of, but for names of metrics,
- * which only sources have in words, and get where two of a kind need them.
+ * Converts a spec to flat settings. This is the inverse of `parseSettings`, except for metric names. Only external
+ * sources have names in settings, and a name is generated if two sources of one kind need it.
  */
 export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   const settings: Record<string, string> = {};
@@ -67,7 +67,10 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
 
 type Put = <T>(key: string, words: Words<T>, value: T | undefined) => void;
 
-/** In the keys of a source: its own name where that is one, else a number where another of its kind needs telling apart. */
+/**
+ * Returns the name of a source in setting keys. This is its own name if that is valid, or else a number if an earlier
+ * source has the same kind.
+ */
 function sourceName(metrics: readonly AutoscaleMetric[], index: number): string {
   const metric = metrics[index];
   if (metric === undefined) return '';
@@ -76,7 +79,7 @@ function sourceName(metrics: readonly AutoscaleMetric[], index: number): string 
   return isFirst ? '' : String(index + 1);
 }
 
-/** The key of a metric in words, without the leaf: `cpu`, `redis-list.mails`. */
+/** Returns the settings key prefix of a metric, such as `cpu` or `redis-list.mails`. */
 export function metricKey(metrics: readonly AutoscaleMetric[], index: number): string {
   const kind = kindKey(metrics[index]);
   const name = isSource(kind) ? sourceName(metrics, index) : '';

@@ -26,10 +26,13 @@ import {
 } from './autoscale-keys.ts';
 import { amount, count, flag, type Words } from './autoscale-words.ts';
 
-/** A spec in words: one flat key per leaf, e.g. `cpu` -> `70%`, `redis-list.mails.key` -> `mails`. */
+/** An autoscaling spec as flat key-value strings, such as `cpu` -> `70%` or `redis-list.mails.key` -> `mails`. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** Which setting is wrong, and what would be right: `max`, `is missing: ...`. `meant`: the key that it may be a slip of. */
+/**
+ * An invalid setting, such as key `max` with message `is missing: ...`. `meant` suggests a correction for a misspelled
+ * key.
+ */
 export type SettingError = Readonly<{ key: string; message: string; meant?: string }>;
 
 export type SettingsResult =
@@ -37,8 +40,8 @@ export type SettingsResult =
   | Readonly<{ ok: false; errors: readonly SettingError[] }>;
 
 /**
- * The spec that the settings say, or everything that is wrong with them. Whether the spec makes sense
- * for the service is another question: here the words are read. `max` is needed unless it is off.
+ * Parses settings into a spec, or returns all errors. It checks only the syntax, and not whether the spec suits the
+ * service. `max` is required unless autoscaling is off.
  */
 export function parseSettings(settings: Settings): SettingsResult {
   const reader = new Reader(settings);
@@ -102,7 +105,7 @@ class Reader {
     this.errors.push({ key, message });
   }
 
-  /** Which sources and schedules there are; keys that are none of anything are told. */
+  /** Finds the sources and schedules that the keys refer to, and records an error for each unknown key. */
   #grouped(): { sources: { kind: SourceKey; name: string }[]; schedules: string[] } {
     const sources = new Map<string, { kind: SourceKey; name: string }>();
     const schedules = new Set<string>();

@@ -2,12 +2,12 @@ import type { ScalingPolicy } from '../gen/shoal/v1/autoscale.ts';
 import { parseDuration } from './duration.ts';
 import { KIB, MIB, msToNs, NS_PER_MS } from './units.ts';
 
-/** How one kind of value is written by people: `write(read(text))` says the same as `text`. */
+/** The parser and formatter for one type of setting value. `write(read(text))` is equivalent to `text`. */
 export type Words<T> = Readonly<{
-  /** undefined: it is not of this kind. */
+  /** Returns undefined if the text is invalid. */
   read(text: string): T | undefined;
   write(value: T): string;
-  /** For `expected ...`, with an example. */
+  /** A description of the format with an example, for `expected ...` in error messages. */
   expected: string;
 }>;
 
@@ -52,7 +52,7 @@ export const amount: Words<number> = {
   expected: 'a number, like 5',
 };
 
-/** Nanoseconds. */
+/** A Go duration, parsed to nanoseconds. */
 export const duration: Words<number> = {
   read(text) {
     const lengthMs = text === '0' ? 0 : parseDuration(text);
@@ -83,10 +83,10 @@ function writeDuration(lengthNs: number): string {
   return text === '' ? '0s' : text;
 }
 
-/** Without the noise of binary fractions in the last digits: 0.07 * 100 is 7.000000000000001. */
+/** Removes floating-point noise. For example, 0.07 * 100 is 7.000000000000001. */
 const rounded = (value: number) => Number(value.toPrecision(15));
 
-/** `70%`, as 0.7. */
+/** A percentage, parsed to a fraction. `70%` is 0.7. */
 export const percent: Words<number> = {
   read(text) {
     const value = text.endsWith('%') ? numberIn(text.slice(0, -1)) : undefined;
@@ -96,7 +96,7 @@ export const percent: Words<number> = {
   expected: 'a percentage, like 70%',
 };
 
-/** `10%` or `0.1`. */
+/** A fraction, written as `10%` or `0.1`. */
 export const share: Words<number> = {
   read: (text) => percent.read(text) ?? numberIn(text),
   write: percent.write,
@@ -111,7 +111,10 @@ const SIZES: readonly (readonly [unit: string, bytes: number])[] = [
   ['B', 1],
 ];
 
-/** Bytes. A unit is needed, as nobody means 80 bytes by 80; `m`, `MB` and `MiB` are the same, as in Docker. */
+/**
+ * A size in bytes. The unit is required, because a bare `80` is unlikely to mean 80 bytes. As in Docker, `m`, `MB` and
+ * `MiB` are equivalent.
+ */
 const size: Words<number> = {
   read(text) {
     const match = /^([\d.e+]+?)\s*(?:([kmgt])(?:i?b)?|b)$/i.exec(text);
@@ -129,7 +132,7 @@ const size: Words<number> = {
   expected: 'a size, like 512MiB',
 };
 
-/** Bytes per second. */
+/** A throughput, parsed to bytes per second. */
 export const throughput: Words<number> = {
   read: (text) => size.read(text.replace(/\/s$/, '')),
   write: (bytes) => `${size.write(bytes)}/s`,
@@ -138,7 +141,7 @@ export const throughput: Words<number> = {
 
 const PER_SECONDS: Readonly<Record<string, number>> = { '': 1, s: 1, m: 60, min: 60, h: 3600 };
 
-/** Per second. */
+/** An event rate, parsed to events per second. */
 export const rate: Words<number> = {
   read(text) {
     const match = /^([^/]+?)(?:\/(s|m|min|h))?$/.exec(text);
@@ -151,7 +154,9 @@ export const rate: Words<number> = {
 
 type Target = Readonly<{ utilization: number } | { average: number }>;
 
-/** From here on a bare number of cores is more likely a percentage without its sign. */
+/**
+ * A bare number of cores at or above this value is rejected, because it is more likely a percentage that lacks its `%`.
+ */
 const BARE_CORES_BELOW = 10;
 
 const cores: Words<number> = {
@@ -184,7 +189,10 @@ function shareOr(absolute: Words<number>): Words<Target> {
 export const cpuTarget = shareOr(cores);
 export const memoryTarget = shareOr(size);
 
-/** `4/15s,100%/15s`: so many tasks, or so much of the count, in so long. */
+/**
+ * Scaling policies such as `4/15s,100%/15s`. Each limits the change per period, in tasks or as a percentage of the
+ * replica count.
+ */
 export const policies: Words<ScalingPolicy[]> = {
   read(text) {
     const read = text.split(',').map((part) => policy(part.trim()));

@@ -9,77 +9,79 @@ import type {
 import { msToNs } from './units.ts';
 
 /**
- * What a service that is scaled by its load gets where its spec says nothing, and the lengths of time
- * that agents, the leader's rings and the decision must agree on. HPA below is Kubernetes'
- * HorizontalPodAutoscaler v2 with its controller's defaults; where we differ from it, the figures are
- * those of `npm run sim:autoscale`, which plays ten traces through both.
+ * Autoscaling defaults, and the intervals on which the agents, the leader's sample buffers and the decision logic must
+ * agree. HPA refers to Kubernetes' HorizontalPodAutoscaler v2 with its default settings. Where Shoal differs from HPA,
+ * the figures come from `npm run sim:autoscale`, which replays ten load traces through both.
  */
 
-/** An agent takes one sample of each task in so many milliseconds. */
+/** Interval at which an agent samples each task. */
 export const SAMPLE_INTERVAL_MS = 1_000;
 
-/** The leader decides about each service once in so many milliseconds (HPA: 15 s). */
+/** Interval at which the leader evaluates each service (HPA: 15 s). */
 export const DECISION_INTERVAL_MS = 1_000;
 
 /**
- * The stable window: ordinary decisions see means over so many milliseconds that end now. HPA sees
- * 15 s means that are up to 15 s old.
+ * Length of the stable window. Regular decisions use the mean over this most recent period. HPA uses 15 s means that
+ * are up to 15 s old.
  */
 export const METRIC_WINDOW_MS = 15_000;
 
-/** The fast window unless the spec says otherwise, milliseconds. Two samples are the least that is a trend. */
+/** Default length of the fast window. Two samples are the minimum that shows a trend. */
 export const FAST_WINDOW_MS = 2_000;
 
-/** The longest fast window that a spec may ask for, milliseconds: shorter than the stable one. */
+/** Maximum length of the fast window, which must be shorter than the stable window. */
 export const FAST_WINDOW_MAX_MS = METRIC_WINDOW_MS - SAMPLE_INTERVAL_MS;
 
-/** How long a count that an operator set is left alone, milliseconds. Longer: mode off, or min = max. */
+/**
+ * Time for which the autoscaler keeps a manually set replica count. To keep it longer, use mode `off` or set min = max.
+ */
 export const BY_HAND_HOLD_MS = 600_000;
 
-/** Share of the reservation when a service names no metric (HPA: 0.8). */
+/** Default CPU target, as a fraction of the reservation, for a service that specifies no metric (HPA: 0.8). */
 export const DEFAULT_CPU_UTILIZATION = 0.7;
 
 const DEFAULT_MIN = 1;
-/** Either way, as a share of the target (HPA: 0.1). */
+/** Default tolerance in both directions, as a fraction of the target (HPA: 0.1). */
 const DEFAULT_TOLERANCE = 0.1;
 /**
- * Load above so many times the target opens the fast window. Knative has 2, of a signal without a ceiling; CPU
- * that is limited to its reservation cannot exceed 1 / 0.7 = 1.43 times its target.
+ * Load above this multiple of the target activates the fast window. Knative uses 2, but its metric is unbounded. CPU
+ * usage that is limited to the reservation cannot exceed 1 / 0.7 = 1.43 times the target.
  */
 const DEFAULT_FAST_THRESHOLD = 1.2;
 /**
- * Milliseconds after a task became ready (HPA: a whole metric window, 15 s or more). Each doubling of a
- * saturated service waits for it: with 8 s a third more requests were late in the step trace.
+ * Time after a task becomes ready during which its CPU usage is ignored (HPA: a whole metric window, 15 s or more).
+ * Each doubling of a saturated service waits for the warm-up. With 8 s, a third more requests were late in the step
+ * trace.
  */
 const DEFAULT_WARMUP_MS = 5_000;
-/** Milliseconds from the last sign of load to the step from one task to none (KEDA: 300 s). */
+/** Time from the last observed load until the service scales from one task to zero (KEDA: 300 s). */
 const DEFAULT_COOLDOWN_TO_ZERO_MS = 300_000;
-/** No window upwards, as HPA: what waits is already late. */
+/** Scaling up is not stabilized, as in HPA, because any delay makes requests late. */
 const DEFAULT_UP_STABILIZE_MS = 0;
 /**
- * Downwards the most that was recommended in so many milliseconds (HPA: 300 s). The fast window brings
- * back within seconds what was taken too early, so waiting longer buys little: in the traces 90 s cost a
- * third to two thirds of HPA's task-seconds with fewer late requests, 120 s more than HPA after a short spike.
+ * Scaling down uses the highest recommendation within this window (HPA: 300 s). The fast window restores prematurely
+ * removed tasks within seconds, so a longer window gains little. With 90 s, the traces used one third to two thirds of
+ * HPA's task-seconds and had fewer late requests. With 120 s, they used more than HPA after a short spike.
  */
 const DEFAULT_DOWN_STABILIZE_MS = 90_000;
 
-/** Four tasks or a doubling, whichever is more, in 5 s (HPA: the same in 15 s). */
+/** Scale up by at most four tasks or 100%, whichever is more, per 5 s (HPA: the same per 15 s). */
 const DEFAULT_UP_POLICIES: readonly ScalingPolicy[] = [
   { change: { $case: 'tasks', value: 4 }, periodNs: msToNs(5_000) },
   { change: { $case: 'share', value: 1 }, periodNs: msToNs(5_000) },
 ];
 
-/** Everything above the most recommended may go at once (HPA: the same). */
+/** Scale down to the stabilized recommendation in a single step, as HPA does. */
 const DEFAULT_DOWN_POLICIES: readonly ScalingPolicy[] = [
   { change: { $case: 'share', value: 1 }, periodNs: msToNs(15_000) },
 ];
 
 type Filled<T> = { [K in keyof T]-?: Exclude<T[K], undefined> };
 
-/** A spec in its own shape and units with every optional field filled in. */
+/** An autoscaling spec in which every optional field is set. */
 export type FilledAutoscaleSpec = Readonly<
   Omit<Filled<AutoscaleSpec>, 'up' | 'down' | 'fast'> & {
-    /** active, recommend or off. */
+    /** One of `active`, `recommend` and `off`. */
     mode: string;
     up: Filled<ScalingRules>;
     down: Filled<ScalingRules>;
@@ -88,7 +90,7 @@ export type FilledAutoscaleSpec = Readonly<
   }
 >;
 
-/** The spec as it is in force: absent fields, an empty mode, no metric and no policy have their defaults. */
+/** Returns the effective spec, with defaults for absent fields, an empty mode, and empty metric or policy lists. */
 export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec {
   return {
     mode: spec.mode === '' ? 'active' : spec.mode,
@@ -128,7 +130,10 @@ function withRuleDefaults(
   };
 }
 
-/** What records and messages call a metric: its name, else its kind with the key that tells it from others of the kind. */
+/**
+ * Returns the display name of a metric. This is its own name, or else its kind plus the key or stream that identifies
+ * it.
+ */
 export function metricName(metric: AutoscaleMetric): string {
   if (metric.name !== '') return metric.name;
   const kind = metric.kind;

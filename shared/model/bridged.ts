@@ -1,6 +1,6 @@
 /**
- * Whether a service is on the hosts' own network `bridge` beside networks of the cluster: each of its tasks then has one
- * more interface, which leads outside. Alone, `bridge` means the same as no network.
+ * Reports whether a service combines the node-local `bridge` network with cluster networks. Each of its tasks then gets
+ * an additional interface for external traffic. `bridge` alone is equivalent to no network.
  */
 export function isBridgedToo(networks: readonly Readonly<{ target: string }>[] = []): boolean {
   return networks.length > 1 && networks.some(({ target }) => target === 'bridge');

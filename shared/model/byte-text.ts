@@ -1,6 +1,8 @@
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
-/** A size for people, in the largest unit that it fills, with one digit after the point: 1.5MiB; `space` before the unit. */
+/**
+ * Formats a size in the largest fitting binary unit with up to one decimal, such as 1.5MiB. `space` precedes the unit.
+ */
 export function byteText(bytes: number, space: '' | ' ' = ''): string {
   let rest = bytes;
   let unit = 0;

@@ -1,6 +1,6 @@
 /** An IPv4 or IPv6 address as a number of 32 or 128 bits. */
 export type IpAddress = Readonly<{ family: 4 | 6; value: bigint }>;
-/** A subnet: `address` is the one that was written, `base` the same with the host bits cleared. */
+/** A subnet. `address` is the address as written, and `base` is that address with the host bits cleared. */
 export type Cidr = Readonly<{
   family: 4 | 6;
   prefix: number;
@@ -12,14 +12,17 @@ export function bitsOf(family: 4 | 6): number {
   return family === 4 ? 32 : 128;
 }
 
-/** Reads 10.1.2.3 or fd00::1 (an IPv4 tail is understood, a zone is not); undefined when it is neither. */
+/**
+ * Parses an address such as 10.1.2.3 or fd00::1, or returns undefined. An embedded IPv4 suffix is supported, but a zone
+ * is not.
+ */
 export function parseIp(text: string): IpAddress | undefined {
   if (text.includes(':')) return parseIpv6(text);
   const value = parseIpv4(text);
   return value === undefined ? undefined : { family: 4, value };
 }
 
-/** Reads 10.1.0.0/24 or fd00::/64; undefined when it is neither. */
+/** Parses a subnet such as 10.1.0.0/24 or fd00::/64, or returns undefined. */
 export function parseCidr(text: string): Cidr | undefined {
   const slash = text.indexOf('/');
   if (slash < 0) return undefined;
@@ -31,7 +34,7 @@ export function parseCidr(text: string): Cidr | undefined {
   return { family: ip.family, prefix, base: maskBase(ip, prefix), address: ip.value };
 }
 
-/** `10.1.2.3` of `10.1.2.3/24`. */
+/** Strips the prefix length, so that `10.1.2.3/24` becomes `10.1.2.3`. */
 export function withoutPrefix(cidr: string): string {
   const slash = cidr.indexOf('/');
   return slash < 0 ? cidr : cidr.slice(0, slash);
@@ -46,12 +49,12 @@ export function cidrsOverlap(a: Cidr, b: Cidr): boolean {
   return cidrContains(wide, { family: narrow.family, value: narrow.base });
 }
 
-/** The shortest usual form: dotted, or RFC 5952 for IPv6. */
+/** Formats an address in dotted decimal for IPv4, or in the canonical RFC 5952 form for IPv6. */
 export function formatIp({ family, value }: IpAddress): string {
   return family === 4 ? formatIpv4(value) : formatIpv6(value);
 }
 
-/** `10.1.0.0/24`: the subnet itself, without the host bits it may have been written with. */
+/** Formats a subnet with its host bits cleared, such as `10.1.0.0/24`. */
 export function formatCidr(cidr: Pick<Cidr, 'family' | 'prefix' | 'base'>): string {
   return `${formatIp({ family: cidr.family, value: cidr.base })}/${cidr.prefix}`;
 }
@@ -66,7 +69,7 @@ function parseIpv4(text: string): bigint | undefined {
   if (parts.length !== 4) return undefined;
   let value = 0n;
   for (const part of parts) {
-    // No leading zeros: some readers take them for octal, so one text would name two addresses.
+    // Reject leading zeros. Some parsers read them as octal, which would make the address ambiguous.
     if (!/^(0|[1-9]\d{0,2})$/.test(part) || Number(part) > 255) return undefined;
     value = (value << 8n) | BigInt(part);
   }
@@ -86,7 +89,7 @@ function parseIpv6(text: string): IpAddress | undefined {
   return { family: 6, value };
 }
 
-/** The 16-bit groups of one side of `::`; an IPv4 address may end the whole address. */
+/** Parses the 16-bit groups on one side of `::`. An IPv4 address is allowed only at the end of the whole address. */
 function groupsOf(side: string, endsAddress: boolean): bigint[] | undefined {
   if (side === '') return [];
   const groups: bigint[] = [];
@@ -113,7 +116,7 @@ function formatIpv6(value: bigint): string {
   const groups = Array.from({ length: 8 }, (_, i) =>
     ((value >> BigInt(112 - 16 * i)) & 0xffffn).toString(16),
   );
-  let best = { start: -1, length: 1 }; // a single zero group is written out
+  let best = { start: -1, length: 1 }; // A single zero group is not compressed.
   for (let start = 0; start < 8; start++) {
     let length = 0;
     while (groups[start + length] === '0') length += 1;

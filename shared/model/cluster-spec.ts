@@ -13,29 +13,32 @@ const HOUR_NS = 3600 * NS_PER_SECOND;
 const MIN_CERT_EXPIRY_NS = HOUR_NS;
 const MIN_HEARTBEAT_NS = 100 * NS_PER_MS;
 const DATA_PATH_PORTS = [1024, 49_151] as const;
-/** At least a few addresses beside the network's own. */
+/** Maximum prefix length of an overlay subnet, which leaves a few usable addresses. */
 const MAX_SUBNET_SIZE = 29;
 const MAX_EXTERNAL_CAS = 4;
 const MAX_POLICY_ITEMS = 64;
 
-/** Where overlay subnets are cut from when nothing is said, and how long their prefixes are. Docker's. */
+/** The default address pools and prefix length for overlay subnets. They match Docker's. */
 export const DEFAULT_ADDRESS_POOLS: readonly string[] = ['10.0.0.0/8'];
 export const DEFAULT_SUBNET_SIZE = 24;
 
-/** What holds where an operator said nothing: Swarm's, but for the heartbeat (five times as often). */
+/** The default cluster spec. It matches Swarm's, except that heartbeats are five times as frequent. */
 export const DEFAULT_CLUSTER_SPEC: ClusterSpec = ClusterSpec.fromPartial({
   name: 'default',
   taskHistoryLimit: 5,
   snapshotInterval: 10_000,
   keepOldSnapshots: 0,
   logEntriesForSlowFollowers: 500,
-  electionTick: 10, // ticks of 100 ms
+  electionTick: 10, // A tick is 100 ms.
   heartbeatTick: 1,
   dispatcherHeartbeatNs: NS_PER_SECOND,
   nodeCertExpiryNs: 90 * 24 * HOUR_NS,
 });
 
-/** Where 0 makes no sense it means "as before", which is how clients leave them out. */
+/**
+ * Fills omitted fields from `before`. Clients send 0 for an omitted field, so 0 means "unchanged" wherever it is not a
+ * valid value.
+ */
 export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): ClusterSpec {
   return {
     ...given,
@@ -49,7 +52,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     nodeCertExpiryNs: given.nodeCertExpiryNs || before.nodeCertExpiryNs,
     longCertExpiryMs: (given.nodeCertExpiryNs ? given : before).longCertExpiryMs,
     forceRotate: given.forceRotate || before.forceRotate,
-    // Docker's clients do not know them, and send back the rest.
+    // Docker clients are unaware of these fields and omit them when they send the spec back.
     imagePolicy: given.imagePolicy ?? before.imagePolicy,
     backupSchedule: given.backupSchedule ?? before.backupSchedule,
     hostPool: given.hostPool ?? before.hostPool,
@@ -61,7 +64,7 @@ export function certExpiryMs(spec: ClusterSpec | undefined): number {
   return spec?.longCertExpiryMs ?? (spec?.nodeCertExpiryNs ?? 0) / NS_PER_MS;
 }
 
-/** Expects a completed spec; `before` is the one it replaces (the defaults, for a new cluster). */
+/** Validates a completed spec. `before` is the spec that it replaces, or the defaults for a new cluster. */
 export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
   if (spec.name !== before.name) throw invalid('cluster name is immutable');
   checkLabels('labels', spec.labels);
@@ -103,7 +106,7 @@ function checkExternalCas({ externalCas }: ClusterSpec): void {
   for (const { protocol, url } of externalCas) {
     if (protocol.toLowerCase() !== 'cfssl')
       throw invalid(`external CA: unknown protocol "${protocol}": use cfssl`);
-    // The URL is not repeated: it may have a password.
+    // Do not quote the URL, because it may contain a password.
     if (!/^https:\/\/[^@]+$/.test(url) || !URL.canParse(url))
       throw invalid('external CA: the URL is not valid: use https://HOST:PORT/api/v1/cfssl/sign');
   }
@@ -111,7 +114,10 @@ function checkExternalCas({ externalCas }: ClusterSpec): void {
 
 const isSeverity = (word: string) => ['low', 'medium', 'high', 'critical'].includes(word);
 
-/** Each node has the policy in memory, and is sent it with each session. */
+/**
+ * Validates an image policy. Its size is limited, because every node receives it with each session and keeps it in
+ * memory.
+ */
 function checkImagePolicy(policy: ImagePolicy | undefined): void {
   if (policy === undefined) return;
   const { keysPem, repositories, vulnerabilityDb, leastSeverity } = policy;
@@ -137,12 +143,12 @@ function checkImagePolicy(policy: ImagePolicy | undefined): void {
   }
 }
 
-/** What a cluster begins with and keeps for its life. */
+/** The address pool settings, which are fixed when the cluster is created. */
 export type AddressPools = Readonly<{ defaultAddressPools: readonly string[]; subnetSize: number }>;
 
 /**
- * Of a new cluster, as `swarm init` asks for it; empty and 0 take the defaults. Throws ShoalError
- * `invalid-argument` or `unimplemented` for what a cluster cannot begin with.
+ * Returns the spec of a new cluster for `swarm init`, with defaults for empty and zero fields. Throws ShoalError
+ * `invalid-argument` or `unimplemented` for settings that a new cluster cannot have.
  */
 export function newClusterSpec(given: ClusterSpec): ClusterSpec {
   if (given.externalCas.length > 0) {
@@ -155,7 +161,7 @@ export function newClusterSpec(given: ClusterSpec): ClusterSpec {
   return spec;
 }
 
-/** As `newClusterSpec`. */
+/** Applies the defaults to the address pools of a new cluster and validates them. */
 export function newAddressPools(given: AddressPools): AddressPools {
   const { length } = given.defaultAddressPools;
   const defaultAddressPools = length > 0 ? given.defaultAddressPools : DEFAULT_ADDRESS_POOLS;
@@ -164,7 +170,7 @@ export function newAddressPools(given: AddressPools): AddressPools {
   return { defaultAddressPools, subnetSize };
 }
 
-/** As `newClusterSpec`. */
+/** Applies the default to the data path port of a new cluster and validates it. */
 export function newDataPathPort(given: number): number {
   const port = given || DATA_PATH_PORT;
   const [lowest, highest] = DATA_PATH_PORTS;

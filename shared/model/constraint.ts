@@ -2,14 +2,14 @@ import { ShoalError } from '../errors.ts';
 import { type Node, NodeRole } from '../gen/shoal/v1/objects.ts';
 import { type Cidr, cidrContains, parseCidr, parseIp } from './cidr.ts';
 
-/** What a constraint looks at. Labels carry the label's own key. */
+/** The node attribute that a constraint tests. For labels, it includes the label key. */
 export type Subject =
   | Readonly<{ kind: 'node.id' | 'node.hostname' | 'node.ip' | 'node.role' }>
   | Readonly<{ kind: 'node.platform.os' | 'node.platform.arch' }>
   | Readonly<{ kind: 'node.labels' | 'engine.labels'; label: string }>;
-/** One placement constraint: equal, or not equal. The value is compared whole, without case. */
+/** A placement constraint that tests for equality or inequality. The whole value is compared, ignoring case. */
 export type Constraint = Readonly<{ subject: Subject; negated: boolean; value: string }>;
-/** The part of a node that constraints look at. */
+/** The node fields that constraints can test. */
 export type ConstrainedNode = Pick<
   Node,
   'id' | 'spec' | 'description' | 'status' | 'certificateRole'
@@ -25,13 +25,12 @@ const PLAIN_KINDS = [
 ] as const;
 const LABEL_KINDS = ['node.labels', 'engine.labels'] as const;
 const KEY_PATTERN = /^[a-z_][a-z0-9\-_.]+$/i;
-// What Swarm's clients can write: no quotes, commas or signs that other grammars give a meaning.
+// The characters that Swarm accepts. Quotes, commas and other characters with a meaning in other syntaxes are excluded.
 const VALUE_PATTERN = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i;
 
 /**
- * Reads `key==value` or `key!=value`. Throws ShoalError `invalid-argument`, in Swarm's words where
- * it has some. Unlike Swarm, a key that nothing defines is refused here: there it was accepted and
- * the service then waited for ever.
+ * Parses `key==value` or `key!=value`. Throws ShoalError `invalid-argument`, with Swarm's message where one exists. An
+ * unknown key is rejected, whereas Swarm accepts it and leaves the tasks pending forever.
  */
 export function parseConstraint(expression: string): Constraint {
   const match = /==|!=/.exec(expression);
@@ -57,7 +56,7 @@ export function parseConstraints(expressions: readonly string[]): Constraint[] {
   return expressions.map(parseConstraint);
 }
 
-/** Whether the node meets all of them. */
+/** Reports whether the node satisfies all constraints. */
 export function meetsConstraints(
   constraints: readonly Constraint[],
   node: ConstrainedNode,
@@ -65,7 +64,10 @@ export function meetsConstraints(
   return constraints.every((constraint) => meetsConstraint(constraint, node));
 }
 
-/** A label that the node lacks counts as the empty text: `==` fails, `!=` holds. */
+/**
+ * Reports whether the node satisfies a constraint. A missing label counts as an empty string, so `==` fails and `!=`
+ * holds.
+ */
 export function meetsConstraint(constraint: Constraint, node: ConstrainedNode): boolean {
   const { subject, value, negated } = constraint;
   const equal =
@@ -75,12 +77,14 @@ export function meetsConstraint(constraint: Constraint, node: ConstrainedNode): 
   return equal !== negated;
 }
 
-/** `node.labels.zone`, `node.hostname`: what nodes are spread over; undefined for what no constraint knows. */
+/**
+ * Parses a spread descriptor such as `node.labels.zone` or `node.hostname`. Returns undefined for an unknown attribute.
+ */
 export function parseSpreadSubject(descriptor: string): Subject | undefined {
   return subjectOf(descriptor);
 }
 
-/** The value of the subject on this node; empty when it has none. */
+/** Returns the value of an attribute on a node, or an empty string if it has none. */
 export function subjectValue(subject: Subject, node: ConstrainedNode): string {
   switch (subject.kind) {
     case 'node.id':
@@ -106,7 +110,7 @@ function subjectOf(key: string): Subject | undefined {
   const plain = PLAIN_KINDS.find((kind) => kind === key.toLowerCase());
   if (plain !== undefined) return { kind: plain };
   for (const kind of LABEL_KINDS) {
-    // The label itself keeps its case: labels are case-sensitive, the words before are not.
+    // Label keys are case-sensitive, but the `node.labels.` prefix is not.
     const label = key.slice(kind.length + 1);
     if (key.toLowerCase().startsWith(`${kind}.`) && label !== '') return { kind, label };
   }
@@ -122,7 +126,7 @@ function addressMatches(value: string, address: string): boolean {
   return wanted?.family === ip.family && wanted.value === ip.value;
 }
 
-/** Labels are chosen by people: `constructor` must not find what every object inherits. */
+/** Looks up a label without matching inherited properties, because a user can name a label `constructor`. */
 function own(labels: Readonly<Record<string, string>> | undefined, key: string): string {
   return labels !== undefined && Object.hasOwn(labels, key) ? (labels[key] ?? '') : '';
 }

@@ -5,7 +5,10 @@ import { parseDuration } from './duration.ts';
 import { isJob } from './jobs.ts';
 import { isTimeZone } from './time-zone.ts';
 
-/** A job says in labels when it runs: `cron.schedule=0 3 * * *`. Labels are what stock clients carry. */
+/**
+ * The prefix of a job's schedule labels, such as `cron.schedule=0 3 * * *`. Labels are used because unmodified Docker
+ * clients can set them.
+ */
 export const CRON_PREFIX = 'cron.';
 
 const CONCURRENCY = ['allow', 'forbid', 'replace'] as const;
@@ -15,11 +18,11 @@ const MOST_KEPT = 100;
 
 export type CronSettings = ZonedCron &
   Readonly<{
-    /** What becomes of a run when the one before it is not over. */
+    /** What to do if a run is due while the previous run is still active. */
     concurrency: (typeof CONCURRENCY)[number];
-    /** A run that nobody could start in time is started up to so much later. */
+    /** Maximum delay after which a missed run is still started. */
     catchUpMs: number;
-    /** Runs that are over and kept, beside the newest one. */
+    /** Number of completed and failed runs to keep, in addition to the newest run. */
     keepCompleted: number;
     keepFailed: number;
     suspend: boolean;
@@ -28,10 +31,13 @@ export type CronSettings = ZonedCron &
 type Labels = Readonly<Record<string, string>>;
 export type CronResult =
   | Readonly<{ ok: true; settings: CronSettings }>
-  /** Each names its label. */
+  /** Each error message names its label. */
   | Readonly<{ ok: false; errors: readonly string[] }>;
 
-/** A label's value; undefined: it is not right, which `expected` says. */
+/**
+ * The parser for one label. `read` returns undefined for an invalid value, `expected` describes the format, and
+ * `otherwise` is the default.
+ */
 type Words<T> = Readonly<{ read: (text: string) => T | undefined; expected: string; otherwise: T }>;
 
 const kept = (otherwise: number): Words<number> => ({
@@ -61,7 +67,7 @@ const WORDS = {
     expected: 'a duration from 1m to 744h, for example 1h',
     otherwise: 10 * MINUTE_MS,
   } satisfies Words<number>,
-  // Kubernetes' defaults.
+  // These defaults match those of a Kubernetes CronJob.
   'keep-completed': kept(3),
   'keep-failed': kept(1),
   suspend: {
@@ -73,7 +79,7 @@ const WORDS = {
 export type CronLabel = `${typeof CRON_PREFIX}${'schedule' | keyof typeof WORDS}`;
 const KEYS = ['schedule', ...Object.keys(WORDS)];
 
-/** When the labels say that a job runs; undefined: they say nothing of it. */
+/** Parses the `cron.*` labels, or returns undefined if there are none. */
 export function parseCronLabels(labels: Labels): CronResult | undefined {
   const own = Object.keys(labels).filter((label) => label.startsWith(CRON_PREFIX));
   if (own.length === 0) return undefined;
@@ -128,10 +134,13 @@ function unknownLabel(key: string): string {
   return `${CRON_PREFIX}${key} is unknown: ${hint}`;
 }
 
-/** Stored labels are never changed: read once, remembered as long as they live. */
+/** A cache of parsed labels, which is safe because stored labels are immutable. */
 const remembered = new WeakMap<Labels, CronSettings | undefined>();
 
-/** When the service runs; undefined: it is not a job, or has no schedule. Wrong labels were refused when it was declared. */
+/**
+ * Returns the schedule settings of a job, or undefined if the service is not a scheduled job. Invalid labels are
+ * rejected when the service is created or updated.
+ */
 export function cronOf(spec: ServiceSpec | undefined): CronSettings | undefined {
   if (spec === undefined || !isJob(spec)) return undefined;
   if (!remembered.has(spec.labels)) {
@@ -141,7 +150,7 @@ export function cronOf(spec: ServiceSpec | undefined): CronSettings | undefined 
   return remembered.get(spec.labels);
 }
 
-/** Whether both run at the same times. */
+/** Reports whether two specs have the same schedule, time zone and suspension state. */
 export function hasSameSchedule(a: ServiceSpec, b: ServiceSpec): boolean {
   const defaults = { schedule: '', 'time-zone': 'UTC', suspend: 'false' };
   return Object.entries(defaults).every(([key, otherwise]) => {

@@ -4,8 +4,8 @@ import { cronOf } from './cron-labels.ts';
 import { jobIterationOf } from './jobs.ts';
 
 /**
- * How far the schedule of a job was followed. A manager of an earlier version drops the field when it writes the
- * service: then it follows from when the job ran last.
+ * Returns the time up to which a job's schedule has been processed, and its active runs. An older manager drops this
+ * field when it writes the service, in which case it is derived from the last execution.
  */
 export function cronProgressOf(service: Service): CronProgress {
   const { cron, lastExecutionAtMs, meta } = service;
@@ -16,14 +16,14 @@ export function cronProgressOf(service: Service): CronProgress {
   };
 }
 
-/** When the job runs next, by its schedule; undefined: it has none, or is suspended. */
+/** Returns the time of the job's next run, or undefined if it has no schedule or is suspended. */
 export function nextRunMs(service: Service): number | undefined {
   const settings = cronOf(service.spec);
   if (settings === undefined || settings.suspend) return undefined;
   return nextTime(settings, cronProgressOf(service).followedUntilMs);
 }
 
-/** The service with its next iteration begun, in one change with how far the schedule was followed. */
+/** Returns the service with its next run started. The schedule progress is updated in the same change. */
 export function withNextRun(service: Service, followedUntilMs: number, nowMs: number): Service {
   const specVersion = service.specVersion + 1;
   const run = specVersion - 1;
@@ -37,10 +37,10 @@ export function withNextRun(service: Service, followedUntilMs: number, nowMs: nu
   };
 }
 
-/** Runs of one job beside each other: more would only pile up. */
+/** Maximum number of concurrent runs of one job, which keeps slow runs from piling up. */
 const MOST_OPEN_RUNS = 20;
 
-/** Whether another run has to wait for, or give way to, those that are not over. */
+/** Reports whether the job's active runs prevent a new run from starting, according to its concurrency policy. */
 export function isBlocked(service: Service): boolean {
   const { openRuns } = cronProgressOf(service);
   const concurrency = cronOf(service.spec)?.concurrency;

@@ -3,12 +3,14 @@ import { momentOf, offsetMs } from './time-zone.ts';
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
-/** The 29th of February falls on each day of the week within 28 years, and within 40 around 2100. */
+/**
+ * Maximum number of days to search. 29 February falls on every weekday within 28 years, or within 40 years around 2100.
+ */
 const MOST_DAYS = 41 * 366;
-/** No zone changes its clocks by more, but for those that crossed the date line. */
+/** The largest clock change of any time zone, apart from zones that moved across the date line. */
 const MOST_CHANGE_MS = 3 * HOUR_MS;
 
-/** What each of cron's five fields allows. */
+/** The values that each of the five cron fields matches. */
 export type Cron = Readonly<{
   minutes: ReadonlySet<number>;
   hours: ReadonlySet<number>;
@@ -16,7 +18,7 @@ export type Cron = Readonly<{
   months: ReadonlySet<number>;
   /** 0 is Sunday. */
   weekdays: ReadonlySet<number>;
-  /** Both the day of the month and that of the week are restricted: then one of them is enough. */
+  /** Whether both the day of the month and the weekday are restricted. In that case, a match of either one suffices. */
   eitherDay: boolean;
 }>;
 
@@ -33,8 +35,8 @@ const NICKNAMES = new Map([
 const WEEKDAYS = 'sun mon tue wed thu fri sat'.split(' ');
 
 /**
- * Vixie cron's grammar: five fields with `*`, lists, ranges, steps, names of months and weekdays, 7 for
- * Sunday, and `@daily` and its like. Undefined when it is not of it.
+ * Parses a schedule in Vixie cron syntax, or returns undefined if it is invalid. The five fields support `*`, lists,
+ * ranges, steps, month and weekday names, and 7 for Sunday. Shortcuts such as `@daily` are also accepted.
  */
 export function parseCron(text: string): Cron | undefined {
   const said = text.trim().toLowerCase();
@@ -81,7 +83,7 @@ function parseField(
     const single = last === undefined && step === undefined;
     const to = all ? high : last !== undefined ? number(last) : single ? from : high;
     const by = step === undefined ? 1 : Number(step);
-    // Written so that NaN, which no comparison is true of, is refused as well.
+    // Comparisons with NaN are false, so this also rejects values that are not numbers.
     const sound = from >= low && to <= high && from <= to && by >= 1 && rest.length === 0;
     if (!sound) return undefined;
     for (let value = from; value <= to; value += by) values.add(value);
@@ -89,13 +91,13 @@ function parseField(
   return values;
 }
 
-/** A schedule by the clocks of a zone; the empty one stands for UTC. */
+/** A schedule in a time zone. An empty zone means UTC. */
 export type ZonedCron = Readonly<{ cron: Cron; timezone: string }>;
 
 /**
- * The first time of the schedule after `afterMs`; undefined when it has none, as on 30 February. A local time that is
- * skipped when clocks go forward counts at the moment when they do, one that comes twice counts once. A schedule of
- * every hour goes by the time that passes instead: it neither pauses nor hurries when clocks change.
+ * Returns the first scheduled time after `afterMs`, or undefined if there is none, as for 30 February. A local time
+ * that is skipped by a daylight saving change fires at the moment of the change, and a repeated local time fires once.
+ * A schedule that matches every hour follows elapsed time instead, so clock changes do not affect it.
  */
 export function nextTime(zoned: ZonedCron, afterMs: number): number | undefined {
   const { cron, timezone } = zoned;
@@ -145,11 +147,11 @@ function nextOfEveryHour(
   return undefined;
 }
 
-/** The last time of the schedule after `afterMs` and up to `untilMs`; undefined when there is none. */
+/** Returns the last scheduled time after `afterMs` and at or before `untilMs`, or undefined if there is none. */
 export function lastTime(zoned: ZonedCron, afterMs: number, untilMs: number): number | undefined {
   const firstMs = nextTime(zoned, afterMs);
   if (firstMs === undefined || firstMs > untilMs) return undefined;
-  // Halving costs some twenty steps, however many times there are in between.
+  // A binary search takes about twenty steps, regardless of how many scheduled times are in the range.
   let [lowMs, highMs] = [firstMs, untilMs];
   while (lowMs < highMs) {
     const middleMs = Math.floor((lowMs + highMs) / 2);
@@ -160,7 +162,7 @@ export function lastTime(zoned: ZonedCron, afterMs: number, untilMs: number): nu
   return lowMs;
 }
 
-/** `day`: since 1970, of the local calendar. */
+/** Reports whether the schedule matches a day. `day` counts days since 1970 in the local calendar. */
 export function matchesDay(cron: Cron, day: number): boolean {
   const date = new Date(day * DAY_MS);
   if (!cron.months.has(date.getUTCMonth() + 1)) return false;

@@ -1,15 +1,17 @@
 import { parseDuration } from './duration.ts';
 
 /**
- * Label of a service: how long its tasks go on, once no host sends them new connections, before they get their stop
- * signal. For clients that keep connections open, or take long over a request. Docker's API has no field for it.
+ * The service label that sets the delay between the last new connection to a task and its stop signal. It helps clients
+ * with long-lived connections or slow requests. Docker's API has no field for this.
  */
 export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 
-/** An hour: whoever means more means a grace period of the process itself. */
+/** The maximum is one hour. For longer shutdowns, use the stop grace period of the process. */
 const MOST_MS = 3_600_000;
 
-/** Milliseconds; 0 without the label, undefined when its value is no duration up to an hour. */
+/**
+ * Returns the drain delay, or 0 if the label is absent. Returns undefined if the value is invalid or above one hour.
+ */
 export function drainDelayMs(labels: Readonly<Record<string, string>>): number | undefined {
   const raw = labels[DRAIN_DELAY_LABEL];
   if (raw === undefined) return 0;

@@ -8,7 +8,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
-/** `1h30m`, `250ms` as milliseconds; undefined when it is no Go duration. */
+/** Parses a Go duration such as `1h30m` or `250ms` to milliseconds. Returns undefined if it is invalid. */
 export function parseDuration(raw: string): number | undefined {
   if (!/^(\d+(\.\d+)?(ns|us|µs|ms|s|m|h))+$/.test(raw)) return undefined;
   let total = 0;

@@ -1,17 +1,22 @@
 import { ShoalError } from '../errors.ts';
 
-/** `driver-opt` in a `--network` of a container or a service. */
+/** The `driver-opt` values in a `--network` flag of a container or service. */
 export type EndpointOptions = Readonly<Record<string, string>>;
 type Sysctls = Readonly<Record<string, string>>;
 
-/** Options that a driver of Docker's may know. Others are only stored. */
+/** The prefix of options that Docker's drivers interpret. Other options are stored but have no effect. */
 const DOCKERS_OPTIONS = 'com.docker.network.';
 export const INTERFACE_OPTION = `${DOCKERS_OPTIONS}endpoint.ifname`;
-/** `net.ipv4.conf.IFNAME.log_martians=1,…`; the docker CLI sends all of it in small letters. */
+/**
+ * Per-interface sysctls, such as `net.ipv4.conf.IFNAME.log_martians=1,…`. The docker CLI lowercases the whole value.
+ */
 export const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
 const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
 
-/** Throws ShoalError `invalid-argument`, or `unimplemented` for an option of Docker's that is missing here. */
+/**
+ * Validates endpoint options. Throws ShoalError `invalid-argument`, or `unimplemented` for a Docker option that Shoal
+ * does not support.
+ */
 export function checkEndpointOptions(options: EndpointOptions): void {
   const wrong = settingsOf(options).find(
     (each) => !/^net\.[a-z0-9]+\.[a-z0-9_]+\.ifname\.[\w.]+=./i.test(each),
@@ -31,20 +36,20 @@ export function checkEndpointOptions(options: EndpointOptions): void {
   }
 }
 
-/** 15 characters are the kernel's limit. */
+/** Returns an error message if an interface name is invalid. The kernel allows at most 15 characters. */
 export function interfaceNameProblem(name: string): string | undefined {
   if (/^[\w.-]{1,15}$/.test(name)) return undefined;
   return `invalid interface name "${name}": use up to 15 characters`;
 }
 
-/** Docker accepts these options too. */
+/** Returns warnings for options that no driver interprets. They are not errors, because Docker accepts them too. */
 export function endpointWarnings(options: EndpointOptions): string[] {
   return Object.keys(options)
     .filter((name) => !name.startsWith(DOCKERS_OPTIONS))
     .map((name) => `The driver option "${name}" of an endpoint has no effect: no driver knows it.`);
 }
 
-/** Their names have `IFNAME` in the place of the interface. */
+/** Returns the sysctls of an endpoint. Their names contain the placeholder `IFNAME` instead of the interface name. */
 export function endpointSysctls(options: EndpointOptions): Sysctls {
   return Object.fromEntries(
     settingsOf(options).map((each) => {

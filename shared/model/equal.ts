@@ -1,6 +1,6 @@
 /**
- * Whether two values of generated types say the same: field by field, bytes by content. A field
- * that is undefined equals one that is not there, as on the wire.
+ * Reports whether two values of generated types are deeply equal. Byte arrays are compared by content. An undefined
+ * field equals a missing one, as in the wire format.
  */
 export function sameValue(left: unknown, right: unknown): boolean {
   if (left === right) return true;

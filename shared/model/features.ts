@@ -1,21 +1,21 @@
 /**
- * Parts of the replicated state that earlier versions of managers cannot hold. They are used once all managers know them; a
- * manager that does not refuses the entries, and so does not lose them in silence.
+ * Features that add replicated state which older managers cannot store. A feature can be used only when all managers
+ * support it. A manager without the feature rejects its log entries instead of silently dropping the data.
  */
 export const USERS_FEATURE = 'users';
 export const EXTERNAL_CA_FEATURE = 'external-ca';
 export const IPV6_FEATURE = 'ipv6-networks';
 export const ENCRYPTION_FEATURE = 'encrypted-networks';
 export const POLICIES_FEATURE = 'network-policies';
-/** Hosts need it, too: one that does not know it goes on with tasks that others have replaced. */
+/** Nodes must support this too. An older node would keep running tasks that have been replaced elsewhere. */
 export const PARTITION_FEATURE = 'partition-policies';
-/** The network `bridge` beside others. */
+/** Combining the `bridge` network with other networks. */
 export const BRIDGED_FEATURE = 'bridge-beside-networks';
-/** Hosts need it, too: one that does not know it would mount an empty secret. */
+/** Nodes must support this too. An older node would mount an empty secret. */
 export const SECRET_DRIVERS_FEATURE = 'secret-drivers';
-/** Networks of the cluster with the drivers bridge, macvlan and ipvlan. */
+/** Swarm-scoped networks with the bridge, macvlan or ipvlan driver. */
 export const NODE_LOCAL_FEATURE = 'node-local-networks';
-/** See `usesTaskOptions`. Hosts need it, too: one that does not know it would run the task without them. */
+/** See `usesTaskOptions`. Nodes must support this too. An older node would run the task without the options. */
 export const TASK_OPTIONS_FEATURE = 'task-options';
 /** See `usesS3Options`. */
 export const S3_OPTIONS_FEATURE = 's3-options';
@@ -24,7 +24,7 @@ export const PROVIDER_ACCOUNTS_FEATURE = 'provider-accounts';
 /** Integers beyond 2^53 in specs, and generic resources that are reserved by name. */
 export const EXTENDED_SPECS_FEATURE = 'extended-specs';
 
-/** That this version knows. */
+/** The features that this version supports. */
 export const FEATURES: readonly string[] = [
   USERS_FEATURE,
   EXTERNAL_CA_FEATURE,

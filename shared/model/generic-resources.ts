@@ -1,8 +1,8 @@
 import type { GenericResource } from '../gen/shoal/v1/objects.ts';
 
 /**
- * What a host has of its own kinds, as Docker writes it: `gpu=2` is a count, `gpu=UUID1`, `gpu=UUID2` are names. Throws
- * an Error that names the entry.
+ * Parses a node's generic resources in Docker's syntax. `gpu=2` is a count, and `gpu=UUID1` and `gpu=UUID2` are named
+ * resources. Throws an Error that names the invalid entry.
  */
 export function parseGenericResources(entries: readonly string[]): GenericResource[] {
   const values = new Map<string, Set<string>>();

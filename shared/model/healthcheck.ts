@@ -1,7 +1,10 @@
 import type { Healthcheck } from '../gen/shoal/v1/objects.ts';
 import { NS_PER_MS } from './units.ts';
 
-/** What is wrong with a health check's times, in Docker's words; `name` is what Docker calls the check there. */
+/**
+ * Returns Docker's error message if a health check has an invalid duration or retry count. `name` is what the message
+ * calls the check.
+ */
 export function healthcheckProblem(check: Healthcheck, name: string): string | undefined {
   const durations = {
     Interval: check.intervalNs,

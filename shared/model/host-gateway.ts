@@ -1,2 +1,5 @@
-/** Stands for the address of a container's own host in `--host` and `extra_hosts`; each host fills in its own. */
+/**
+ * The placeholder for the address of a container's host in `--host` and `extra_hosts`. Each node substitutes its own
+ * address.
+ */
 export const HOST_GATEWAY = 'host-gateway';

@@ -2,13 +2,16 @@ import { ShoalError } from '../errors.ts';
 import type { HostPoolSpec } from '../gen/shoal/v1/objects.ts';
 import { NS_PER_SECOND } from './units.ts';
 
-/** Label of a node that the operator's program made: the name that the program knows its host by. */
+/**
+ * The label on a node that the operator's host program provisioned. Its value is the name by which the program
+ * identifies the host.
+ */
 export const POOL_HOST_LABEL = 'shoal.pool-host';
 
 export const POOL_HOST_STATES = ['adding', 'joined', 'draining', 'removing'] as const;
 export type PoolHostState = (typeof POOL_HOST_STATES)[number];
 
-/** The hosts of the pool are kept in one object of the store. */
+/** Maximum pool size. All hosts of the pool are stored in a single object. */
 const MAX_HOSTS = 200;
 const DAY_NS = 24 * 3600 * NS_PER_SECOND;
 
@@ -20,7 +23,7 @@ const DURATIONS = {
   coolDownNs: 'cool-down',
 } as const;
 
-/** What holds where an operator said nothing; `max` has to be given. */
+/** The default pool settings. Node autoscaling stays off until the operator sets `max`. */
 export const DEFAULT_HOST_POOL: HostPoolSpec = {
   max: 0,
   min: 0,
@@ -32,7 +35,7 @@ export const DEFAULT_HOST_POOL: HostPoolSpec = {
   pack: false,
 };
 
-/** Throws ShoalError `invalid-argument` that names the setting. */
+/** Validates the pool settings. Throws ShoalError `invalid-argument` that names the setting. */
 export function checkHostPool(spec: HostPoolSpec | undefined): void {
   if (spec === undefined) return;
   for (const [field, word] of Object.entries(COUNTS) as [keyof typeof COUNTS, string][]) {

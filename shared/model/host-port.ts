@@ -1,11 +1,11 @@
 import { ShoalError } from '../errors.ts';
 
-/** `host:port`; an IPv6 address in brackets. */
+/** Formats `host:port`, with brackets around an IPv6 address. */
 export function joinHostPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** `host[:port]`, IPv6 in brackets when a port follows. */
+/** Parses `host[:port]`. An IPv6 address must be in brackets if a port follows. */
 export function splitHostPort(text: string, defaultPort: number): { host: string; port: number } {
   const match =
     /^(?:\[([^\]]+)\]|([^:]+|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*))?(?::(\d+))?$/.exec(text);

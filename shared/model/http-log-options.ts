@@ -2,7 +2,7 @@ import { eventPattern } from './log-event-pattern.ts';
 
 type Options = Readonly<Record<string, string>>;
 
-/** Docker's options of the log drivers that send by HTTP. */
+/** Docker's options for the log drivers that send logs over HTTP. */
 export const HTTP_LOG_OPTIONS = {
   splunk: [
     'splunk-url',
@@ -50,7 +50,7 @@ const FORMS: Readonly<Record<string, Form>> = {
   'splunk-gzip': SWITCH,
   'splunk-gzip-level': [/^(-1|\d)$/, '-1 to 9'],
   'splunk-format': [/^(inline|json|raw)$/, 'inline, json or raw'],
-  // These two become parts of addresses that get the host's credentials, or give them.
+  // These two values become part of URLs that receive or supply the host's credentials, so validate them strictly.
   'awslogs-region': [/^[a-z]+(-[a-z]+)+-\d+$/, 'for example eu-west-1'],
   'awslogs-credentials-endpoint': [/^\/\S*$/, 'a path, for example /v2/credentials/ID'],
   'awslogs-group': [/^[\w./#-]{1,512}$/, 'up to 512 letters, digits and _-/.#'],
@@ -68,12 +68,15 @@ export function isHttpLogDriver(name: string): name is HttpLogDriver {
   return Object.hasOwn(HTTP_LOG_OPTIONS, name);
 }
 
-/** Reads a switch in any of Docker's spellings. */
+/** Parses a boolean option in any spelling that Docker accepts. */
 export function isOn(value: string | undefined): boolean {
   return /^(1|t|true)$/i.test(value ?? '');
 }
 
-/** Names a required option that is absent. Only a host can judge that: its settings may have the option. */
+/**
+ * Returns an error message if a required option is missing. Only the node can check this, because its daemon settings
+ * may supply the option.
+ */
 export function missingHttpLogOption(driver: HttpLogDriver, options: Options): string | undefined {
   const name = REQUIRED[driver].find((each) => !options[each]);
   return (
@@ -81,7 +84,7 @@ export function missingHttpLogOption(driver: HttpLogDriver, options: Options): s
   );
 }
 
-/** Describes the first wrong value. Never repeats a token, or a URL, which may hold one. */
+/** Returns an error message for the first invalid value. It never quotes a token, or a URL that could contain one. */
 export function wrongHttpLogOption(options: Options): string | undefined {
   for (const [name, [pattern, advice]] of Object.entries(FORMS)) {
     const value = options[name];
@@ -104,7 +107,7 @@ export function wrongHttpLogOption(options: Options): string | undefined {
   return typeof pattern === 'string' ? pattern : undefined;
 }
 
-/** Endpoints of AWS may be bare host names. */
+/** Adds `https://` to an AWS endpoint that is a bare host name. */
 export function withScheme(endpoint: string): string {
   return endpoint.includes('://') ? endpoint : `https://${endpoint}`;
 }

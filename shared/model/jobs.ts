@@ -1,12 +1,12 @@
 import type { Service, ServiceSpec, Task } from '../gen/shoal/v1/objects.ts';
 import { TaskState } from '../gen/shoal/v1/objects.ts';
 
-/** Whether tasks of the service shall end, and not run for good. */
+/** Reports whether a service is a job, whose tasks run to completion. */
 export function isJob(spec: Pick<ServiceSpec, 'mode'> | undefined): boolean {
   return spec?.mode?.$case === 'replicatedJob' || spec?.mode?.$case === 'globalJob';
 }
 
-/** Which run of the job is the present one, from 0; undefined: the service is not a job. */
+/** Returns the zero-based number of the job's current run, or undefined if the service is not a job. */
 export function jobIterationOf({
   spec,
   specVersion,
@@ -15,8 +15,8 @@ export function jobIterationOf({
 }
 
 /**
- * The desired state as Docker names it: a job's task shall complete. It is stored as RUNNING while there is something
- * to do, so that hosts treat it like any other task.
+ * Returns the desired state as Docker reports it, which is COMPLETE for a job's task. While the task has work to do,
+ * the stored state is RUNNING, so that nodes treat it like any other task.
  */
 export function shownDesiredState(task: Pick<Task, 'desiredState' | 'jobIteration'>): TaskState {
   const { desiredState, jobIteration } = task;
@@ -25,7 +25,7 @@ export function shownDesiredState(task: Pick<Task, 'desiredState' | 'jobIteratio
     : desiredState;
 }
 
-/** The slot as Docker numbers it: from 1, but from 0 for jobs. */
+/** Returns the slot number as Docker reports it. Slots start at 1 for services and at 0 for jobs. */
 export function shownSlot({ slot, jobIteration }: Pick<Task, 'slot' | 'jobIteration'>): number {
   return jobIteration === undefined ? slot : slot - 1;
 }

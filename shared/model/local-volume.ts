@@ -1,14 +1,14 @@
 import type { TaskSpec } from '../gen/shoal/v1/objects.ts';
 
-/** File systems that every host reaches alike. */
+/** Network file systems, whose content is the same on every host. */
 const REMOTE = /^(nfs|cifs|smb|ceph|glusterfs)/;
 
-/** Whether the task has a named volume whose content is on one host. */
+/** Reports whether a task mounts a named volume whose data exists on only one host. */
 export function hasLocalVolume(spec: TaskSpec | undefined): boolean {
   return localVolumes(spec).length > 0;
 }
 
-/** Names of the task's volumes whose content is on one host. */
+/** Returns the task's named volumes whose data exists on only one host. */
 export function localVolumes(spec: TaskSpec | undefined): string[] {
   const local = (spec?.container?.mounts ?? []).filter(({ type, source, volume }) => {
     if (type !== 'volume' || source === '') return false;

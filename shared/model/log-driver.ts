@@ -14,7 +14,7 @@ import {
   wrongLogOption,
 } from './log-options.ts';
 
-/** What becomes of a container's output. `local` differs from `json-file` in how much it keeps. */
+/** The supported log drivers. `local` differs from `json-file` in how much it retains by default. */
 export const LOG_DRIVERS = ['json-file', 'local', 'none', ...FORWARDING_DRIVERS] as const;
 export type LogDriverName = (typeof LOG_DRIVERS)[number];
 
@@ -28,9 +28,9 @@ const KEPT = {
 
 const SIZE_OPTION = 'max-size';
 const COUNT_OPTION = 'max-file';
-/** Docker's, of `max-size`. */
+/** Docker's `max-size` value for an unlimited log. */
 export const UNLIMITED_LOG = '-1';
-/** Those of Docker's drivers `local` and `json-file`. */
+/** The options of Docker's `local` and `json-file` drivers. */
 const KNOWN_OPTIONS = [
   SIZE_OPTION,
   COUNT_OPTION,
@@ -52,7 +52,10 @@ export function isForwarding(name: string): name is ForwardingDriver {
   return (FORWARDING_DRIVERS as readonly string[]).includes(name);
 }
 
-/** How a log is kept on the host; where the options say nothing, as Docker does. */
+/**
+ * Returns the retention and buffering settings of a container's on-host log. Absent options get Docker-compatible
+ * defaults.
+ */
 export function logKept(
   driver: LogDriverName,
   options: Readonly<Record<string, string>>,
@@ -76,17 +79,19 @@ export function logKept(
   };
 }
 
-/** Of a log with `mode=non-blocking`. */
+/** Returns the buffer size for a log with `mode=non-blocking`. */
 export function logBufferBytes(options: Readonly<Record<string, string>>): number {
   return logNumber(options['max-buffer-size'] ?? '') ?? MIB;
 }
 
-/** Whether Docker's `local` and `json-file` have such an option. */
+/** Reports whether Docker's `local` and `json-file` drivers support an option. */
 export function isLogOption(name: string): boolean {
   return KNOWN_OPTIONS.includes(name);
 }
 
-/** What becomes part of a container's configuration: more than how much is kept. */
+/**
+ * Returns the log options to store in a container's configuration. Nothing is stored if they only set the retention.
+ */
 export function storedLogOptions(
   driver: LogDriverName,
   options: Readonly<Record<string, string>>,
@@ -96,7 +101,10 @@ export function storedLogOptions(
   return isNeeded ? { logOptions: options } : {};
 }
 
-/** Judges a container's options together with those of its host's settings. Throws ShoalError `invalid-argument`. */
+/**
+ * Validates a container's log options after they were merged with the daemon's defaults. Throws ShoalError
+ * `invalid-argument`.
+ */
 export function checkMergedLogOptions(
   driver: LogDriverName,
   options: Readonly<Record<string, string>>,
@@ -106,14 +114,15 @@ export function checkMergedLogOptions(
   if (wrong !== undefined) throw new ShoalError('invalid-argument', wrong);
 }
 
-/** Whether it changes how much of a log is kept. */
+/** Reports whether an option controls log retention. */
 export function isKeptLogOption(name: string): boolean {
   return name === SIZE_OPTION || name === COUNT_OPTION;
 }
 
 /**
- * `field` is where it was given. Throws ShoalError `unimplemented` for other drivers, `invalid-argument` for options that
- * the driver does not have. Other options of json-file are not judged: those without a meaning have no effect.
+ * Validates a log driver and its options. `field` prefixes the error message. Throws ShoalError `unimplemented` for an
+ * unsupported driver and `invalid-argument` for an invalid option. Unknown `json-file` options are accepted and have no
+ * effect.
  */
 export function checkLogDriver(field: string, driver: LogDriver | undefined): void {
   const { name = '', options = {} } = driver ?? {};

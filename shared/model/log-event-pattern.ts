@@ -7,7 +7,7 @@ const MONTHS =
   );
 const short = (names: readonly string[]): string => names.map((name) => name.slice(0, 3)).join('|');
 
-/** The codes of strftime that `awslogs-datetime-format` has. As in Docker, `%L` includes its dot. */
+/** The strftime codes that `awslogs-datetime-format` supports. As in Docker, `%L` includes the leading dot. */
 const TIME_CODES: Readonly<Record<string, string>> = {
   Y: '\\d{4}',
   y: '\\d\\d',
@@ -31,7 +31,9 @@ const TIME_CODES: Readonly<Record<string, string>> = {
   '%': '%',
 };
 
-/** Earlier versions translated these parts of Go's syntax and passed the rest to JavaScript's engine. */
+/**
+ * Older versions translated these parts of Go's syntax and passed the rest to JavaScript's regular expression engine.
+ */
 const FROM_GO: Readonly<Record<string, string>> = {
   '\\A': '^',
   '\\z': '$',

@@ -1,4 +1,7 @@
-/** `max-size` in bytes (10k, 5m, 1g), `max-file` as a number; undefined for what is neither. */
+/**
+ * Parses a `max-size` value (10k, 5m, 1g) to bytes, or a `max-file` value to a count. Returns undefined if it is
+ * invalid.
+ */
 export function logNumber(value: string): number | undefined {
   const match = /^(\d+)([kmgt]?)b?$/i.exec(value);
   if (match === null) return undefined;

@@ -1,7 +1,7 @@
 import { HTTP_LOG_OPTIONS, wrongHttpLogOption } from './http-log-options.ts';
 import { logNumber } from './log-number.ts';
 
-/** Drivers that send output elsewhere, and keep a copy for `docker logs`. */
+/** The drivers that forward logs to another system and keep a local copy for `docker logs`. */
 export const FORWARDING_DRIVERS = [
   'journald',
   'syslog',
@@ -15,7 +15,7 @@ export type ForwardingDriver = (typeof FORWARDING_DRIVERS)[number];
 
 type Options = Readonly<Record<string, string>>;
 
-/** Where a log goes: `path` for sockets of this host, else `host` and `port`. */
+/** A log destination. Unix sockets use `path`, and other schemes use `host` and `port`. */
 export type LogAddress = Readonly<{ scheme: string; host: string; port: number; path: string }>;
 
 const SHARED = [
@@ -50,7 +50,10 @@ const OPTIONS: Readonly<Record<ForwardingDriver, readonly string[]>> = {
     'fluentd-sub-second-precision',
   ],
 };
-/** How Docker waits and tries again. Here the log on the host is the buffer, and a line is tried until it went. */
+/**
+ * Docker's buffering and retry options, which have no effect in Shoal. The on-host log is the buffer, and each line is
+ * retried until it is delivered.
+ */
 const TUNING = [
   'gelf-tcp-max-reconnect',
   'gelf-tcp-reconnect-delay',
@@ -66,12 +69,12 @@ const TUNING = [
 const CACHE_NEEDED =
   "log opt 'cache-disabled' is not supported: lines are sent from the copy on the host; limit it by cache-max-size and cache-max-file";
 
-/** Whether a driver that sends logs elsewhere knows it. */
+/** Reports whether any forwarding driver supports an option. */
 export function isForwardingOption(name: string): boolean {
   return [...SHARED, ...Object.values(OPTIONS).flat(), ...TUNING].includes(name);
 }
 
-/** Whether this driver sends logs elsewhere and knows the option. */
+/** Reports whether `name` is a forwarding driver that supports `option`. */
 export function hasLogOption(name: string, option: string): boolean {
   const driver = FORWARDING_DRIVERS.find((each) => each === name);
   if (driver === undefined) return false;
@@ -79,7 +82,7 @@ export function hasLogOption(name: string, option: string): boolean {
   return [...SHARED, ...OPTIONS[driver], ...tuning].includes(option);
 }
 
-/** Whether it is taken and changes nothing. */
+/** Reports whether an option is accepted for compatibility but has no effect. */
 export function isTuningOption(name: string): boolean {
   return TUNING.includes(name);
 }
@@ -119,7 +122,7 @@ export const SYSLOG_FACILITIES = [
 ] as const;
 export const SYSLOG_FORMATS = ['', 'rfc3164', 'rfc5424', 'rfc5424micro'] as const;
 
-/** The number of a facility that is given by name or number; undefined when there is none. */
+/** Parses a syslog facility name or number. Returns undefined if it is invalid. */
 export function syslogFacility(text: string): number | undefined {
   if (text === '') return SYSLOG_FACILITIES.indexOf('daemon');
   const named = (SYSLOG_FACILITIES as readonly string[]).indexOf(text);
@@ -127,14 +130,17 @@ export function syslogFacility(text: string): number | undefined {
   return /^\d+$/.test(text) && Number(text) < SYSLOG_FACILITIES.length ? Number(text) : undefined;
 }
 
-/** Undefined where none is given, or one that does not exist: `wrongLogOption` tells that. */
+/**
+ * Returns the driver's destination, or undefined if it is absent or invalid. `wrongLogOption` reports invalid
+ * addresses.
+ */
 export function logAddress(driver: ForwardingDriver, options: Options): LogAddress | undefined {
   const text = options[`${driver}-address`] ?? '';
   const parsed = parseAddress(driver, text);
   return typeof parsed === 'string' ? undefined : parsed;
 }
 
-/** The address, or why it is none. */
+/** Returns the parsed address, an error message if it is invalid, or undefined if it is empty. */
 function parseAddress(driver: ForwardingDriver, text: string): LogAddress | string | undefined {
   if (text === '') return undefined;
   const whole = driver === 'fluentd' && !text.includes('://') ? `tcp://${text}` : text;
@@ -155,7 +161,7 @@ function parseAddress(driver: ForwardingDriver, text: string): LogAddress | stri
   return { scheme, host, port: number, path: '' };
 }
 
-/** What is wrong with the options of a driver, in Docker's words where it has some. */
+/** Returns an error message if a driver's options are invalid, in Docker's wording where one exists. */
 export function wrongLogOption(driver: ForwardingDriver, options: Options): string | undefined {
   for (const [name, value] of Object.entries(options)) {
     if (hasLogOption(driver, name)) continue;
@@ -184,7 +190,7 @@ export function wrongLogOption(driver: ForwardingDriver, options: Options): stri
   return wrongHttpLogOption(options) ?? wrongShared(options);
 }
 
-/** What is wrong with how a container waits for its log: any driver has these options. */
+/** Returns an error message if `mode` or `max-buffer-size` is invalid. All drivers have these options. */
 export function wrongLogMode(options: Options): string | undefined {
   const { mode = '' } = options;
   if (!['', 'blocking', 'non-blocking'].includes(mode)) {

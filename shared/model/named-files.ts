@@ -1,8 +1,11 @@
-// Of secrets and configs.
+// Constants for secrets and configs.
 import { KIB } from './units.ts';
 
-/** Swarm's limits, exclusive. A config of this size still fits into one entry and one snapshot chunk. */
+/**
+ * Swarm's size limits, which are exclusive. A config of this size still fits into one Raft entry and one snapshot
+ * chunk.
+ */
 export const MAX_DATA_BYTES = { secret: 500 * KIB, config: 1000 * KIB } as const;
 
-/** On a later version, `NAME.VERSION`: the name. */
+/** The label on a rotated secret or config named `NAME.VERSION`. Its value is the original name. */
 export const FIRST_NAME_LABEL = 'shoal.version-of';

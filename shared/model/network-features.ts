@@ -1,6 +1,6 @@
 /**
- * Abilities that some hosts lack: those of earlier versions, or without support in their kernel. Each node lists its own, and
- * gets no task that needs another one.
+ * Network capabilities that a node can lack because of its Shoal version or its kernel. Each node reports the
+ * capabilities that it has, and is not assigned tasks that need others.
  */
 export const NETWORK_FEATURES = [
   'ipv6',
@@ -11,7 +11,7 @@ export const NETWORK_FEATURES = [
 ] as const;
 export type NetworkFeature = (typeof NETWORK_FEATURES)[number];
 
-/** What to do about a host that lacks one. */
+/** The explanation and remedy for each missing capability. */
 export const FEATURE_MISSING: Readonly<Record<NetworkFeature, string>> = {
   ipv6: 'no networks with IPv6: update Shoal there, or enable IPv6 in its kernel',
   encrypted:

@@ -5,7 +5,7 @@ export const ENCRYPTED_OPTION = 'encrypted';
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
 const MOST_VXLAN = 2 ** 24 - 1;
 
-/** `--opt encrypted` alone means yes. */
+/** Reports whether the options enable encryption. `--opt encrypted` without a value enables it. */
 export function isEncrypted(options: Readonly<Record<string, string>> = {}): boolean {
   const value = options[ENCRYPTED_OPTION];
   return value !== undefined && value !== 'false' && value !== '0';
@@ -16,7 +16,10 @@ export function isMisspelledEncrypted(option: string): boolean {
   return /^encrypt(ion)?$/i.test(option) || nearest(option, [ENCRYPTED_OPTION]) !== undefined;
 }
 
-/** The number that a network asks for; undefined: any, NaN: not one number, as Docker takes for several subnets. */
+/**
+ * Returns the requested VXLAN ID, or undefined if none is requested. Returns NaN if the value is not a single valid ID,
+ * such as the list that Docker accepts for multiple subnets.
+ */
 export function askedVxlan(options: Readonly<Record<string, string>> = {}): number | undefined {
   const text = options[VXLAN_OPTION];
   if (text === undefined) return undefined;
@@ -24,12 +27,12 @@ export function askedVxlan(options: Readonly<Record<string, string>> = {}): numb
   return number >= 1 && number <= MOST_VXLAN ? number : Number.NaN;
 }
 
-/** What an option of a network, as `--opt` and `driver_opts` give it, does here. */
+/** The effect in Shoal of an overlay network option from `--opt` or `driver_opts`. */
 export type OptionEffect =
   | 'used'
-  /** It is for another driver: Docker's overlay networks ignore it as well. */
+  /** The option belongs to another driver. Docker's overlay driver ignores it too. */
   | 'none'
-  /** It asks for what is not there, and a network without it would be another one, or less safe. */
+  /** The option is not supported, and ignoring it would create a different or less secure network. */
   | 'missing';
 
 export function optionEffect(option: string, value: string): OptionEffect {
@@ -38,7 +41,7 @@ export function optionEffect(option: string, value: string): OptionEffect {
   return option.startsWith('com.docker.network.driver.overlay.') ? 'missing' : 'none';
 }
 
-/** Options without effect in one sentence; empty when there are none. */
+/** Returns a warning that lists the options with no effect, or an empty string if there are none. */
 export function networkWarning(options: Readonly<Record<string, string>>): string {
   const idle = Object.entries(options)
     .filter(([option, value]) => optionEffect(option, value) === 'none')

@@ -4,8 +4,8 @@ const LOCAL_DRIVERS = ['bridge', 'macvlan', 'ipvlan'] as const;
 export type LocalDriver = (typeof LOCAL_DRIVERS)[number];
 
 /**
- * A node-local network (`--scope swarm`) has its name in the cluster, and its links and addresses on each host. The managers
- * allocate nothing on it: a task's attachment to it has no addresses.
+ * Reports whether a swarm-scoped network is node-local. Only its name is cluster-wide, and each node has its own links
+ * and addresses. The managers allocate nothing for it, so a task's attachment has no addresses.
  */
 export function isNodeLocal(spec: NetworkSpec | undefined): boolean {
   return isLocalDriver(spec?.driver);

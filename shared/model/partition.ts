@@ -1,12 +1,14 @@
 import { parseDuration } from './duration.ts';
 
-/** Label of a service: what becomes of its tasks on a host that has lost all managers. */
+/** The service label that controls what happens to its tasks on a node that cannot reach any manager. */
 export const PARTITION_LABEL = 'shoal.partition';
 
 /**
- * `keep`: the host keeps them, and managers replace them as soon as the host counts as down. `stop-after`: the host stops
- * them after this time, and managers wait until that is over for sure, so that no slot runs twice. `replace-after`: the
- * host keeps them, and managers wait for this time.
+ * The policy for a partitioned node:
+ * - `keep`: the node keeps the tasks running, and the managers replace them as soon as the node is marked down.
+ * - `stop-after`: the node stops the tasks after `afterMs`. The managers wait until that time has certainly passed, so
+ *   that no slot runs twice.
+ * - `replace-after`: the node keeps the tasks running, and the managers replace them after `afterMs`.
  */
 export type PartitionPolicy =
   | Readonly<{ kind: 'keep' }>
@@ -24,7 +26,7 @@ export function partitionError(labels: Labels): string | undefined {
   return `${PARTITION_LABEL} ${JSON.stringify(text)} is not valid: use keep, "stop-after 2m" or "replace-after 2m", with 10s to 24h`;
 }
 
-/** Labels that are wrong were refused when the service was declared. */
+/** Returns the partition policy of a service. Invalid labels are rejected when the service is created or updated. */
 export function partitionPolicyOf(labels: Labels): PartitionPolicy {
   return read(labels[PARTITION_LABEL] ?? '') ?? KEEP;
 }

@@ -1,34 +1,37 @@
 import { nearest } from '../nearest.ts';
 import { parseSpreadSubject, type Subject } from './constraint.ts';
 
-/** Labels of a service that say where its tasks run, beside the fields that Docker's API has for it. */
+/** The prefix of the service labels that extend the placement settings of Docker's API. */
 const PREFIX = 'shoal.place-';
 
 const MOST_PRIORITY = 1000;
 const MOST_DISPLACED = 100;
-/** Most tasks that stop for one of a service that says nothing about it. */
+/** The default for the maximum number of tasks that one task can preempt. */
 export const DISPLACED = 3;
 
-/** Another service, or the same one, near which tasks run, or apart from it: on the same node, or value of a label. */
+/**
+ * The target of an affinity or anti-affinity rule. `service` can be the service itself. `subject` defines which nodes
+ * count as the same location: the same node, or nodes with the same label value.
+ */
 export type Neighbour = Readonly<{ service: string; subject: Subject }>;
 
 export type PlacementRules = Readonly<{
   near: readonly Neighbour[];
   apart: readonly Neighbour[];
-  /** `pack` fills one node after the other. */
+  /** The placement strategy. `pack` fills one node before it uses the next. */
   order: 'spread' | 'pack';
-  /** A task without room takes that of tasks with less. */
+  /** If no node has capacity for a task, it preempts tasks with a lower priority. */
   priority: number;
-  /** At most so many others stop for one task. */
+  /** Maximum number of tasks that one task can preempt. */
   displaces: number;
-  /** What a node counts that has the local volumes of the slot. */
+  /** How strongly a task is tied to the node that has its slot's local volumes. */
   volume: 'prefer' | 'require' | 'ignore';
 }>;
 
 type Labels = Readonly<Record<string, string>>;
 type Words = {
   readonly [K in keyof PlacementRules]: Readonly<{
-    /** Undefined: it cannot be read. */
+    /** Returns undefined if the value is invalid. */
     read(text: string): PlacementRules[K] | undefined;
     expected: string;
     otherwise: PlacementRules[K];
@@ -57,7 +60,7 @@ const WORDS: Words = {
   },
 };
 
-/** What is wrong with these labels; each text names its label. */
+/** Returns an error message for each invalid placement label. */
 export function placementErrors(labels: Labels): string[] {
   return Object.entries(labels).flatMap(([label, text]) => {
     if (!label.startsWith(PREFIX)) return [];
@@ -74,7 +77,10 @@ export function placementErrors(labels: Labels): string[] {
   });
 }
 
-/** Undefined: the labels say nothing about it. Labels that are wrong were refused when the service was declared. */
+/**
+ * Returns the placement rules of a service, or undefined if it has no placement labels. Invalid labels are rejected
+ * when the service is created or updated.
+ */
 export function placementOf(labels: Labels): PlacementRules | undefined {
   if (!Object.keys(labels).some((label) => label.startsWith(PREFIX))) return undefined;
   const read = <K extends keyof PlacementRules>(key: K): PlacementRules[K] => {

@@ -1,4 +1,4 @@
-/** Values of `bind-propagation`; the first is the default. */
+/** The values of `bind-propagation`. The first is the default. */
 export const PROPAGATIONS: readonly string[] = [
   'rprivate',
   'private',

@@ -1,7 +1,7 @@
 import { nearest } from '../nearest.ts';
 import { parseDuration } from './duration.ts';
 
-/** Labels of a service whose tasks spread over the nodes by themselves. */
+/** The prefix of the service labels that enable automatic rebalancing of tasks across nodes. */
 const PREFIX = 'shoal.rebalance-';
 export const REBALANCE_LABEL = `${PREFIX}after`;
 
@@ -11,9 +11,9 @@ const MOST_TASKS = 1_000;
 const DEFAULT_BUDGET = 10;
 
 export type RebalancePolicy = Readonly<{
-  /** Nodes and the service's tasks have to be quiet for so long first. */
+  /** Time for which the nodes and the service's tasks must be stable before rebalancing starts. */
   afterMs: number;
-  /** At most so many tasks move within an hour. */
+  /** Maximum number of tasks to move per hour. */
   budget: number;
 }>;
 
@@ -40,7 +40,7 @@ const WORDS = {
 type Word = keyof typeof WORDS;
 export type RebalanceLabel = `${typeof PREFIX}${Word}`;
 
-/** What is wrong with these labels; each text names its label. */
+/** Returns an error message for each invalid rebalancing label. */
 export function rebalanceErrors(labels: Labels): string[] {
   const errors = Object.entries(labels).flatMap(([label, text]) => {
     if (!label.startsWith(PREFIX)) return [];
@@ -62,7 +62,10 @@ export function rebalanceErrors(labels: Labels): string[] {
   return errors;
 }
 
-/** Undefined: the tasks stay where they are. Labels that are wrong were refused when the service was declared. */
+/**
+ * Returns the rebalancing policy of a service, or undefined if rebalancing is off. Invalid labels are rejected when the
+ * service is created or updated.
+ */
 export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
   const read = (key: Word) => {
     const text = labels[`${PREFIX}${key}`];

@@ -1,7 +1,7 @@
 import { nearest } from '../nearest.ts';
 import { parseDuration } from './duration.ts';
 
-/** Labels of a service that say how its updates go, beside the fields that Docker's API has for them. */
+/** The prefix of the service labels that extend the update settings of Docker's API. */
 const PREFIX = 'shoal.update-';
 export const PRE_STOP_LABEL = 'shoal.pre-stop';
 
@@ -10,9 +10,9 @@ const DAY_MS = 24 * 3600 * SECOND_MS;
 const MOST_CANARIES = 10_000;
 
 export type Rollout = Readonly<{
-  /** A new task that does not run by then counts as failed; undefined: it is waited for. */
+  /** A new task that is not running within this time counts as failed. Undefined means no deadline. */
   deadlineMs: number | undefined;
-  /** So many tasks are updated first, then the update waits for the operator; 0: it does not. */
+  /** Number of tasks to update before the update waits for the operator to promote it. 0 disables the canary phase. */
   canary: number;
 }>;
 
@@ -37,7 +37,7 @@ const WORDS = {
 type Word = keyof typeof WORDS;
 export type RolloutLabel = `${typeof PREFIX}${Word}`;
 
-/** What is wrong with these labels; each text names its label. */
+/** Returns an error message for each invalid rollout or pre-stop label. */
 export function rolloutErrors(labels: Labels): string[] {
   const errors: string[] = [];
   for (const [label, text] of Object.entries(labels)) {
@@ -58,7 +58,7 @@ export function rolloutErrors(labels: Labels): string[] {
   return errors;
 }
 
-/** How a service's updates go; labels that are wrong were refused when it was declared. */
+/** Returns the rollout settings of a service. Invalid labels are rejected when the service is created or updated. */
 export function rolloutOf(labels: Labels): Rollout {
   const read = (key: Word) => {
     const text = labels[`${PREFIX}${key}`];
@@ -68,8 +68,8 @@ export function rolloutOf(labels: Labels): Rollout {
 }
 
 /**
- * The command that runs in a task's container before the stop signal: by its shell, or as it is where the label is a JSON
- * list. Undefined: there is none, or it cannot be read.
+ * Returns the command to run in a task's container before the stop signal, or undefined if the label is absent or
+ * invalid. A JSON array is executed directly, and any other value is run with `/bin/sh -c`.
  */
 export function preStopOf(labels: Labels): readonly string[] | undefined {
   const text = labels[PRE_STOP_LABEL]?.trim() ?? '';
@@ -81,7 +81,7 @@ export function preStopOf(labels: Labels): readonly string[] | undefined {
       Array.isArray(words) && words.length > 0 && words.every((word) => typeof word === 'string');
     return isCommand && words[0] !== '' ? words : undefined;
   } catch {
-    return ['/bin/sh', '-c', text]; // `[ -f /tmp/x ] && ...` is a command of the shell
+    return ['/bin/sh', '-c', text]; // A shell command can also start with `[`, as in `[ -f /tmp/x ] && ...`.
   }
 }
 

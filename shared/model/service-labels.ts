@@ -4,13 +4,16 @@ import { DRAIN_DELAY_LABEL } from './drain-delay.ts';
 import { PARTITION_LABEL } from './partition.ts';
 import { PRE_STOP_LABEL } from './rollout-labels.ts';
 
-/** Labels that belong to no family such as `shoal.place-`, whose unknown members are refused. */
+/** Labels that are not part of a family such as `shoal.place-*`. Unknown members of a family are already rejected. */
 const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
 const FAMILIES = /^shoal\.(place|update|rebalance)-/;
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Names labels that look like ours and have no effect: a misspelled policy would leave a service open unnoticed. */
+/**
+ * Returns warnings for Shoal labels that are misspelled or set on the container instead of the service. A misspelled
+ * policy label would otherwise leave a service unprotected without notice.
+ */
 export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): string[] {
   const misspelled = Object.keys(ofService).flatMap((label) => {
     const meant = nearest(label, SINGLE_LABELS);

@@ -13,10 +13,13 @@ const NUMBERS = new Map<string, number>([
 ]);
 export const SIGKILL = 9;
 export const SIGTERM = 15;
-const RTMIN = 34; // of the C library, as Docker counts
+const RTMIN = 34; // The C library's value, which Docker also uses.
 const RTMAX = 64;
 
-/** The number of `SIGTERM`, `term`, `15`, `RTMIN+3` on Linux; undefined for another word. */
+/**
+ * Returns the Linux signal number for a name such as `SIGTERM`, `term`, `15` or `RTMIN+3`, or undefined if it is
+ * invalid.
+ */
 export function signalNumber(text: string): number | undefined {
   const word = text.toUpperCase().replace(/^SIG/, '');
   const realtime = /^RT(?:(MIN)(?:\+(\d{1,2}))?|MAX(?:-(\d{1,2}))?)$/.exec(word);

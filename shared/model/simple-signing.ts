@@ -1,7 +1,7 @@
-/** Written into each signature, so that it stands for nothing else. */
+/** The type in every signed payload, which prevents a signature from being reused for another purpose. */
 export const SIGNATURE_TYPE = 'cosign container image signature';
 
-/** The bytes that a signature of an image is made of, in the format "simple signing" as cosign writes it. */
+/** Returns the payload that an image signature covers, in the "simple signing" format that cosign uses. */
 export function signingPayload(repository: string, digest: string): string {
   return JSON.stringify({
     critical: {

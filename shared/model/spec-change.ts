@@ -3,14 +3,17 @@ import { sameValue } from './equal.ts';
 import { portKey } from './port-key.ts';
 
 /**
- * Whether tasks of the two specs are interchangeable. Registry credentials do not count: they serve
- * the next pull and are no reason to replace what runs.
+ * Reports whether tasks of the two specs are interchangeable. Registry credentials are ignored, because they only
+ * affect the next pull and do not justify replacing running tasks.
  */
 export function sameTaskSpec(a: TaskSpec | undefined, b: TaskSpec | undefined): boolean {
   return a === b || sameValue(withoutAuth(a), withoutAuth(b));
 }
 
-/** Whether a change of the service's spec replaces its tasks, one way or another. */
+/**
+ * Reports whether a spec change replaces the service's tasks, because it changes the task spec or the ports that affect
+ * tasks.
+ */
 export function replacesTasks(from: ServiceSpec, to: ServiceSpec): boolean {
   return (
     !sameTaskSpec(from.task, to.task) ||
@@ -19,16 +22,16 @@ export function replacesTasks(from: ServiceSpec, to: ServiceSpec): boolean {
 }
 
 /**
- * Whether a task is what its service asks for now: made from this version, or from another one that
- * asked for the same. Placement constraints do not count either: a task whose node meets the new
- * ones is kept, and one whose node does not is evicted for that reason.
+ * Reports whether a task was created from the current spec of its service or from an equivalent one. Placement
+ * constraints are ignored here. A task whose node meets the new constraints is kept, and any other task is evicted
+ * separately.
  */
 export function isUpToDate(task: Task, service: Service): boolean {
   if (task.specVersion >= service.specVersion) return true;
-  if (task.jobIteration !== undefined) return false; // of an earlier run
+  if (task.jobIteration !== undefined) return false; // The task belongs to an earlier run of the job.
   if (taskPortsKey(task.ports) !== taskPortsKey(service.spec?.endpoint?.ports ?? [])) return false;
   const wanted = service.spec?.task;
-  // A task takes the cluster's default when its service names no log driver.
+  // A task inherits the cluster's default log driver if its service specifies none, so ignore the driver in that case.
   const own =
     task.spec && wanted?.logDriver === undefined
       ? { ...task.spec, logDriver: undefined }
@@ -39,8 +42,8 @@ export function isUpToDate(task: Task, service: Service): boolean {
 const NO_PORTS = 'false:';
 
 /**
- * What of the ports concerns a task itself: those bound on its host, and whether it needs the
- * ingress network at all. Which number the cluster publishes concerns the data plane only.
+ * Returns a key for the port settings that affect a task: its host-mode ports, and whether it needs the ingress
+ * network. The numbers of ingress ports affect only the data plane.
  */
 export function taskPortsKey(ports: readonly PortConfig[]): string {
   if (ports.length === 0) return NO_PORTS;

@@ -9,7 +9,7 @@ import {
 } from '../gen/shoal/v1/objects.ts';
 import { replicasOf } from './replicas.ts';
 
-/** A change of the cluster in the words of `docker events`. */
+/** A cluster change in the format of `docker events`. */
 export type SwarmEvent = Readonly<{
   type: string;
   action: string;
@@ -17,7 +17,7 @@ export type SwarmEvent = Readonly<{
   attributes: Readonly<Record<string, string>>;
 }>;
 
-/** What `docker events` tells of the cluster. Tasks are not among it: their containers' events are. */
+/** The kinds of objects that produce cluster events. Tasks do not, because their containers produce events instead. */
 export const EVENT_KINDS = [
   'service',
   'node',
@@ -32,7 +32,7 @@ type EventKind = (typeof EVENT_KINDS)[number];
 type Kind = NonNullable<StoreObject['kind']>;
 type EventObject = Extract<Kind, { $case: EventKind }>;
 
-/** A change of the store as events; none for most changes that Docker has no event for. */
+/** Converts a store change to events. Most changes that have no Docker equivalent produce none. */
 export function swarmEvents(change: WatchEvent): readonly SwarmEvent[] {
   const kind = change.object?.kind ?? change.previous?.kind;
   if (kind?.$case === 'cluster') {
@@ -43,14 +43,14 @@ export function swarmEvents(change: WatchEvent): readonly SwarmEvent[] {
   return event === undefined ? [] : [event];
 }
 
-/** Of scheduled backups and of hosts on demand: all that happens to the cluster's own object. */
+/** Returns the events for a change of the cluster object, which come from scheduled backups and node autoscaling. */
 export function clusterEvents(before: Cluster | undefined, now: Cluster): SwarmEvent[] {
   const backup = backedUp(now, before);
   const hosts = before === undefined ? [] : poolEvents(before, now);
   return backup === undefined ? hosts : [backup, ...hosts];
 }
 
-/** Of each host that the operator's program makes or takes back: `add`, `join`, `drain`, `remove`, `gone`. */
+/** Returns an event for each state change of an autoscaled host: `add`, `join`, `drain`, `remove` or `gone`. */
 function poolEvents(before: Cluster, now: Cluster): SwarmEvent[] {
   if (before.hostPool === now.hostPool) return [];
   const events: SwarmEvent[] = [];
@@ -97,7 +97,7 @@ function hasEvents(kind: Kind): kind is EventObject {
   return (EVENT_KINDS as readonly string[]).includes(kind.$case);
 }
 
-/** Docker has no event of it: why the autoscaler gave its service another count. */
+/** Returns a `scale` event with the reason why the autoscaler changed a replica count. Docker has no such event. */
 function scaled({ id, serviceName, records }: Autoscaling): SwarmEvent | undefined {
   const last = records.at(-1);
   if (last === undefined || last.held || last.from === last.to) return undefined;
@@ -115,7 +115,7 @@ function scaled({ id, serviceName, records }: Autoscaling): SwarmEvent | undefin
   };
 }
 
-/** Nor of this: a scheduled backup was made, or failed. */
+/** Returns an event if a scheduled backup succeeded or failed. Docker has no such event. */
 function backedUp(cluster: Cluster, before: Cluster | undefined): SwarmEvent | undefined {
   const { id, spec, backupStatus: now } = cluster;
   const then = before?.backupStatus;

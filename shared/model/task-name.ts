@@ -3,17 +3,17 @@ import { shownSlot } from './jobs.ts';
 
 type Named = Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId' | 'jobIteration'>;
 
-/** Docker's name of a task and of its container: `web.3.ID`, of a global service `web.NODE.ID`. */
+/** Returns Docker's name for a task and its container: `web.3.ID`, or `web.NODE.ID` for a global service. */
 export function taskName(task: Named): string {
   return `${slotName(task)}.${task.id}`;
 }
 
-/** As `docker service ps` prints it: `web.3`. */
+/** Returns the name that `docker service ps` prints, such as `web.3`. */
 export function slotName(task: Omit<Named, 'id'>): string {
   return `${task.serviceName}.${slotText(task)}`;
 }
 
-/** What tells a task from its siblings: its slot, or the node of a global service's task. */
+/** Returns the slot number of a task, or the node ID for a task of a global service. */
 export function slotText(task: Pick<Named, 'slot' | 'nodeId' | 'jobIteration'>): string {
   return task.slot > 0 ? String(shownSlot(task)) : task.nodeId;
 }

@@ -1,9 +1,9 @@
 import type { TaskSpec } from '../gen/shoal/v1/objects.ts';
 
-/** In messages, after "knows no". */
+/** The name of the options in error messages, where it follows "knows no". */
 export const TASK_OPTIONS = 'driver-opt, bind-recursive and options of tmpfs';
 
-/** Whether the task asks for an option of a mount or a network that earlier versions would drop. */
+/** Reports whether a task uses a mount or network option that older versions would drop. */
 export function usesTaskOptions(task: TaskSpec | undefined): boolean {
   const { container, networks = [] } = task ?? {};
   return (

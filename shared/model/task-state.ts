@@ -1,6 +1,6 @@
 import { TaskState } from '../gen/shoal/v1/objects.ts';
 
-/** Each state and the word Docker prints for it, in the order a task lives through them. */
+/** The task states with their Docker names, in lifecycle order. */
 const NAMES: readonly (readonly [TaskState, string])[] = [
   [TaskState.NEW, 'new'],
   [TaskState.PENDING, 'pending'],
@@ -20,17 +20,17 @@ const NAMES: readonly (readonly [TaskState, string])[] = [
 
 const WORD_OF = new Map<number, string>(NAMES);
 
-/** Docker's lower case word; a number that this version does not know is shown as it is. */
+/** Returns Docker's lowercase name for a state, or the number if this version does not define the state. */
 export function taskStateName(state: TaskState): string {
   return WORD_OF.get(state) ?? String(state);
 }
 
-/** Past RUNNING: the task's process is gone, or never was, and will not come back. */
+/** Reports whether a state is final, which means that the task's process has exited or will never start. */
 export function isTerminal(state: TaskState): boolean {
   return state > TaskState.RUNNING;
 }
 
-/** Whether a manager still wants the task to run; false once it is told to stop or to go. */
+/** Reports whether a desired state still calls for the task to run, as opposed to being stopped or removed. */
 export function isWanted(desired: TaskState): boolean {
   return desired <= TaskState.RUNNING;
 }

@@ -2,7 +2,7 @@ const MINUTE_MS = 60_000;
 const QUARTER_MS = 15 * MINUTE_MS;
 const DAY_MS = 24 * 60 * MINUTE_MS;
 
-/** Whether the runtime knows the IANA name; the empty one stands for UTC. */
+/** Reports whether the runtime supports an IANA time zone name. An empty name means UTC. */
 export function isTimeZone(name: string): boolean {
   try {
     formatterOf(name);
@@ -14,8 +14,8 @@ export function isTimeZone(name: string): boolean {
 }
 
 /**
- * The moment when clocks of the zone show this local time (given as if it were UTC): the first one of two, and of a
- * time that is skipped the one when clocks go forward.
+ * Converts a local time, encoded as if it were UTC, to a UTC timestamp. A repeated local time maps to its first
+ * occurrence, and a skipped one maps to the moment when the clocks go forward.
  */
 export function momentOf(timezone: string, localMs: number): number {
   const before = offsetMs(timezone, localMs - DAY_MS);
@@ -29,7 +29,7 @@ export function momentOf(timezone: string, localMs: number): number {
   return changeMs;
 }
 
-// ---- remembered answers: the same question has the same answer ------------------------------
+// ---- caches ---------------------------------------------------------------------------------
 
 const MOST_REMEMBERED = 1_000;
 const formatters = new Map<string, Intl.DateTimeFormat>();
@@ -51,7 +51,10 @@ function formatterOf(timezone: string): Intl.DateTimeFormat {
   return keep(formatters, timezone, made);
 }
 
-/** What local time is ahead of UTC. Zones change it at quarters of an hour only. */
+/**
+ * Returns how far local time is ahead of UTC. Offsets change only on quarter hours, so results are cached per quarter
+ * hour.
+ */
 export function offsetMs(timezone: string, utcMs: number): number {
   if (timezone === '' || timezone === 'UTC') return 0;
   const quarter = Math.floor(utcMs / QUARTER_MS);

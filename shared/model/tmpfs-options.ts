@@ -1,7 +1,7 @@
 import { ShoalError } from '../errors.ts';
 import { PROPAGATIONS } from './propagation.ts';
 
-/** Switches of a mount, with what each takes back. */
+/** Boolean mount options, each paired with its opposite. */
 const SWITCHES: readonly (readonly [on: string, off: string])[] = [
   ['ro', 'rw'],
   ['nosuid', 'suid'],
@@ -17,7 +17,10 @@ const SWITCHES: readonly (readonly [on: string, off: string])[] = [
 const SINGLE = ['dirsync'];
 const VALUES = ['size', 'mode', 'uid', 'gid', 'nr_inodes', 'nr_blocks', 'mpol'];
 
-/** Options of a tmpfs without those that a later one takes back. Throws `invalid-argument` in Docker's words. */
+/**
+ * Validates tmpfs options and drops those that a later option overrides. Throws `invalid-argument` with Docker's
+ * message.
+ */
 export function tmpfsOptions(options: readonly string[]): string[] {
   const kept = new Map<string, string>();
   for (const option of options) {
@@ -37,7 +40,7 @@ export function isPropagation(option: string): boolean {
   return PROPAGATIONS.includes(option) || option === 'unbindable';
 }
 
-/** Options with the same subject exclude each other. */
+/** Returns the setting that an option controls. Options that control the same setting override each other. */
 function subjectOf(option: string): string | undefined {
   const pair = SWITCHES.find((each) => each.includes(option));
   if (pair !== undefined) return pair[0];

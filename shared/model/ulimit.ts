@@ -1,13 +1,13 @@
 import type { Ulimit } from '../gen/shoal/v1/objects.ts';
 
-/** The kernel's limits of a process, by setrlimit(2). */
+/** The resource limit names, from setrlimit(2). */
 const NAMES = new Set(
   'core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack'.split(
     ' ',
   ),
 );
 
-/** What is wrong with a limit, in Docker's words. Below 0 is without a limit. */
+/** Returns Docker's error message if a ulimit is invalid. A negative value means unlimited. */
 export function ulimitProblem({ name, soft, hard }: Ulimit): string | undefined {
   if (!NAMES.has(name)) return `invalid ulimit type: ${name}`;
   if (hard < 0 || (soft >= 0 && soft <= hard)) return undefined;

@@ -1,9 +1,9 @@
 import { ShoalError } from '../errors.ts';
 
-/** `--opt` of `docker volume create`, `driver_opts` of compose files. */
+/** The options from `docker volume create --opt`, or from `driver_opts` in a Compose file. */
 export type VolumeOptions = Readonly<Record<string, string>>;
 
-/** Options of the driver `local`, each with those that it needs beside it. */
+/** The options of the `local` driver, each with the other options that it requires. */
 const NEEDS: Readonly<Record<string, readonly string[]>> = {
   type: ['device'],
   device: ['type'],
@@ -11,13 +11,15 @@ const NEEDS: Readonly<Record<string, readonly string[]>> = {
   size: [],
 };
 
-/** Throws ShoalError `invalid-argument`, with `prefix` before the message. */
+/**
+ * Validates the options of a `local` volume. Throws ShoalError `invalid-argument`, with `prefix` before the message.
+ */
 export function checkVolumeOptions(options: VolumeOptions, prefix = ''): void {
   const invalid = (message: string) => new ShoalError('invalid-argument', prefix + message);
   for (const [name, value] of Object.entries(options)) {
     const needed = Object.hasOwn(NEEDS, name) ? NEEDS[name] : undefined;
     if (needed === undefined) throw invalid(`invalid option: "${name}"`);
-    // Quotas need a file system that is made for them.
+    // Size quotas require a file system that is set up for them.
     if (name === 'size') throw invalid('quota size requested but no quota support');
     const missing = needed.find((other) => !options[other]);
     if (missing !== undefined) throw invalid(`missing required option: "${missing}"`);

@@ -14,8 +14,8 @@ import {
 } from './der.ts';
 
 /**
- * The bytes of the cluster's certificates and requests (RFC 5280, RFC 2986), without the signatures:
- * those are made in io/. Keys are ECDSA P-256 and digests SHA-256 throughout.
+ * Encodes the cluster's certificates (RFC 5280) and certificate requests (RFC 2986). Signing is done in io/. All keys
+ * are ECDSA P-256, and all signatures use SHA-256.
  */
 export type SubjectName = Readonly<{
   commonName: string;
@@ -24,28 +24,28 @@ export type SubjectName = Readonly<{
 }>;
 
 export type CertificateContent = Readonly<{
-  /** Big-endian; at most 20 bytes, not all zero. */
+  /** The serial number in big-endian order. It must be nonzero and at most 20 bytes long. */
   serial: Uint8Array;
-  /** DER Name: nameOf(), or the issuer certificate's subject as it stands there. */
+  /** A DER Name, either from nameOf() or copied verbatim from the subject of the issuer's certificate. */
   issuer: Uint8Array;
   subject: Uint8Array;
   notBeforeMs: number;
   notAfterMs: number;
-  /** DER SubjectPublicKeyInfo. */
+  /** The DER SubjectPublicKeyInfo. */
   publicKey: Uint8Array;
-  /** SHA-1 or any other short digest of the key: RFC 5280 4.2.1.2. */
+  /** A SHA-1 or other short digest of the key (RFC 5280, section 4.2.1.2). */
   subjectKeyId: Uint8Array;
   authorityKeyId: Uint8Array;
   isAuthority: boolean;
-  /** Names for a TLS client that insists on one; ours check role and cluster instead. */
+  /** DNS names for TLS clients that require one. Shoal's clients check the role and cluster instead. */
   dnsNames: readonly string[];
-  /** Bytes of IP addresses, for browsers. */
+  /** IP addresses in binary form, for browsers. */
   addresses?: readonly Uint8Array[];
-  /** Not for clients: it proves no identity in the cluster. */
+  /** Omits the client authentication usage, so that the certificate cannot prove an identity in the cluster. */
   isServerOnly?: boolean;
 }>;
 
-/** Certificates count from an hour before they are made, for hosts whose clocks run behind; as Swarm's. */
+/** As in Swarm, certificates are valid from an hour before they are issued, to tolerate hosts with slow clocks. */
 export const BACKDATE_MS = 3_600_000;
 
 const OID = {
@@ -64,7 +64,10 @@ const OID = {
 } as const;
 
 const SIGNATURE_ALGORITHM = sequence(objectId(OID.ecdsaWithSha256));
-/** digitalSignature: bit 0, seven bits unused; keyCertSign and cRLSign: bits 5 and 6, one unused. */
+/**
+ * Key usage bits. A leaf has digitalSignature (bit 0, seven unused bits). A CA has keyCertSign and cRLSign (bits 5 and
+ * 6, one unused bit).
+ */
 const USAGE_LEAF = bitString(Uint8Array.of(0b1000_0000), 7);
 const USAGE_AUTHORITY = bitString(Uint8Array.of(0b0000_0110), 1);
 
@@ -78,7 +81,7 @@ export function nameOf(name: SubjectName): Uint8Array {
   );
 }
 
-/** TBSCertificate: what the issuer signs. */
+/** Encodes the TBSCertificate, which the issuer signs. */
 export function certificateBody(content: CertificateContent): Uint8Array {
   const extension = (oid: string, critical: boolean, value: Uint8Array) =>
     sequence(objectId(oid), ...(critical ? [boolean(true)] : []), octetString(value));
@@ -110,7 +113,7 @@ export function certificateBody(content: CertificateContent): Uint8Array {
     extensions.push(extension(OID.subjectAltName, false, sequence(...names)));
   }
   return sequence(
-    der(contextTag(0, true), unsignedInteger(Uint8Array.of(2))), // version 3
+    der(contextTag(0, true), unsignedInteger(Uint8Array.of(2))), // X.509 version 3
     unsignedInteger(content.serial),
     SIGNATURE_ALGORITHM,
     content.issuer,
@@ -121,13 +124,13 @@ export function certificateBody(content: CertificateContent): Uint8Array {
   );
 }
 
-/** CertificationRequestInfo: what the holder of the key signs. */
+/** Encodes the CertificationRequestInfo, which the key's owner signs. */
 export function requestBody(subject: Uint8Array, publicKey: Uint8Array): Uint8Array {
   const version = unsignedInteger(Uint8Array.of(0));
   return sequence(version, subject, publicKey, der(contextTag(0, true)));
 }
 
-/** A certificate or a request: both are body, algorithm and signature. */
+/** Encodes a signed certificate or request. Both consist of a body, an algorithm and a signature. */
 export function signed(body: Uint8Array, signature: Uint8Array): Uint8Array {
   return sequence(body, SIGNATURE_ALGORITHM, bitString(signature));
 }
@@ -139,8 +142,8 @@ export type ParsedRequest = Readonly<{
 }>;
 
 /**
- * Takes a request apart. Of what it asks for only the key is used: name and role come from the
- * cluster. Throws RangeError when the bytes are no request with an ECDSA-SHA256 signature.
+ * Parses a certificate request. Only its key is used, because the cluster assigns the name and role. Throws RangeError
+ * if the input is not a request with an ECDSA-SHA256 signature.
  */
 export function parseRequest(bytes: Uint8Array): ParsedRequest {
   const [outer, ...rest] = readDer(bytes);
@@ -155,7 +158,7 @@ export function parseRequest(bytes: Uint8Array): ParsedRequest {
   return { body: body.raw, publicKey: publicKey.raw, signature: signature.content.subarray(1) };
 }
 
-/** The key bits inside a SubjectPublicKeyInfo: what key ids are digests of. */
+/** Returns the key bits of a SubjectPublicKeyInfo, from which key IDs are computed. */
 export function keyBitsOf(publicKey: Uint8Array): Uint8Array {
   const [outer] = readDer(publicKey);
   const bits = outer === undefined ? undefined : readDer(outer.content)[1];
@@ -163,11 +166,11 @@ export function keyBitsOf(publicKey: Uint8Array): Uint8Array {
   return bits.content.subarray(1);
 }
 
-/** Subject Name, as DER, of a certificate. */
+/** Returns the DER subject Name of a certificate. */
 export function subjectOf(certificate: Uint8Array): Uint8Array {
   const [outer] = readDer(certificate);
   const [body] = outer === undefined ? [] : readDer(outer.content);
-  // Version is there in each version 3 certificate, so the subject is the sixth field.
+  // A version 3 certificate always has the version field, so the subject is the sixth field.
   const subject = body === undefined ? undefined : readDer(body.content)[5];
   if (subject?.tag !== TAG.sequence) throw new RangeError('Cannot parse a certificate');
   return subject.raw;

@@ -1,6 +1,6 @@
 /**
- * The few DER rules (ITU-T X.690) that certificates of this cluster need, in both directions. Reading
- * is strict: definite lengths in the shortest form, no bytes left over.
+ * Encodes and decodes the subset of DER (ITU-T X.690) that the cluster's certificates need. Decoding is strict. It
+ * requires definite, minimally encoded lengths and allows no trailing bytes.
  */
 export const TAG = {
   boolean: 0x01,
@@ -15,7 +15,7 @@ export const TAG = {
   set: 0x31,
 } as const;
 
-/** Context-specific tag, constructed (`[n]` in the standards) or primitive. */
+/** Returns a context-specific tag, written `[n]` in the standards, in constructed or primitive form. */
 export function contextTag(number: number, constructed: boolean): number {
   return 0x80 | (constructed ? 0x20 : 0) | number;
 }
@@ -37,11 +37,11 @@ export const sequence = (...parts: readonly Uint8Array[]) => der(TAG.sequence, .
 export const octetString = (content: Uint8Array) => der(TAG.octetString, content);
 export const utf8String = (text: string) => der(TAG.utf8String, new TextEncoder().encode(text));
 export const boolean = (value: boolean) => der(TAG.boolean, Uint8Array.of(value ? 0xff : 0));
-/** Whole bytes only, or the `unusedBits` lowest bits of the last byte not counted. */
+/** Encodes a BIT STRING. The lowest `unusedBits` bits of the last byte are padding. */
 export const bitString = (content: Uint8Array, unusedBits = 0) =>
   der(TAG.bitString, Uint8Array.of(unusedBits), content);
 
-/** A non-negative integer given by its big-endian bytes. */
+/** Encodes a non-negative INTEGER from its big-endian bytes. */
 export function unsignedInteger(bytes: Uint8Array): Uint8Array {
   let start = 0;
   while (start < bytes.length - 1 && bytes[start] === 0) start++;
@@ -52,7 +52,7 @@ export function unsignedInteger(bytes: Uint8Array): Uint8Array {
     : der(TAG.integer, trimmed);
 }
 
-/** `dotted`: as in `2.5.4.3`. */
+/** Encodes an OBJECT IDENTIFIER from dotted notation, such as `2.5.4.3`. */
 export function objectId(dotted: string): Uint8Array {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const bytes = [first * 40 + second];
@@ -64,7 +64,10 @@ export function objectId(dotted: string): Uint8Array {
   return der(TAG.objectId, Uint8Array.from(bytes));
 }
 
-/** UTCTime up to 2049, GeneralizedTime from then on, as RFC 5280 4.1.2.5 wants it; whole seconds. */
+/**
+ * Encodes a time in whole seconds, as UTCTime through 2049 and as GeneralizedTime after that (RFC 5280, section
+ * 4.1.2.5).
+ */
 export function time(atMs: number): Uint8Array {
   const digits = new Date(atMs).toISOString().replace(/[-:T]/g, '').slice(0, 14);
   const year = Number(digits.slice(0, 4));
@@ -76,11 +79,11 @@ export function time(atMs: number): Uint8Array {
 export type DerNode = Readonly<{
   tag: number;
   content: Uint8Array;
-  /** Header and content: what a signature covers. */
+  /** The header and content together, which is what a signature covers. */
   raw: Uint8Array;
 }>;
 
-/** The elements that `bytes` is made of, one level deep. Throws RangeError on anything malformed. */
+/** Parses the top-level elements of `bytes`. Throws RangeError on malformed input. */
 export function readDer(bytes: Uint8Array): DerNode[] {
   const nodes: DerNode[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -97,7 +100,7 @@ function readHeader(bytes: Uint8Array, at: number): { tag: number; start: number
   if (tag === undefined || first === undefined || (tag & 0x1f) === 0x1f) throw malformed(at);
   if (first < 0x80) return checkedEnd(bytes, tag, at + 2, first);
   const count = first & 0x7f;
-  // Nothing of ours comes near 16 MiB; zero is the indefinite form, which DER forbids.
+  // Three length bytes (16 MiB) are far more than needed. Zero is the indefinite form, which DER forbids.
   if (count === 0 || count > 3) throw malformed(at);
   let length = 0;
   for (let i = 0; i < count; i++) {

@@ -1,18 +1,18 @@
 import type { CertificateHolder } from './roles.ts';
 
-/** A node's TLS material. PEM texts; `rootsPem` holds one root, or several while a root rotates. */
+/** A node's TLS material in PEM format. `rootsPem` holds one root certificate, or several during a root rotation. */
 export type TlsIdentity = Readonly<{
   certificatePem: string;
   keyPem: string;
   rootsPem: string;
-  /** What the certificate says; see parseCertificate(). */
+  /** The identity in the certificate. See parseCertificate(). */
   holder: CertificateHolder;
 }>;
 
-/** Where sockets take the present certificate from: it is replaced while they run. */
+/** Provides the current TLS identity to sockets. The identity can be replaced while they are open. */
 export interface IdentitySource {
   current(): TlsIdentity;
-  /** Called after each replacement, not with the present one. Returns how to stop it. */
+  /** Registers a listener for future replacements. Returns a function that unregisters it. */
   onChange(listener: (identity: TlsIdentity) => void): () => void;
 }
 

@@ -3,16 +3,16 @@ import type { Random } from '../random.ts';
 import { asciiText } from '../text.ts';
 
 /**
- * Swarm's join tokens: `SWMTKN-1-<digest>-<secret>`. The digest is SHA-256 of the root certificate's
- * DER bytes and pins the cluster before anything is trusted; the secret (128 bits) says which role
- * the node gets. Both in base 36, padded to fixed lengths.
+ * A join token in Swarm's format, `SWMTKN-1-<digest>-<secret>`. The digest is the SHA-256 of the root certificate's DER
+ * bytes, and lets a joining node verify the cluster before it trusts anything. The 128-bit secret determines the node's
+ * role. Both are in base 36 and padded to a fixed length.
  */
 export type JoinToken = Readonly<{
   /** 50 characters of [0-9a-z]; see rootDigest(). */
   rootDigest: string;
   /** 25 characters of [0-9a-z]. */
   secret: string;
-  /** Node labels in hex, right after the secret; see `io/labelled-token.ts`. */
+  /** Optional node labels in hex, appended to the secret. See `io/labelled-token.ts`. */
   grant?: string;
 }>;
 
@@ -26,7 +26,7 @@ const PATTERN = new RegExp(
   `^${PREFIX}([0-9a-z]{50})-([0-9a-z]{25})((?:[0-9a-f]{2}){2,${MOST_GRANT_BYTES}})?$`,
 );
 
-/** Throws ShoalError `invalid-argument`; the token itself never shows up in the message. */
+/** Parses a join token. Throws ShoalError `invalid-argument` with a message that never contains the token. */
 export function parseJoinToken(text: string): JoinToken {
   const [, rootDigest, secret, grant] = PATTERN.exec(asciiText(text).trim()) ?? [];
   if (rootDigest === undefined || secret === undefined) {
@@ -47,17 +47,17 @@ export function newJoinSecret(random: Random): string {
   return secretOf(random.bytes(SECRET_BYTES));
 }
 
-/** Of the first 16 bytes. */
+/** Encodes the first 16 bytes as a join secret. */
 export function secretOf(bytes: Uint8Array): string {
   return toBase36(bytes.subarray(0, SECRET_BYTES), SECRET_LENGTH);
 }
 
-/** The digest part of a token. `sha256`: 32 bytes. */
+/** Encodes a 32-byte SHA-256 hash as the digest part of a token. */
 export function digestToken(sha256: Uint8Array): string {
   return toBase36(sha256, DIGEST_LENGTH);
 }
 
-/** Compares secrets in a time that depends on their length only. */
+/** Compares two secrets in constant time. The duration depends only on their length. */
 export function sameSecret(a: string, b: string): boolean {
   let difference = a.length ^ b.length;
   for (let i = 0; i < a.length; i++) difference |= a.charCodeAt(i) ^ b.charCodeAt(i % b.length);

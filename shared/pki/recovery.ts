@@ -1,6 +1,7 @@
 /**
- * What a node signs, with the key of a certificate that TLS takes no more, to get the next one. Names its
- * purpose, so that the signature says nothing elsewhere; tied to the request, so that a replay gains nothing.
+ * Returns the statement that a node signs to renew a certificate that TLS no longer accepts, using that certificate's
+ * key. The statement names its purpose, so the signature is not valid elsewhere. It includes the request, so replaying
+ * it gains nothing.
  */
 export function recoveryStatement(csrPem: string, certificatePem: string): Uint8Array {
   return new TextEncoder().encode(

@@ -1,4 +1,4 @@
-/** What a certificate says its holder may do; the OU of the subject, in Swarm's words. */
+/** The role that a certificate grants. It is stored in the subject's OU, with the same values as in Swarm. */
 export type CertificateRole = 'manager' | 'worker';
 
 const OU: Record<CertificateRole, string> = { manager: 'swarm-manager', worker: 'swarm-worker' };
@@ -13,7 +13,7 @@ export function roleOfOrganizationalUnit(unit: string | undefined): CertificateR
   return undefined;
 }
 
-/** Subject of a peer's certificate as Node's TLS shows it; a repeated field comes as a list. */
+/** The subject of a peer certificate as Node's TLS module reports it. A repeated field is an array. */
 export type PeerSubject = Readonly<{
   CN?: string | readonly string[] | undefined;
   O?: string | readonly string[] | undefined;
@@ -25,7 +25,7 @@ export type CertificateHolder = Readonly<{
   clusterId: string;
 }>;
 
-/** Undefined when the subject is not that of a node: then the certificate proves nothing here. */
+/** Returns the node identity in a subject, or undefined if it is not the subject of a node certificate. */
 export function holderOf(subject: PeerSubject): CertificateHolder | undefined {
   const { CN: nodeId, O: clusterId, OU: unit } = subject;
   if (typeof nodeId !== 'string' || typeof clusterId !== 'string' || typeof unit !== 'string') {
@@ -36,8 +36,8 @@ export function holderOf(subject: PeerSubject): CertificateHolder | undefined {
 }
 
 /**
- * Why a peer, whose certificate chain TLS has verified, is not who is wanted; undefined: it is. Its
- * address is never looked at: the certificate alone says who someone is.
+ * Returns the reason for rejecting a peer, or undefined if it has the required role and cluster. TLS must already have
+ * verified its certificate chain. The peer's address is ignored, because only the certificate establishes identity.
  */
 export function peerRefusal(
   subject: PeerSubject,

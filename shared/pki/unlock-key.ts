@@ -1,6 +1,6 @@
 import { asciiText } from '../text.ts';
 
-/** The text of a swarm's unlock key, as Docker's: `SWMKEY-1-` and 32 bytes in base64 without padding. */
+/** The size of a swarm's unlock key. As in Docker, it is written as `SWMKEY-1-` followed by unpadded base64. */
 export const UNLOCK_KEY_BYTES = 32;
 const PREFIX = 'SWMKEY-1-';
 const BODY = /^[A-Za-z0-9+/]{43}$/;
@@ -9,7 +9,7 @@ export function formatUnlockKey(key: Uint8Array): string {
   return PREFIX + Buffer.from(key).toString('base64').replaceAll('=', '');
 }
 
-/** Undefined for what is no unlock key. */
+/** Parses an unlock key, or returns undefined if it is malformed. */
 export function parseUnlockKey(text: string): Uint8Array | undefined {
   const trimmed = asciiText(text).trim();
   const body = trimmed.slice(PREFIX.length);

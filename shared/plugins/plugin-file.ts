@@ -4,7 +4,7 @@ import { textOf } from '../json-fields.ts';
 
 export const PLUGIN_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 
-/** Where a plugin answers, in the forms of Docker's protocol. */
+/** The address of a plugin, in one of the forms that Docker's protocol allows. */
 export type PluginAddress =
   | Readonly<{ kind: 'unix'; path: string }>
   | Readonly<{ kind: 'tcp'; host: string; port: number; tls: PluginTls | undefined }>;
@@ -16,7 +16,10 @@ export type PluginTls = Readonly<{
   keyFile: string;
 }>;
 
-/** What `NAME.spec` (one address) or `NAME.json` says. Throws ShoalError `failed-precondition` that names the file. */
+/**
+ * Parses a plugin's `NAME.spec` file, which holds one address, or its `NAME.json` file. Throws ShoalError
+ * `failed-precondition` that names the file.
+ */
 export function readPluginFile(path: string, text: string): PluginAddress {
   if (!path.endsWith('.json')) return addressOf(path, text.trim(), undefined);
   const fields = parse(path, text);
@@ -29,7 +32,7 @@ function parse(path: string, text: string): Record<string, unknown> {
     const fields: unknown = JSON.parse(text);
     if (isObject(fields)) return fields;
   } catch {
-    // told below, as any other text that is no object
+    // Invalid JSON gets the same error below as JSON that is not an object.
   }
   throw unreadable(path, 'it is not a JSON object');
 }

@@ -1,15 +1,15 @@
 import type { Caller } from './caller.ts';
 
-/** What a handler knows of its call beside the request. */
+/** The per-call information that a handler receives along with the request. */
 export type CallContext = Readonly<{
-  /** Undefined: no certificate, or one that does not verify. */
+  /** The authenticated caller, or undefined if the client has no valid certificate. */
   caller: Caller | undefined;
   /** Aborts when the client cancels, its connection is lost, or the deadline passes. */
   signal: AbortSignal;
-  /** `address:port` of the client, on a call over the network. */
+  /** The client's `address:port`, for a call over the network. */
   peer?: string | undefined;
-  /** First value of a metadata key. */
+  /** Returns the first value of a metadata key. */
   metadata: (key: string) => string | undefined;
-  /** When the client stops waiting, wall time; undefined: never. */
+  /** The client's deadline in wall time, or undefined if it has none. */
   deadlineAtMs: number | undefined;
 }>;

@@ -1,10 +1,13 @@
 import type { CertificateRole } from '../pki/roles.ts';
 
-/** Who makes a call, as its connection proves it: the peer certificate, or the local socket's mode. */
+/** The identity of an RPC client, established by its TLS certificate or by its access to the local socket. */
 export type Caller = Readonly<{
   nodeId: string;
   role: CertificateRole;
   clusterId: string;
-  /** True on the manager's own unix socket (mode 0600): the node itself, and an administrator. */
+  /**
+   * Whether the call came over the manager's Unix socket (mode 0600). The caller is then the node itself and has
+   * administrator rights.
+   */
   local: boolean;
 }>;

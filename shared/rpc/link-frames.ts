@@ -1,30 +1,33 @@
 import { ShoalError } from '../errors.ts';
 
 /**
- * What travels on a link between two programs of one host: frames of `u32 length, u8 kind, u32 call`
- * and a payload; numbers little-endian, the length counts what follows it. The client chooses the
- * numbers of calls; each ends with exactly one `answer`, `end` or `error`, or with its `cancel`.
+ * The frame kinds of the link protocol, a lightweight alternative to gRPC. A frame is `u32 length, u8 kind, u32 call`
+ * followed by a payload. Numbers are little-endian, and the length covers everything after it. The client chooses the
+ * call IDs. Each call ends with exactly one `answer`, `end`, `error` or `cancel`.
  */
 export const LINK = {
   /**
-   * To the server: `u32 deadlineMs (0: none), u8 length of path, u16 length of metadata`, the path, the
-   * metadata as JSON, then the request.
+   * Client to server: starts a call. The payload is `u32 deadlineMs (0 for none), u8 path length, u16 metadata length`,
+   * followed by the path, the JSON metadata and the request.
    */
   call: 1,
-  /** To the server: nobody waits for this call any more. */
+  /** Client to server: cancels a call. */
   cancel: 2,
-  /** The one response of a unary call, and its end. */
+  /** The response of a unary call, which also ends the call. */
   answer: 3,
-  /** One of many responses. */
+  /** One response of a stream. */
   message: 4,
-  /** After the last of many responses. */
+  /** Ends a response stream. */
   end: 5,
-  /** The call's end; an RpcStatus as JSON. */
+  /** Ends a call with an error. The payload is an RpcStatus as JSON. */
   error: 6,
-  /** To the server, while calls are under way: a host without power answers none and closes nothing. */
+  /** Client to server, while calls are pending. It detects a host that lost power without closing the connection. */
   ping: 7,
   pong: 8,
-  /** To the server: one of the requests of a call that has many. They come after the `call`, whose own is empty. */
+  /**
+   * Client to server: one request of a streaming call. These frames follow the `call` frame, whose own request is
+   * empty.
+   */
   request: 9,
 } as const;
 export type LinkKind = (typeof LINK)[keyof typeof LINK];
@@ -32,11 +35,11 @@ export type LinkKind = (typeof LINK)[keyof typeof LINK];
 export type LinkFrame = Readonly<{ kind: number; call: number; payload: Uint8Array }>;
 
 const HEADER_BYTES = 9;
-/** Of a call's payload, before the path. */
+/** Size of the fixed part of a `call` payload, before the path. */
 const CALL_BYTES = 7;
 const NO_BYTES = new Uint8Array(0);
 
-/** Header and payload as parts, so that a large payload is not copied. */
+/** Returns a frame as separate header and payload buffers, so that a large payload is not copied. */
 export function frameParts(kind: LinkKind, call: number, payload?: Uint8Array): Uint8Array[] {
   const header = Buffer.allocUnsafe(HEADER_BYTES);
   header.writeUInt32LE(HEADER_BYTES - 4 + (payload?.length ?? 0), 0);
@@ -51,7 +54,7 @@ export type CallHead = Readonly<{
   metadata?: Readonly<Record<string, string>> | undefined;
 }>;
 
-/** The payload of a `call`. `path`: at most 255 characters of ASCII; metadata: at most 64 KiB. */
+/** Encodes the payload of a `call` frame. The path is limited to 255 ASCII characters and the metadata to 64 KiB. */
 export function encodeCall(head: CallHead, request: Uint8Array): Uint8Array {
   const path = Buffer.from(head.path, 'latin1');
   const metadata =
@@ -63,7 +66,7 @@ export function encodeCall(head: CallHead, request: Uint8Array): Uint8Array {
   return Buffer.concat([fixed, path, metadata, request]);
 }
 
-/** Throws ShoalError `invalid-argument` for a payload that is none. */
+/** Decodes the payload of a `call` frame. Throws ShoalError `invalid-argument` if it is malformed. */
 export function decodeCall(payload: Uint8Array): CallHead & Readonly<{ request: Buffer }> {
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
   if (bytes.length < CALL_BYTES) throw malformed('a call without its head');
@@ -88,14 +91,14 @@ function metadataOf(text: string): Record<string, string> {
 }
 
 /**
- * Cuts a byte stream into frames. Payloads may be views into what was pushed: whoever keeps one for
- * long copies it. Throws ShoalError `invalid-argument` for a frame that cannot be or is too large.
+ * Splits a byte stream into frames. Payloads can be views into the pushed chunks, so copy any that you keep for long.
+ * Throws ShoalError `invalid-argument` for a frame with an invalid or excessive length.
  */
 export class LinkReader {
   readonly #maxBytes: number;
   #chunks: Buffer[] = [];
   #have = 0;
-  /** Bytes to wait for before it is worth looking: the header, or the whole of a frame. */
+  /** Number of bytes needed before parsing can continue, which is either a header or a whole frame. */
   #need = HEADER_BYTES;
 
   constructor(maxPayloadBytes: number) {

@@ -8,9 +8,9 @@ import {
 import type { Log } from '../log.ts';
 
 /**
- * The one place where ShoalError meets gRPC. The pairs are one to one, and the exact code travels in
- * trailing metadata beside the status, so that what an intermediary or a library answered (no
- * `shoal-code`) can be told from what the other side decided.
+ * The one-to-one mapping between ShoalError codes and gRPC status codes. The ShoalError code is also sent in the
+ * `shoal-code` trailer. A status without that trailer came from the transport or a library, and not from the remote
+ * handler.
  */
 const GRPC_STATUS = {
   cancelled: 1,
@@ -33,29 +33,32 @@ const CODE_OF_STATUS: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode
   ...(Object.entries(GRPC_STATUS) as [ErrorCode, number][]).map(
     ([code, status]): [number, ErrorCode] => [status, code],
   ),
-  [11, 'invalid-argument'], // OUT_OF_RANGE: never sent by us
-  [15, 'internal'], // DATA_LOSS: never sent by us
+  [11, 'invalid-argument'], // OUT_OF_RANGE, which Shoal never sends
+  [15, 'internal'], // DATA_LOSS, which Shoal never sends
 ]);
 
 /**
- * Trailing metadata: the ErrorCode; of a NotLeaderError the leader's node id ('' = not known), of a
- * NodeRemovedError the removed node's.
+ * Trailer keys for the ErrorCode, for the leader's node ID in a NotLeaderError (empty if unknown), and for the node ID
+ * in a NodeRemovedError.
  */
 const CODE_KEY = 'shoal-code';
 const LEADER_KEY = 'shoal-leader';
 const REMOVED_KEY = 'shoal-removed';
 
-/** HTTP/2 header lists are limited to 16 KiB as a whole, and percent encoding can triple a text. */
+/**
+ * Maximum length of a status message. HTTP/2 header lists are limited to 16 KiB in total, and percent-encoding can
+ * triple the length.
+ */
 const DETAILS_MAX_CHARACTERS = 4_000;
 
 export type RpcStatus = Readonly<{
-  /** gRPC status code, 1 to 16. */
+  /** The gRPC status code, from 1 to 16. */
   code: number;
   details: string;
   metadata: Readonly<Record<string, string>>;
 }>;
 
-/** What anything thrown by a handler looks like on the wire; what is not a ShoalError is `internal`. */
+/** Converts a thrown value to a status. Anything that is not a ShoalError becomes `internal`. */
 export function toStatus(error: unknown): RpcStatus {
   const code: ErrorCode = error instanceof ShoalError ? error.code : 'internal';
   const text = messageOf(error);
@@ -67,7 +70,7 @@ export function toStatus(error: unknown): RpcStatus {
   return { code: GRPC_STATUS[code], details, metadata };
 }
 
-/** The same, for a call of `path`; what is not a ShoalError is a bug and goes to the log as well. */
+/** Like `toStatus`, but also logs any error that is not a ShoalError, because that indicates a bug. */
 export function loggedStatus(error: unknown, path: string, log: Log): RpcStatus {
   if (!(error instanceof ShoalError)) {
     log.error('a call failed unexpectedly', {
@@ -81,11 +84,11 @@ export function loggedStatus(error: unknown, path: string, log: Log): RpcStatus 
 export type ReceivedStatus = Readonly<{
   code: number;
   details: string;
-  /** First value of a key of the trailing metadata. */
+  /** Returns the first value of a trailer. */
   metadata: (key: string) => string | undefined;
 }>;
 
-/** The error of a received status; throws nothing. `cause` keeps the library's own error. */
+/** Converts a received status to a ShoalError. It never throws. `cause` preserves the library's original error. */
 export function fromStatus(status: ReceivedStatus, cause?: unknown): ShoalError {
   const options = cause === undefined ? undefined : { cause };
   const leader = status.metadata(LEADER_KEY);
@@ -97,7 +100,7 @@ export function fromStatus(status: ReceivedStatus, cause?: unknown): ShoalError 
   return new ShoalError(code, tidy(status.details), options);
 }
 
-/** grpc-js's texts have parts for its own developers. */
+/** Matches grpc-js connection errors, to strip their internal debugging details. */
 const NOT_CONNECTED =
   /^(No connection established)\. Last error: (?:Error: )?(.*?)\.? Resolution note: ?.*$/s;
 
@@ -105,7 +108,7 @@ function tidy(details: string): string {
   return details.replace(NOT_CONNECTED, '$1: $2');
 }
 
-/** Whether the other side's handler decided this status; false: the transport or a library did. */
+/** Reports whether the status came from the remote handler, and not from the transport or a library. */
 export function isVerdict(status: ReceivedStatus): boolean {
   return status.metadata(CODE_KEY) !== undefined;
 }

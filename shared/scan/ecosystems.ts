@@ -8,7 +8,7 @@ import { compareSemver } from './order/semver.ts';
 
 type Compare = (a: string, b: string) => number;
 
-/** OSV's ecosystems, without their releases, and their orders of versions. */
+/** The supported OSV ecosystems, without release suffixes, and their version comparison functions. */
 export const ECOSYSTEMS: Readonly<Record<string, Compare>> = {
   Debian: compareDebian,
   Ubuntu: compareDebian,
@@ -27,17 +27,17 @@ export const ECOSYSTEMS: Readonly<Record<string, Compare>> = {
 
 export type Subject = Readonly<{ name: string; version: string }>;
 
-/** An installed package as OSV's records name it. */
+/** An installed package, identified in the terms that OSV records use. */
 export type Installed = Readonly<{
-  /** As its own database names it. */
+  /** The name in the image's package database. */
   name: string;
   version: string;
   ecosystem: string;
-  /** Of the distribution, as `12` in `Debian:12`; '' where there is none, or it is not known. */
+  /** The distribution release, such as `12` in `Debian:12`. Empty if it is unknown or does not apply. */
   release: string;
   /** The package that advisories name. In a distribution, this is the source package. */
   subject: Subject;
-  /** Of an rpm from a module: `nodejs:18`. */
+  /** The module stream of a modular rpm, such as `nodejs:18`. */
   moduleStream?: string;
 }>;
 
@@ -66,7 +66,7 @@ const DISTRIBUTIONS: Readonly<
   almalinux: { ecosystem: 'AlmaLinux', release: major },
 };
 
-/** Undefined for a package of a distribution that OSV has no ecosystem for here. */
+/** Identifies a package by its purl. Returns undefined if its ecosystem is not supported. */
 export function installedOf(name: string, version: string, purl: string): Installed | undefined {
   const [, type = '', vendor = ''] = /^pkg:([^/]+)\/(?:([^/@?]+)\/)?/.exec(purl) ?? [];
   const language = LANGUAGES[type];
@@ -104,7 +104,7 @@ export function splitEcosystem(ecosystem: string): [base: string, release: strin
   return [base, rest.filter((part) => part !== 'Pro' && part !== 'LTS').join(':')];
 }
 
-/** One form for names that their registry takes for the same. */
+/** Normalizes a package name, so that names which the registry treats as equal compare equal. */
 export function nameIn(ecosystem: string, name: string): string {
   if (ecosystem === 'PyPI') return name.toLowerCase().replaceAll(/[-_.]+/g, '-');
   return ecosystem === 'Packagist' ? name.toLowerCase() : name;

@@ -14,10 +14,10 @@ export type Finding = Readonly<{
   package: string;
   installed: string;
   ecosystem: string;
-  /** The first version without it; '' when there is none yet. */
+  /** The first version with a fix, or empty if there is none yet. */
   fixedIn: string;
   id: string;
-  /** Other names of it, as that of the CVE. */
+  /** Other IDs of the vulnerability, such as its CVE ID. */
   aliases: readonly string[];
   severity: Severity;
   summary: string;
@@ -25,7 +25,10 @@ export type Finding = Readonly<{
 
 type Compare = (a: string, b: string) => number;
 
-/** Looks for installed packages in records, which come one by one: a database is larger than what it finds. */
+/**
+ * Matches installed packages against OSV records. Records are streamed, because a database is much larger than the
+ * findings.
+ */
 export class Matcher {
   readonly #installed: readonly Installed[];
   readonly #bySubject = new Map<string, (readonly [Installed, Subject])[]>();
@@ -53,7 +56,8 @@ export class Matcher {
       const compare = ECOSYSTEMS[base];
       if (compare === undefined) continue;
       for (const [one, subject] of this.#bySubject.get(keyOf(base, nameIn(base, name))) ?? []) {
-        // Of an image that does not say its release all are taken: rather one too many than one too few.
+        // If the image's release is unknown, match all releases. A false positive is better than a missed
+        // vulnerability.
         if (release !== '' && one.release !== '' && release !== one.release) continue;
         if (isRpm(base) && isForOtherStream(one, record, affected)) continue;
         const versionOrder = isRpm(base) ? rpmOrder(one, subject) : compare;
@@ -63,7 +67,7 @@ export class Matcher {
     }
   }
 
-  /** The worst first. */
+  /** Returns the findings, most severe first. */
   findings(): Finding[] {
     const rank = ({ severity }: Finding) => SEVERITIES.indexOf(severity);
     return [...this.#found.values()].sort(
@@ -75,12 +79,12 @@ export class Matcher {
     );
   }
 
-  /** Ecosystems and releases of installed packages that the records had nothing about, and how many packages of each. */
+  /** Returns the number of installed packages in each ecosystem and release that no record covered. */
   unchecked(): Map<string, number> {
     const left = new Map<string, number>();
     for (const { ecosystem, release } of this.#installed) {
       const name = release === '' ? ecosystem : `${ecosystem}:${release}`;
-      // Records without a release are for all.
+      // Records without a release apply to all releases.
       if (this.#seen.has(name) || this.#seen.has(`${ecosystem}:`)) continue;
       left.set(name, (left.get(name) ?? 0) + 1);
     }
@@ -97,7 +101,7 @@ export class Matcher {
     const { id, aliases = [], upstream = [], summary = record.details ?? '' } = record;
     const key = [one.ecosystem, one.name, one.version, id].join('\0');
     const known = this.#found.get(key);
-    // Several lines of releases are affected: the one with a fix says more.
+    // If several release branches are affected, prefer the entry that has a fix.
     if (known !== undefined && (known.fixedIn !== '' || fixedIn === '')) return;
     this.#found.set(key, {
       package: one.name,
@@ -116,7 +120,10 @@ function keyOf(ecosystem: string, name: string): string {
   return `${ecosystem}\0${name}`;
 }
 
-/** Undefined when the version is not affected, '' when it is and there is no fix. */
+/**
+ * Returns the version that fixes the vulnerability, an empty string if there is no fix, or undefined if `version` is
+ * not affected.
+ */
 export function fixOf(
   version: string,
   affected: OsvAffected,
@@ -133,7 +140,7 @@ export function fixOf(
   return nextFix(version, events, compare);
 }
 
-/** As OSV's schema tells it: the last event up to the version decides. */
+/** Evaluates a range as the OSV schema specifies. The last event at or before the version determines the result. */
 function isInRange(version: string, events: readonly OsvEvent[], compare: Compare): boolean {
   const limits = events.flatMap(({ limit }) => limit ?? []);
   const isWithin =
@@ -152,7 +159,7 @@ function isInRange(version: string, events: readonly OsvEvent[], compare: Compar
   return isAffected;
 }
 
-/** `0` stands for before all versions. */
+/** Compares event versions. `0` sorts before all other versions. */
 function orderOfEvents(a: string, b: string, compare: Compare): number {
   if (a === '0' || b === '0') return a === b ? 0 : a === '0' ? -1 : 1;
   return compare(a, b);

@@ -1,4 +1,6 @@
-/** The fields that are used here of a record in OSV's format. Others may be there; of these none can be relied on. */
+/**
+ * The fields of an OSV record that the scanner uses. A record can have other fields, and any of these can be missing.
+ */
 type Words = Readonly<Record<string, unknown>>;
 export type OsvSeverity = Readonly<{ type: string; score: string }>;
 export type OsvEvent = Readonly<{
@@ -20,7 +22,7 @@ export type OsvRecord = Readonly<{
   summary?: string;
   details?: string;
   aliases?: readonly string[];
-  /** The vulnerabilities that an advisory of a distribution is derived from. */
+  /** The vulnerabilities from which a distribution's advisory is derived. */
   upstream?: readonly string[];
   withdrawn?: string;
   severity?: readonly OsvSeverity[];

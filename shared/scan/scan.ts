@@ -4,7 +4,7 @@ import { type Finding, Matcher } from './match.ts';
 import type { OsvRecord } from './osv.ts';
 import { SEVERITIES, type Severity } from './severity.ts';
 
-/** What is used of an SPDX document. */
+/** The fields of an SPDX document that the scanner uses. */
 export type SbomJson = Readonly<{
   comment?: string;
   packages: readonly Readonly<{
@@ -16,7 +16,7 @@ export type SbomJson = Readonly<{
 
 export type Scan = Readonly<{
   findings: readonly Finding[];
-  /** What a reader must know before trusting a short list. */
+  /** Caveats, such as unchecked packages, that can make the list of findings incomplete. */
   notes: readonly string[];
 }>;
 

@@ -16,7 +16,9 @@ const WORDS: Readonly<Record<string, Severity>> = {
   critical: 'critical',
 };
 
-/** By the database's own word, else by CVSS 3; of several the highest. */
+/**
+ * Returns the database's own severity rating, or else one derived from CVSS 3. If there are several, the highest wins.
+ */
 export function severityOf(record: OsvRecord, affected: OsvAffected): Severity {
   const [ecosystem] = splitEcosystem(affected.package?.ecosystem ?? '');
   const own = [...(affected.severity ?? []), ...cveSeverities(affected)];
@@ -70,10 +72,10 @@ const WEIGHTS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   I: { H: 0.56, L: 0.22, N: 0 },
   A: { H: 0.56, L: 0.22, N: 0 },
 };
-/** Rights weigh more when an attack leaves the part that it begins in. */
+/** The Privileges Required weights that apply if the scope is changed (`S:C`). */
 const WIDE_RIGHTS: Readonly<Record<string, number>> = { N: 0.85, L: 0.68, H: 0.5 };
 
-/** The base score of a CVSS 3 vector, by the formula of its specification; undefined for other texts. */
+/** Computes the base score of a CVSS 3 vector according to the specification. Returns undefined for other strings. */
 export function cvss3(vector: string): number | undefined {
   if (!/^CVSS:3\.[01]\//.test(vector)) return undefined;
   const metrics = Object.fromEntries(vector.split('/').map((part) => part.split(':')));
@@ -85,6 +87,6 @@ export function cvss3(vector: string): number | undefined {
   const ease = 8.22 * weight('AV') * weight('AC') * weight('PR') * weight('UI');
   const score = Math.min((isWide ? 1.08 : 1) * (impact + ease), 10);
   if (Number.isNaN(score)) return undefined;
-  // Up to the next tenth, but not for an error of floating point.
+  // Round up to one decimal, ignoring floating-point error.
   return impact <= 0 ? 0 : Math.ceil(Math.round(score * 100_000) / 10_000) / 10;
 }

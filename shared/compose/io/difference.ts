@@ -6,10 +6,10 @@ import { yamlText } from './yaml.ts';
 
 export type DifferenceLine = Readonly<{ kind: 'added' | 'removed' | 'same' | 'gap'; text: string }>;
 
-/** Unchanged lines beyond these beside a change are left out. */
+/** Number of unchanged context lines shown around each change. */
 const CONTEXT = 3;
 
-/** The lines of a compose file that change between two versions of a stack; none when nothing does. */
+/** Returns a line diff of the Compose files for two versions of a stack. The result is empty if they are equal. */
 export function differenceOf(
   before: Stack | undefined,
   after: Stack,
@@ -34,12 +34,12 @@ export function differenceOf(
   });
 }
 
-/** Mappings whose keys are the user's. Their order says nothing, and differs between a file and the cluster. */
+/** Mappings with user-defined keys. Their order is not significant, and differs between a file and the cluster. */
 const UNORDERED = ['labels', 'options', 'driver_opts', 'sysctls'];
 
 const byName = ([a]: [string, unknown], [b]: [string, unknown]) => (a < b ? -1 : 1);
 
-/** The order of services and networks says nothing. */
+/** Sorts the services, networks and other unordered mappings, so that their order does not show in the diff. */
 function sorted(file: Tree): Tree {
   const { services, ...others } = file;
   return Object.fromEntries(

@@ -14,12 +14,12 @@ export function yamlText(value: unknown): string {
   return dump(value, { lineWidth: -1, noRefs: true, quoteStyle: 'double' });
 }
 
-/** Anchors let a short file stand for a huge one. */
+/** Maximum number of nodes after alias expansion. With anchors, a short file can expand to a huge one. */
 const MOST_NODES = 1_000_000;
 
 /**
- * Reads one document of YAML as the docker client does: scalars by YAML 1.2, but `0440` is octal. Throws ShoalError
- * `invalid-argument` that names the line.
+ * Parses one YAML document as the docker CLI does. Scalars follow YAML 1.2, except that `0440` is octal. Throws
+ * ShoalError `invalid-argument` that names the line.
  */
 export function parseYaml(given: string, file = '', folder = ''): Node {
   const { text, events } = parsed(given, file, folder);
@@ -35,8 +35,8 @@ export function parseYaml(given: string, file = '', folder = ''): Node {
 type Parsed = Readonly<{ text: string; events: readonly Event[] }>;
 
 /**
- * Takes brackets that close below the start of their key's line, as most parsers do, though YAML wants them further to the
- * right: they are moved there.
+ * Parses YAML into events. Like most parsers, it accepts a closing bracket that is aligned with its key, although the
+ * YAML specification requires more indentation. Such lines are indented and the text is parsed again.
  */
 function parsed(given: string, file: string, folder: string): Parsed {
   const lines = given.split('\n');
@@ -80,7 +80,7 @@ class Builder {
     const empty: Node = { value: null, place: this.#placeAt(0) };
     const documents: Node[] = [];
     while (this.#next < this.#events.length) {
-      this.#next++; // its start
+      this.#next++; // Skip the document start event.
       if (this.#events[this.#next]?.type !== EVENT_ID.POP) documents.push(this.#node(empty.place));
       this.#next++;
     }
@@ -141,7 +141,7 @@ class Builder {
     }
   }
 
-  /** Own keys come before those of `<<`, of which the first counts. */
+  /** Builds a mapping. Its own keys override keys merged with `<<`, and among merged mappings the first one wins. */
   #mapping(place: Place): Mapping {
     const own = new Map<string, Node>();
     const places = new Map<string, Place>();
@@ -162,7 +162,7 @@ class Builder {
         );
       } else {
         places.set(name, key.place);
-        // A value on the lines below is told by the line of its key.
+        // If the value starts on a later line, report it at the line of its key.
         own.set(name, {
           ...value,
           place: value.place.line > key.place.line ? key.place : value.place,

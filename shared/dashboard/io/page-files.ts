@@ -6,10 +6,13 @@ import { fileURLToPath } from 'node:url';
 import { contentPolicy } from '../headers.ts';
 import type { PageFile } from '../page-file.ts';
 
-/** Holds `web/` and `shared/`, in a checkout as in the package; there the sources are compiled. */
+/**
+ * The directory that contains `web/` and `shared/`, in both a checkout and the package. The package has compiled
+ * sources.
+ */
 const ROOT = new URL('../../../', import.meta.url);
 
-/** The page's libraries, by the names that its import map gives them. */
+/** The page's libraries, by their paths in its import map. */
 const LIBRARIES: Readonly<Record<string, string>> = {
   'lib/preact.js': 'preact',
   'lib/preact-hooks.js': 'preact/hooks',
@@ -20,7 +23,7 @@ const LIBRARIES: Readonly<Record<string, string>> = {
   'lib/xterm-fit.js': '@xterm/addon-fit/lib/addon-fit.mjs',
   'lib/yaml.js': 'js-yaml/browser',
 };
-/** A library of several files. */
+/** The path prefix of jsdiff, which consists of several modules. */
 const DIFF = 'lib/diff/';
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -31,8 +34,8 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * A file by a name that `routeOf` gave; undefined when there is none. Pages get a nonce of their own. `others`: other servers
- * that the page may ask whether they are there.
+ * Returns the file for a name from `routeOf`, or undefined if it does not exist. Each HTML response gets a new nonce.
+ * `others` lists the other managers that the page is allowed to probe.
  */
 export async function pageFile(
   name: string,
@@ -61,7 +64,10 @@ export async function pageFile(
 
 const IMPORT = /\bfrom\s*['"](\.[^'"\n]+)['"]/g;
 
-/** All modules that a module needs: a browser that knows them need not find them one behind the other. */
+/**
+ * Returns the transitive imports of a module. Preloading them saves the browser from discovering them one level at a
+ * time.
+ */
 function importsOf(start: string): Promise<readonly string[]> {
   const known = imports.get(start) ?? findImports(start);
   imports.set(start, known);
@@ -90,11 +96,11 @@ function urlOf(name: string): URL | string {
   return new URL(name, ROOT);
 }
 
-/** Imports name sources; browsers ask for what they become. */
+/** Matches relative `.ts` import paths, which are rewritten to `.js` for the browser. */
 const SOURCE_PATH = /(['"])(\.\.?\/[^'"\n]*)\.ts\1/g;
 const compiled = new Map<string, Readonly<{ source: string; text: string }>>();
 
-/** In a checkout there are the sources only; they are compiled once. */
+/** Compiles a TypeScript source and caches the result. A checkout has no precompiled files. */
 async function sourceOf(name: string): Promise<string | undefined> {
   const source = await textOf(new URL(name.replace(/js$/, 'ts'), ROOT));
   if (source === undefined) return undefined;

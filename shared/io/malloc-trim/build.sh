@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the addon: build.sh [FOLDER], default node_modules/.cache/shoal. The result is FOLDER/malloc-trim.node, or
-# nothing where there is no C compiler: the daemons then keep more memory. Does nothing when it is up to date.
+# Builds the addon. Usage: build.sh [DIRECTORY], which defaults to node_modules/.cache/shoal. The output is DIRECTORY/malloc-trim.node.
+# Does nothing if the addon is up to date. Without a C compiler, no addon is built and idle daemons use more memory.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 out=${1:-$here/../../../node_modules/.cache/shoal}

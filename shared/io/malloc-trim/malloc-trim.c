@@ -1,17 +1,21 @@
-/* A Node addon of two functions, built by build.sh.
-   mallocTrim() gives the C library's free memory back to the kernel. What it allocates piece by piece (TLS, HTTP/2,
-   buffers of an image's import) it keeps when one piece above is still in use: 13 MiB in shoald after an import of
-   2 MiB. Without it the memory stays where it is.
-   takeDescriptor(pid, fd) gives this process a descriptor of another one, -1 when it cannot (Linux 5.6). */
+/* A Node addon, built by build.sh.
+ * 
+ * mallocTrim() returns the C library's free memory to the kernel. malloc keeps freed small allocations (TLS, HTTP/2,
+ * image import buffers) as long as one allocation above them is in use. In shoald, that was 13 MiB after an import of 2
+ * MiB. Without the addon, this memory is not returned.
+ * 
+ * collect() triggers a garbage collection by reporting critical memory pressure to V8.
+ * 
+ * takeDescriptor(pid, fd) duplicates a file descriptor of another process, or returns -1. It requires Linux 5.6. */
 #include <malloc.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <unistd.h>
 
-/* The same on all architectures; older headers lack them. */
+/* These system call numbers are the same on all architectures. Older headers do not define them. */
 enum { PIDFD_OPEN = 434, PIDFD_GETFD = 438 };
 
-/* The few lines of Node-API that are needed; Node's headers are not on every host. */
+/* The required Node-API declarations, because Node's headers are not installed on every host. */
 typedef struct napi_env__ *napi_env;
 typedef struct napi_value__ *napi_value;
 typedef struct napi_callback_info__ *napi_callback_info;
@@ -22,7 +26,7 @@ extern int napi_get_value_int32(napi_env, napi_value, int32_t *);
 extern int napi_create_int32(napi_env, int32_t, napi_value *);
 extern int napi_set_named_property(napi_env, napi_value, const char *, napi_value);
 
-/* V8's C++, by the names that Node exports; NULL where they change. */
+/* V8 functions, by the mangled C++ names that Node exports. These weak symbols are NULL if the names change. */
 extern void *current_isolate(void) __asm__("_ZN2v87Isolate10GetCurrentEv") __attribute__((weak));
 extern void set_pressure(void *isolate, int level)
     __asm__("_ZN2v87Isolate26MemoryPressureNotificationENS_19MemoryPressureLevelE") __attribute__((weak));

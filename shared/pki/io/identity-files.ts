@@ -14,8 +14,9 @@ const BEGIN_CERTIFICATE = '-----BEGIN CERTIFICATE-----';
 const BEGIN_LOCKED_KEY = '-----BEGIN ENCRYPTED PRIVATE KEY-----';
 
 /**
- * Key and certificate lie in one file, so that a crash between two writes cannot part them. The key
- * may be locked by the swarm's unlock key: throws `unauthenticated` without the right one.
+ * Reads the node's TLS identity. The key and certificate share one file, so that a crash between two writes cannot
+ * leave them mismatched. If the key is encrypted with the swarm's unlock key, throws `unauthenticated` unless
+ * `unlockKey` is correct.
  */
 export async function readIdentity(
   certificateDir: string,
@@ -54,7 +55,7 @@ async function readPem(path: string): Promise<string> {
   return text;
 }
 
-/** Whether the key is locked, and by this one. */
+/** Reports whether the node's key is encrypted with this unlock key. */
 export async function isIdentityLockedBy(
   certificateDir: string,
   unlockKey: Uint8Array,
@@ -69,7 +70,7 @@ export async function isIdentityLockedBy(
   }
 }
 
-/** The content of the identity's file; the key locked, when there is an unlock key. */
+/** Returns the content of the identity file. The key is encrypted if an unlock key is given. */
 export function identityText(identity: TlsIdentity, unlockKey: Uint8Array | undefined): string {
   return lockKey(identity.keyPem, unlockKey) + identity.certificatePem;
 }

@@ -4,10 +4,10 @@ import { ImageClaim, type ImageTicket } from '../../gen/shoal/v1/dispatcher.ts';
 import type { TlsIdentity } from '../identity.ts';
 import { isIssuedByAny, parseCertificate } from './x509.ts';
 
-/** Names the purpose, so that the signature counts nowhere else. */
+/** A domain separation prefix, so that the signature is not valid for any other purpose. */
 const PURPOSE = 'shoal: read an image from a node\n';
 
-/** By the key of a manager's certificate. */
+/** Signs a ticket that allows reading an image from a node. `identity` must be that of a manager. */
 export function signImageTicket(claim: ImageClaim, identity: TlsIdentity): ImageTicket {
   const bytes = Buffer.from(ImageClaim.encode(claim).finish());
   const key = { key: createPrivateKey(identity.keyPem), dsaEncoding: 'der' } as const;
@@ -19,8 +19,8 @@ export function signImageTicket(claim: ImageClaim, identity: TlsIdentity): Image
 }
 
 /**
- * What the ticket grants, and the manager that gave it. Throws ShoalError `permission-denied` when no manager of the
- * cluster of `identity` signed it, or its time is over.
+ * Verifies a ticket and returns its claim and the manager that issued it. Throws ShoalError `permission-denied` if it
+ * has expired or was not signed by a manager of the same cluster as `identity`.
  */
 export function readImageTicket(
   { claim, signature, certificatePem }: ImageTicket,

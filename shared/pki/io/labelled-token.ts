@@ -6,8 +6,9 @@ type Labels = Readonly<Record<string, string>>;
 export type JoinSecrets = Readonly<{ workerSecret: string; managerSecret: string }>;
 
 /**
- * A token for workers that get these node labels. Its secret signs them with the managers' secret, so the holder of a worker's token
- * can neither make nor change one. The cluster stores nothing, and a rotation of either secret voids it.
+ * Creates a worker join token that assigns node labels. The token's secret is an HMAC of the labels under the manager
+ * join secret, so the holder of a worker token cannot forge or modify one. The cluster stores nothing about it, and
+ * rotating either join secret invalidates it.
  */
 export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: Labels): JoinToken {
   const bytes = Buffer.from(new URLSearchParams(labels).toString());
@@ -21,7 +22,7 @@ export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: 
   return { rootDigest, secret: signature(secrets, grant), grant };
 }
 
-/** Undefined unless the token was made with these secrets. */
+/** Returns the labels in a token, or undefined if the token was not signed with these secrets. */
 export function grantedLabels(
   { secret, grant = '' }: JoinToken,
   secrets: JoinSecrets,

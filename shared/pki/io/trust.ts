@@ -8,22 +8,25 @@ import { recoveryStatement } from '../recovery.ts';
 import { isIssuedByAny, rootDigest } from './x509.ts';
 
 const CERTIFICATE = 'CERTIFICATE';
-/** Swarm's rule: a root that soon expires would have to be rotated again at once. */
+/**
+ * Minimum remaining validity of a new root, as in Swarm. A root that expires sooner would have to be rotated again
+ * right away.
+ */
 const ROOT_LEAST_MS = 365 * 24 * 3_600_000;
 
-/** The certificates of a PEM text, one text each. */
+/** Splits a PEM bundle into its certificates. */
 export function splitPem(pem: string): string[] {
   return fromPem(CERTIFICATE, pem).map((bytes) => toPem(CERTIFICATE, bytes));
 }
 
-/** Digest of the public key of the first certificate, in the form of `rootDigest`. */
+/** Returns the digest of the first certificate's public key, in the same format as `rootDigest`. */
 export function keyDigest(certificatePem: string): string {
   const key = new X509Certificate(certificatePem).publicKey;
   const bytes = key.export({ type: 'spki', format: 'der' });
   return digestToken(createHash('sha256').update(bytes).digest());
 }
 
-/** What a node reports of its TLS material. */
+/** Returns the digests with which a node reports its TLS material to the managers. */
 export function tlsFacts({ certificatePem, rootsPem }: TlsIdentity): NodeTls {
   const roots = splitPem(rootsPem);
   const issuer = roots.find((root) => isIssuedByAny(certificatePem, root));
@@ -34,14 +37,14 @@ export function tlsFacts({ certificatePem, rootsPem }: TlsIdentity): NodeTls {
   };
 }
 
-/** Signs for `CertificateAuthority.RecoverNodeCertificate`. */
+/** Signs a request for `CertificateAuthority.RecoverNodeCertificate`. */
 export function signRecovery(csrPem: string, identity: TlsIdentity): Buffer {
   const { certificatePem, keyPem } = identity;
   const statement = recoveryStatement(csrPem, certificatePem);
   return sign('sha256', statement, { key: createPrivateKey(keyPem), dsaEncoding: 'der' });
 }
 
-/** Whether the key of the certificate signed the statement of `recoveryStatement`. */
+/** Reports whether `signature` is a valid signature of `recoveryStatement` by the certificate's key. */
 export function isRecoverySigned(
   csrPem: string,
   certificatePem: string,
@@ -52,13 +55,13 @@ export function isRecoverySigned(
   try {
     return verify('sha256', statement, { key, dsaEncoding: 'der' }, signature);
   } catch {
-    return false; // bytes that are no signature at all
+    return false; // The signature is malformed.
   }
 }
 
 /**
- * A certificate and its key, if any, given as the cluster's root. Throws ShoalError `invalid-argument` when they do not belong
- * together, the certificate is not a self-signed authority's of the kind nodes use, or it expires within a year.
+ * Validates a user-supplied root certificate and its optional key. Throws ShoalError `invalid-argument` if the key does
+ * not match, the certificate is not a self-signed ECDSA P-256 CA certificate, or it expires within a year.
  */
 export function checkRoot(certificatePem: string, keyPem: string, nowMs: number): void {
   const refuse = (why: string, cause?: unknown) =>

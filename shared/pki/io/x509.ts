@@ -32,16 +32,16 @@ import {
   roleOfOrganizationalUnit,
 } from '../roles.ts';
 
-/** 20 years, as Swarm's root. */
+/** Root certificates are valid for 20 years, as in Swarm. */
 const ROOT_VALIDITY_MS = 630_720_000_000;
-const CURVE = 'prime256v1'; // OpenSSL's name of P-256
+const CURVE = 'prime256v1'; // OpenSSL's name for P-256
 const SERIAL_BYTES = 16;
 const CERTIFICATE = 'CERTIFICATE';
 const REQUEST = 'CERTIFICATE REQUEST';
 
 export type KeyAndCertificate = Readonly<{ certificatePem: string; keyPem: string }>;
 
-/** A self-signed root, ECDSA P-256, valid for 20 years from `nowMs` (back-dated by an hour). */
+/** Creates a self-signed ECDSA P-256 root. It is valid for 20 years from `nowMs`, and backdated by an hour. */
 export function createRootCa(commonName = 'swarm-ca', nowMs = Date.now()): KeyAndCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
   const spki = publicKey.export({ type: 'spki', format: 'der' });
@@ -63,8 +63,8 @@ export function createRootCa(commonName = 'swarm-ca', nowMs = Date.now()): KeyAn
 }
 
 /**
- * The key of `next` in a certificate by `root`: who trusts only `root` believes by it what `next` issued. Lives
- * as long as the shorter of the two.
+ * Cross-signs the root `nextPem` with `root`, so that a node that trusts only `root` also accepts certificates from the
+ * new root. The result expires with whichever root expires first.
  */
 export function crossSign(nextPem: string, root: KeyAndCertificate, nowMs = Date.now()): string {
   const next = new X509Certificate(derOf(nextPem));
@@ -86,7 +86,7 @@ export function crossSign(nextPem: string, root: KeyAndCertificate, nowMs = Date
   return signWith(createPrivateKey(root.keyPem), body, CERTIFICATE);
 }
 
-/** A new P-256 key and a request for it. The request's name says nothing: the CA fills it. */
+/** Generates a P-256 key and a certificate request for it. The subject is a placeholder that the CA replaces. */
 export function createKeyAndCsr(): { keyPem: string; csrPem: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
   const spki = publicKey.export({ type: 'spki', format: 'der' });
@@ -94,7 +94,7 @@ export function createKeyAndCsr(): { keyPem: string; csrPem: string } {
   return { keyPem: keyToPem(privateKey), csrPem: signWith(privateKey, body, REQUEST) };
 }
 
-/** A request with the name and the key of a root, for another authority to cross-sign. */
+/** Creates a certificate request with the subject and key of a root, for an external CA to cross-sign. */
 export function csrOfRoot({ certificatePem, keyPem }: KeyAndCertificate): string {
   const { subjectDer, publicKeyDer } = parseCertificate(certificatePem);
   return signWith(createPrivateKey(keyPem), requestBody(subjectDer, publicKeyDer), REQUEST);
@@ -112,9 +112,9 @@ export type SignRequest = Readonly<{
 }>;
 
 /**
- * Issues a node certificate: CN = node id, OU = role, O = cluster id, whatever the request asked
- * for. Throws ShoalError `invalid-argument` when the request is malformed, its key is not P-256 or
- * its signature does not prove possession of the key.
+ * Issues a node certificate with CN = node ID, OU = role and O = cluster ID, regardless of the requested subject.
+ * Throws ShoalError `invalid-argument` if the request is malformed, its key is not P-256, or its signature does not
+ * prove possession of the key.
  */
 export function signCsr(request: SignRequest): string {
   const { nodeId, clusterId } = request;
@@ -131,7 +131,7 @@ export type ServerSignRequest = Omit<SignRequest, 'nodeId' | 'role'> &
     names: readonly string[];
   }>;
 
-/** Issues a certificate by which browsers know a server. It names no node and no role, so nodes take nobody for one by it. */
+/** Issues a server certificate for browsers. It has no node ID or role, so it cannot be used to impersonate a node. */
 export function signServerCsr(request: ServerSignRequest): string {
   const { names, clusterId } = request;
   const addresses = names.map((name) => parseIp(name)).filter((ip) => ip !== undefined);
@@ -156,7 +156,7 @@ function signLeaf(
     serial: newSerial(),
     issuer: subjectOf(caBytes),
     notBeforeMs: nowMs - BACKDATE_MS,
-    // Never beyond the root itself: such a certificate would verify nowhere.
+    // Do not outlive the root, after which the certificate could not be verified anyway.
     notAfterMs: Math.min(nowMs + request.validityMs, Date.parse(ca.validTo)),
     publicKey,
     subjectKeyId: keyIdOf(publicKey),
@@ -172,23 +172,23 @@ function ipBytes({ family, value }: IpAddress): Uint8Array {
 }
 
 export type CertificateInfo = Readonly<{
-  /** CN. */
+  /** The subject's common name (CN). */
   nodeId: string;
-  /** Undefined for certificates that are not a node's, such as the root's. */
+  /** The node's role, or undefined for other certificates such as the root. */
   role: CertificateRole | undefined;
-  /** O. */
+  /** The subject's organization (O). */
   clusterId: string;
-  /** CN of the issuer. */
+  /** The issuer's common name (CN). */
   issuer: string;
   serial: string;
   notBeforeMs: number;
   notAfterMs: number;
-  /** DER of the issuer's public key is not in a certificate; this is its own, for rotation checks. */
+  /** The certificate's own public key in DER, for rotation checks. A certificate does not contain its issuer's key. */
   publicKeyDer: Uint8Array;
   subjectDer: Uint8Array;
 }>;
 
-/** Reads the first certificate of a PEM text. Throws ShoalError `invalid-argument`. */
+/** Parses the first certificate in a PEM string. Throws ShoalError `invalid-argument`. */
 export function parseCertificate(pem: string): CertificateInfo {
   const bytes = derOf(pem);
   const certificate = new X509Certificate(bytes);
@@ -207,9 +207,8 @@ export function parseCertificate(pem: string): CertificateInfo {
 }
 
 /**
- * Puts a node's TLS material together and checks that its parts belong together. Throws ShoalError
- * `invalid-argument` when key and certificate differ, the certificate is not a node's, or none of
- * the roots issued it.
+ * Assembles and validates a node's TLS identity. Throws ShoalError `invalid-argument` if the key does not match the
+ * certificate, the certificate is not a node certificate, or none of the roots issued it.
  */
 export function createIdentity(
   certificatePem: string,
@@ -234,7 +233,7 @@ export function createIdentity(
   return { certificatePem, keyPem, rootsPem, holder };
 }
 
-/** Whether one of the roots signed the certificate. Says nothing about time. */
+/** Reports whether one of the roots signed the certificate. It does not check the validity period. */
 export function isIssuedByAny(certificatePem: string, rootsPem: string): boolean {
   const certificate = new X509Certificate(derOf(certificatePem));
   return fromPem(CERTIFICATE, rootsPem).some((bytes) => {
@@ -243,12 +242,12 @@ export function isIssuedByAny(certificatePem: string, rootsPem: string): boolean
   });
 }
 
-/** The digest part of join tokens: SHA-256 of the first certificate's DER bytes, in base 36. */
+/** Returns the digest used in join tokens, which is the SHA-256 of the first certificate's DER bytes in base 36. */
 export function rootDigest(rootPem: string): string {
   return digestToken(createHash('sha256').update(derOf(rootPem)).digest());
 }
 
-/** The key of a request, in DER. Throws as `signCsr` does. */
+/** Verifies a certificate request and returns its public key in DER. Throws the same errors as `signCsr`. */
 export function verifiedKeyOf(csrPem: string): Uint8Array {
   try {
     const [bytes] = fromPem(REQUEST, csrPem);
@@ -265,7 +264,7 @@ export function verifiedKeyOf(csrPem: string): Uint8Array {
     if (!verify('sha256', parsed.body, { key, dsaEncoding: 'der' }, parsed.signature)) {
       throw new RangeError('its signature was not made with its key');
     }
-    // Encoded anew: bytes of a stranger never go into a certificate as they came.
+    // Re-encode the key, so that untrusted bytes are never copied into a certificate.
     return key.export({ type: 'spki', format: 'der' });
   } catch (error) {
     throw new ShoalError('invalid-argument', `csr: ${messageOf(error)}`, { cause: error });
@@ -294,7 +293,7 @@ function keyIdOf(spki: Uint8Array): Uint8Array {
 
 function newSerial(): Uint8Array {
   const serial = randomBytes(SERIAL_BYTES);
-  serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40; // positive, and never shortened by leading zeros
+  serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40; // Make it positive, with no leading zero byte.
   return serial;
 }
 
@@ -302,7 +301,7 @@ function ouOf(role: CertificateRole | undefined): string | undefined {
   return role === undefined ? undefined : organizationalUnit(role);
 }
 
-/** Node prints one `KEY=value` a line. */
+/** Parses a distinguished name in Node's format, which has one `KEY=value` per line. */
 function fieldsOf(name: string): Map<string, string> {
   return new Map(
     name.split('\n').map((line): [string, string] => {

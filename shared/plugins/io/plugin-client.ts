@@ -11,9 +11,9 @@ const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
 const ANSWER_MAX_BYTES = 8 * 1024 * 1024;
 
 export type PluginFolders = Readonly<{
-  /** With `NAME.sock`, or `NAME/NAME.sock`. */
+  /** The directory that contains `NAME.sock` or `NAME/NAME.sock`. */
   sockets: string;
-  /** With `NAME.spec` and `NAME.json`, in the order they are looked in. */
+  /** The directories that contain `NAME.spec` or `NAME.json`, in search order. */
   files: readonly string[];
 }>;
 
@@ -22,18 +22,21 @@ export const DOCKERS_FOLDERS: PluginFolders = {
   files: ['/etc/docker/plugins', '/usr/lib/docker/plugins'],
 };
 
-/** Programs of this host that extend a container engine by Docker's protocol: JSON over HTTP, mostly by a socket. */
+/**
+ * Discovers and calls plugins on this host with Docker's plugin protocol, which is JSON over HTTP, usually on a Unix
+ * socket.
+ */
 export class PluginClient {
   readonly #folders: PluginFolders;
   readonly #isSecret: boolean;
 
-  /** `isSecret`: errors do not quote an answer that cannot be read. */
+  /** With `isSecret`, error messages never quote the body of an invalid response. */
   constructor(folders: PluginFolders, { isSecret = false } = {}) {
     this.#isSecret = isSecret;
     this.#folders = folders;
   }
 
-  /** All there are by name, whatever they do and whether or not they answer. */
+  /** Returns the names of all discovered plugins, regardless of their type and of whether they respond. */
   async names(): Promise<readonly string[]> {
     const { sockets, files } = this.#folders;
     const found = new Set<string>();
@@ -50,7 +53,10 @@ export class PluginClient {
     return [...found].filter((name) => PLUGIN_NAME.test(name)).sort();
   }
 
-  /** What the plugin answers. Throws ShoalError that names it: `not-found`, `unavailable`, or what it says itself. */
+  /**
+   * Calls a plugin method and returns the response. Throws a ShoalError that names the plugin: `not-found`,
+   * `unavailable`, or `failed-precondition` with the plugin's own error.
+   */
   async call(
     name: string,
     method: string,
@@ -111,7 +117,7 @@ async function post(
         'content-type': MEDIA_TYPE,
         'content-length': Buffer.byteLength(body),
       },
-      // Of the whole call, and not of its silence.
+      // This timeout covers the whole call. It is not an idle timeout.
       signal: AbortSignal.timeout(withinMs),
     });
     const late = `no answer within ${withinMs / 1000} s`;
@@ -153,11 +159,11 @@ async function requestOptions(address: PluginAddress): Promise<RequestOptions & 
 
 function fieldsOf(text: string): Record<string, unknown> | undefined {
   try {
-    // Some answer with nothing where there is nothing to say.
+    // Some plugins send an empty body if they have nothing to return.
     const value: unknown = JSON.parse(text.trim() || '{}');
     return isObject(value) ? value : undefined;
   } catch {
-    return undefined; // the caller tells the text
+    return undefined; // The caller reports the invalid body.
   }
 }
 

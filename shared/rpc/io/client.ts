@@ -17,13 +17,13 @@ import { ClusterChannelCredentials } from './credentials.ts';
 
 export type Channel = Client;
 
-/** gRPC's own default for receiving is 4 MiB; streams are chunked far below both. */
+/** Maximum message size. gRPC's default receive limit is 4 MiB, and stream chunks are far below both limits. */
 export const MESSAGE_MAX_BYTES = 8 * 1024 * 1024;
 
 const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.max_receive_message_length': MESSAGE_MAX_BYTES,
   'grpc.max_send_message_length': MESSAGE_MAX_BYTES,
-  // A host that lost power sends no FIN: pings find out while calls are open.
+  // A host that loses power sends no FIN. Keepalive pings detect that while calls are open.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,
   'grpc.keepalive_permit_without_calls': 0,
@@ -31,15 +31,15 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.min_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 2_000,
   'grpc.enable_channelz': 0,
-  'grpc.enable_http_proxy': 0, // cluster traffic never goes through an operator's web proxy
+  'grpc.enable_http_proxy': 0, // Never send cluster traffic through an HTTP proxy.
   'grpc.service_config_disable_resolution': 1,
-  // Also what TLS sends as the server's name, where an address would not be allowed.
+  // This is also sent as the TLS server name (SNI), which must not be an IP address.
   'grpc.ssl_target_name_override': 'swarm-manager',
 };
 
 /**
- * A channel to `target` (`unix:///path` or `host:port`). It connects at the first call and connects
- * anew when the connection is lost; close it with `channel.close()`.
+ * Opens a channel to `target` (`unix:///path` or `host:port`). It connects on the first call and reconnects if the
+ * connection is lost. Close it with `channel.close()`.
  */
 export function openChannel(
   target: string,
@@ -49,12 +49,17 @@ export function openChannel(
   return new Client(target, credentials, { ...CHANNEL_OPTIONS, ...options });
 }
 
-/** For another host: mutual TLS 1.3, the server must be a manager of the identity's cluster. */
+/**
+ * Returns mutual TLS 1.3 credentials for calls to another host. The server must be a manager of the identity's cluster.
+ */
 export function clusterCredentials(identity: IdentitySource): ChannelCredentials {
   return new ClusterChannelCredentials(identity);
 }
 
-/** For a node that has no certificate yet: the server must be a manager by one of these roots. */
+/**
+ * Returns credentials for a node that has no certificate yet. The server must have a manager certificate from one of
+ * the roots.
+ */
 export function clusterRootCredentials(rootsPem: string): ChannelCredentials {
   return grpcCredentials.createFromSecureContext(
     createSecureContext({ ca: rootsPem, minVersion: 'TLSv1.3' }),
@@ -67,26 +72,26 @@ export function clusterRootCredentials(rootsPem: string): ChannelCredentials {
   );
 }
 
-/** For unix sockets, whose file mode is the protection. */
+/** Returns credentials for Unix sockets, which are protected by their file mode. */
 export function localCredentials(): ChannelCredentials {
   return grpcCredentials.createInsecure();
 }
 
 export type RpcOptions = Readonly<{
   signal?: AbortSignal | undefined;
-  /** From now on. Without it a call waits as long as its connection lives. */
+  /** The timeout, relative to now. Without it, a call waits for as long as its connection is open. */
   deadlineMs?: number | undefined;
   metadata?: Readonly<Record<string, string>> | undefined;
   /**
-   * Of a call that changes state: when the transport and not the server's handler ended it after
-   * it may have been sent, the error is `unknown-outcome` instead of `unavailable`.
+   * Marks a call that changes state. If the transport fails after the request may have been sent, the error is
+   * `unknown-outcome` instead of `unavailable`.
    */
   mutates?: boolean | undefined;
 }>;
 
 type StreamDefinition<Req, Res> = MethodDefinition<Req, Res>;
 
-/** One request, one response. Rejects with ShoalError only; `cancelled` when the signal aborts. */
+/** Makes a unary call. Rejects only with ShoalError, whose code is `cancelled` if the signal aborts. */
 export function unary<Req, Res>(
   channel: Channel,
   method: MethodDefinition<Req, Res>,
@@ -118,8 +123,8 @@ export function unary<Req, Res>(
 }
 
 /**
- * One request, many responses. The next message is read when the last was taken, so a slow reader
- * slows the server down; leaving the loop cancels the call. Throws ShoalError only.
+ * Makes a server-streaming call. Messages are read on demand, so a slow consumer applies backpressure to the server.
+ * Exiting the loop cancels the call. Throws only ShoalError.
  */
 export async function* serverStream<Req, Res>(
   channel: Channel,
@@ -141,18 +146,18 @@ export async function* serverStream<Req, Res>(
 
 export type BidiCall<Req, Res> = Readonly<{
   /**
-   * Resolves when the message was taken by the transport: awaiting it is the back-pressure. Of a call that
-   * has ended it may never settle, so wait for `responses` beside it.
+   * Resolves when the transport has accepted the message, so awaiting it applies backpressure. It may never settle if
+   * the call has ended, so wait for `responses` at the same time.
    */
   send(message: Req): Promise<void>;
-  /** No more messages from this side; the other side may go on. */
+  /** Closes the request stream. The server can continue to send responses. */
   end(): void;
-  /** Ends normally when the server ends the call with OK; throws ShoalError otherwise. Read it once. */
+  /** The response stream, which can be read only once. It throws ShoalError unless the server ends the call with OK. */
   responses: AsyncIterable<Res>;
   cancel(): void;
 }>;
 
-/** Many requests, many responses. */
+/** Starts a bidirectional streaming call. */
 export function bidiStream<Req, Res>(
   channel: Channel,
   method: StreamDefinition<Req, Res>,
@@ -166,7 +171,7 @@ export function bidiStream<Req, Res>(
     toMetadata(options.metadata),
     callOptions(options),
   );
-  // The reader reports errors; without a listener an error before the first read would be fatal.
+  // `responses` reports errors. Without this listener, an error before the first read would crash the process.
   call.on('error', () => undefined);
   return {
     send: (message) =>
@@ -183,8 +188,8 @@ export function bidiStream<Req, Res>(
 }
 
 /**
- * Many requests, one response. The next request is taken when the transport has room for it; when the call has
- * ended none is, and `requests` is left.
+ * Makes a client-streaming call. The next request is read only when the transport can accept it. When the call ends,
+ * iteration of `requests` stops.
  */
 export async function clientStream<Req, Res>(
   channel: Channel,
@@ -222,12 +227,12 @@ export async function clientStream<Req, Res>(
     call.end();
   })();
   try {
-    // The answer may come before all was sent: the other side wants no more, or the call broke.
+    // The call can end before all requests are sent, if the server responds early or the call fails.
     await Promise.race([answer.promise, sending.then(() => answer.promise)]);
     return await answer.promise;
   } finally {
     isOver = true;
-    goOn?.(); // A call that has ended does not drain.
+    goOn?.(); // Wake the sender, because an ended call never emits `drain`.
     stop();
     call.cancel();
   }
@@ -243,7 +248,7 @@ async function* readAll<Res>(
   options: RpcOptions,
 ): AsyncGenerator<Res, void, void> {
   const stop = cancelOnAbort(call, options.signal);
-  // The iterator removes its own listener at the end; the status may still come after that.
+  // The iterator removes its own error listener when it finishes, but the status can still arrive after that.
   call.on('error', () => undefined);
   try {
     for await (const message of call) yield message as Res;
@@ -300,7 +305,7 @@ function toShoalError(error: unknown, options: RpcOptions): ShoalError {
   return unknownOutcome(status.details, error);
 }
 
-/** Of a call that changes state and may have been carried out. */
+/** Returns the error for a state-changing call that may or may not have been applied. */
 export function unknownOutcome(why: string, cause?: unknown): ShoalError {
   return new ShoalError(
     'unknown-outcome',
@@ -309,7 +314,7 @@ export function unknownOutcome(why: string, cause?: unknown): ShoalError {
   );
 }
 
-/** grpc-js's texts for calls that never left this process. */
+/** The grpc-js error messages for calls that were never sent. */
 const NEVER_SENT =
   /^(No connection established|Name resolution failed|The channel has been closed)/;
 

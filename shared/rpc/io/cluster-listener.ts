@@ -11,20 +11,21 @@ import type { Caller } from '../caller.ts';
 import { contextOptions } from './credentials.ts';
 import { LinkClient } from './link-client.ts';
 
-/** What a client that wants a link says in the TLS handshake, where gRPC says h2. */
+/** The ALPN protocol name with which a client requests a link instead of gRPC. */
 const LINK_PROTOCOL = 'shoal-calls';
 const GRPC_PROTOCOL = 'h2';
-/** A host that is off answers nothing; one that hangs must not hold up a call until its deadline. */
+/** The connect timeout. A host that is off or hung must not block a call until its deadline. */
 const CONNECT_WITHIN_MS = 3_000;
-/** On a machine with a backlog of them a handshake takes some hundred milliseconds. */
+/** The server's handshake timeout. With a backlog, a handshake can take a few hundred milliseconds. */
 const HANDSHAKE_WITHIN_MS = 10_000;
 
 export type ClusterListener = Readonly<{ port: number; close: () => void }>;
 
 /**
- * Mutual TLS 1.3 on one address for gRPC and for links. A client certificate is asked for and not required, because a
- * node that joins has none. One that no present root has signed, or that has expired, ends the connection before
- * anything is read, unless `mayRecover` knows it. A renewed certificate counts for new connections.
+ * Listens for both gRPC and link connections on one address, with mutual TLS 1.3. A client certificate is requested but
+ * not required, because a joining node has none. If the certificate is expired or not signed by a current root, the
+ * connection is closed before anything is read, unless `mayRecover` accepts it. A renewed server certificate applies to
+ * new connections.
  */
 export async function listenForCluster(
   options: Readonly<{
@@ -32,7 +33,7 @@ export async function listenForCluster(
     port: number;
     identity: IdentitySource;
     log: Log;
-    /** Whether the certificate, in PEM, is one by which its node may get the next one. */
+    /** Reports whether a node is allowed to use this rejected PEM certificate to obtain a new one. */
     mayRecover: (certificatePem: string) => boolean;
     grpc: (socket: TLSSocket) => void;
     link: (socket: TLSSocket) => void;
@@ -61,7 +62,7 @@ export async function listenForCluster(
   );
   server.on('tlsClientError', (error, socket) => {
     log.debug('a TLS handshake failed', { error: error.message });
-    socket.destroy(); // Node does not, after one that takes too long: each would hold a file for ever
+    socket.destroy(); // Node leaves the socket open after a handshake timeout, which would leak its descriptor.
   });
   const stop = identity.onChange((next) => server.setSecureContext(contextOptions(next)));
   await new Promise<void>((resolve, reject) => {
@@ -81,14 +82,17 @@ export async function listenForCluster(
   };
 }
 
-/** `authorized`: TLS has verified its certificate. Without any it may join, and learn the root certificate. */
+/**
+ * Reports whether to accept a connection. A client without a certificate is accepted, so that it can fetch the root
+ * certificate and join.
+ */
 function isWelcome(socket: TLSSocket, mayRecover: (certificatePem: string) => boolean): boolean {
   if (socket.authorized) return true;
   const { raw } = socket.getPeerCertificate() as Partial<PeerCertificate>;
   return raw === undefined || mayRecover(toPem('CERTIFICATE', raw));
 }
 
-/** A link to another manager, whoever has a manager's certificate of the same cluster at `address`. */
+/** Returns a link to the manager at `address`. The server must have a manager certificate of the same cluster. */
 export function clusterLink(address: string, identity: IdentitySource): LinkClient {
   return new LinkClient(() => {
     const { host, port } = parseTarget(address);
@@ -98,14 +102,15 @@ export function clusterLink(address: string, identity: IdentitySource): LinkClie
       host,
       port,
       ALPNProtocols: [LINK_PROTOCOL],
-      servername: 'swarm-manager', // an address would not be allowed
+      servername: 'swarm-manager', // SNI does not allow an IP address.
       checkServerIdentity: (_name, { subject }) => {
         const why = peerRefusal(subject, 'manager', own.holder.clusterId);
         return why === undefined ? undefined : new Error(why);
       },
     });
     socket.setNoDelay(true);
-    // The answer may lie in the socket while this process has no processor.
+    // Use the stall-aware clock, because the response may already be in the socket while this process is starved of
+    // CPU.
     const timer = ownTime(systemClock).after(CONNECT_WITHIN_MS, () =>
       socket.destroy(new Error(`no connection to ${address} within ${CONNECT_WITHIN_MS} ms`)),
     );
@@ -116,7 +121,7 @@ export function clusterLink(address: string, identity: IdentitySource): LinkClie
   });
 }
 
-/** `host:port`, `[v6]:port`. */
+/** Parses `host:port` or `[v6]:port`. */
 export function parseTarget(address: string): { host: string; port: number } {
   const colon = address.lastIndexOf(':');
   const port = Number(address.slice(colon + 1));
@@ -127,10 +132,13 @@ export function parseTarget(address: string): { host: string; port: number } {
   return { host, port };
 }
 
-/** Who a certificate, whose chain TLS has verified, speaks for; undefined: for nobody, or no more. */
+/**
+ * Returns the caller for a certificate whose chain TLS has verified, or undefined if it has expired or is not a node
+ * certificate.
+ */
 export function callerOf(certificate: PeerCertificate | undefined): Caller | undefined {
   if (certificate === undefined) return undefined;
-  // Checked at the handshake too, but connections live longer than that.
+  // The handshake also checks the expiry, but a connection can outlive its certificate.
   if (Date.parse(certificate.valid_to) < Date.now()) return undefined;
   const holder = holderOf(certificate.subject);
   return holder === undefined ? undefined : { ...holder, local: false };

@@ -6,9 +6,8 @@ import { type CertificateRole, peerRefusal } from '../../pki/roles.ts';
 type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>;
 
 /**
- * Client side of mutual TLS 1.3. Each new connection uses the certificate that is current then, so
- * that a channel outlives the renewal of its certificate. The server is whoever the cluster's root
- * says is a manager of this cluster; its address proves nothing.
+ * Client credentials for mutual TLS 1.3. Each new connection uses the current certificate, so a channel survives
+ * certificate renewal. The server must have a manager certificate of this cluster, and its address is not checked.
  */
 export class ClusterChannelCredentials extends ChannelCredentials {
   readonly #identity: IdentitySource;
@@ -57,7 +56,7 @@ export class ClusterChannelCredentials extends ChannelCredentials {
   }
 }
 
-/** What both sides of a connection show and trust. */
+/** Returns the TLS options that both clients and servers use. */
 export function contextOptions(identity: TlsIdentity) {
   return {
     ca: identity.rootsPem,

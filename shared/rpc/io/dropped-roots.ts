@@ -4,19 +4,19 @@ import { splitPem } from '../../pki/io/trust.ts';
 import { isIssuedByAny } from '../../pki/io/x509.ts';
 import { toPem } from '../../pki/pem.ts';
 
-/** Judged certificates that are remembered; beyond it all are judged anew. */
+/** Maximum number of cached results. The cache is cleared when it is full. */
 const MAX_JUDGED = 4_096;
 
 /**
- * The roots that this process trusted once and does no more. A connection outlives the root that its handshake was
- * believed by, but no call by it is to be.
+ * Tracks the root certificates that this process no longer trusts. A connection can outlive the root that verified its
+ * handshake, but its calls must then be rejected.
  */
 export class DroppedRoots {
   #droppedPem = '';
   readonly #judged = new Map<string, boolean>();
   readonly #stopFollowing: () => void;
 
-  /** `onDrop` is called after each change that drops one. */
+  /** `onDrop` is called after each identity change that removes a root. */
   constructor(identity: IdentitySource, onDrop: () => void = () => undefined) {
     let known = splitPem(identity.current().rootsPem);
     this.#stopFollowing = identity.onChange(({ rootsPem }) => {
@@ -30,7 +30,10 @@ export class DroppedRoots {
     });
   }
 
-  /** `certificate` as a socket tells it: null of one that has ended, empty in the middle of a handshake. */
+  /**
+   * Reports whether a dropped root issued the peer certificate. A closed socket reports null, and a socket in
+   * mid-handshake reports an empty object.
+   */
   issued(certificate: Partial<PeerCertificate> | null): boolean {
     const { fingerprint256, raw } = certificate ?? {};
     if (fingerprint256 === undefined || raw === undefined) return false;

@@ -7,19 +7,19 @@ import { parseJoinToken } from '../../pki/join-token.ts';
 import { openChannel, unary } from './client.ts';
 
 export type FetchRootOptions = Readonly<{
-  /** host:port of a manager. */
+  /** The host:port of a manager. */
   target: string;
-  /** The join token whose digest the root must have. */
+  /** The join token, whose digest the root certificate must match. */
   token: string;
-  /** Default 10 s. */
+  /** The timeout, 10 s by default. */
   deadlineMs?: number;
   signal?: AbortSignal;
 }>;
 
 /**
- * The cluster's root certificate (PEM), asked of a manager that is not trusted yet and believed only
- * because its digest is in the join token. Nothing secret is sent. Throws ShoalError
- * `permission-denied` when the digest differs: another cluster answers there, or someone is between.
+ * Fetches the cluster's PEM root certificate from a manager that is not yet trusted, and verifies it against the digest
+ * in the join token. Nothing secret is sent. Throws ShoalError `permission-denied` if the digest differs, which
+ * indicates a different cluster or a man-in-the-middle attack.
  */
 export async function fetchRootCertificate(options: FetchRootOptions): Promise<string> {
   const wanted = parseJoinToken(options.token).rootDigest;

@@ -17,19 +17,20 @@ import { FrameWriter } from './link-socket.ts';
 type Pending = Readonly<{
   mutates: boolean;
   message: (bytes: Buffer) => void;
-  /** `last`: of a unary call its response. */
+  /** Completes the call with an error, with the response of a unary call, or with undefined at the end of a stream. */
   settle: (outcome: ShoalError | Buffer | undefined) => void;
 }>;
 
 /**
- * Between two pings while calls are under way, and after one that got no answer: the next would wait on the same dead
- * connection. A link that answered none until the next one is cut.
+ * The ping interval. Pings are sent while calls are pending, and after a call was abandoned without a response, because
+ * the next call would wait on the same dead connection. If nothing is received before the next ping is due, the
+ * connection is closed.
  */
 const PING_MS = 2_000;
 
 export type LinkClientOptions = Readonly<{
   pingMs?: number;
-  /** What is said of calls that found nobody at the other end; the cause follows after a colon. */
+  /** The error message prefix for calls that fail because no connection could be established. */
   notConnected?: string;
 }>;
 
@@ -38,23 +39,23 @@ type Open = {
   writer: FrameWriter;
   isConnected: boolean;
   isAlive: boolean;
-  /** A call was given up, and nothing was read since. */
+  /** Whether a call was abandoned and nothing has been received since. */
   isDoubted: boolean;
 };
 
-/** By which the requests of a call go. */
+/** The connection and call ID through which a streaming call sends its requests. */
 type Way = Readonly<{ socket: Socket; writer: FrameWriter; call: number }>;
 const NO_BYTES = new Uint8Array(0);
 
-/** What may wait in a connection before the sender of many requests does. */
+/** Number of buffered bytes above which a request stream waits for the connection to drain. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 const FIRST_CALL = 1;
 const LAST_CALL = 0xffff_ffff;
 
 /**
- * The client's end of a link (shared/rpc/link-frames.ts). It connects at the first call, and anew at
- * the first one after the connection was lost; nothing is tried again.
+ * The client side of a link (shared/rpc/link-frames.ts). It connects on the first call, and reconnects on the first
+ * call after the connection is lost. Calls are never retried.
  */
 export class LinkClient {
   readonly #connect: () => Socket;
@@ -68,14 +69,14 @@ export class LinkClient {
 
   readonly #notConnected: string;
 
-  /** `connect` begins a connection; nothing is written to it before it is there, and verified. */
+  /** `connect` opens a socket. Nothing is written to the socket until it is connected and, for TLS, verified. */
   constructor(connect: () => Socket, options: LinkClientOptions = {}) {
     this.#connect = connect;
     this.#pingMs = options.pingMs ?? PING_MS;
     this.#notConnected = options.notConnected ?? 'No connection established';
   }
 
-  /** One request, one response. Rejects with ShoalError only; `cancelled` when the signal aborts. */
+  /** Makes a unary call. Rejects only with ShoalError, whose code is `cancelled` if the signal aborts. */
   async unary<Req, Res>(
     method: MethodDefinition<Req, Res>,
     request: Req,
@@ -89,8 +90,8 @@ export class LinkClient {
   }
 
   /**
-   * One request, many responses; `take` gets the bytes of each as it comes, in order, and must keep
-   * up: this is for answers that end soon. Resolves after the last.
+   * Makes a server-streaming call and passes the bytes of each response to `take`, in order. There is no backpressure,
+   * so use it only for short streams. Resolves after the last response.
    */
   async each<Req, Res>(
     method: MethodDefinition<Req, Res>,
@@ -102,8 +103,8 @@ export class LinkClient {
   }
 
   /**
-   * Many requests, many responses. Those are kept until they are read, so this is for readers who keep up. The requests
-   * end with the call.
+   * Starts a bidirectional streaming call. Responses are buffered without limit, so the consumer must keep up. The
+   * request stream ends only when the call does.
    */
   bidi<Req, Res>(method: MethodDefinition<Req, Res>): Omit<BidiCall<Req, Res>, 'end'> {
     const stop = new AbortController();
@@ -119,7 +120,7 @@ export class LinkClient {
     );
     return {
       send: async (message) => {
-        if (way === undefined) return; // the responses say why
+        if (way === undefined) return; // The call never started, and `responses` reports why.
         const { socket, writer, call } = way;
         writer.put(LINK.request, call, method.requestSerialize(message));
         if (writer.waitingBytes > HIGH_WATER_BYTES) await drained(socket);
@@ -178,13 +179,13 @@ export class LinkClient {
 
   #ping(): void {
     const open = this.#open;
-    if (open === undefined || !open.isConnected) return; // connecting has limits of its own
+    if (open === undefined || !open.isConnected) return; // Connecting has its own timeout.
     if (open.isAlive) {
       open.isAlive = false;
       open.writer.put(LINK.ping, 0);
       return;
     }
-    // After a pause of this process timers come first: the answer may have arrived and not been read.
+    // After this process stalls, timers fire before I/O, so the pong may have arrived and still be unread.
     setImmediate(() => {
       if (!open.isAlive) open.socket.destroy(new Error('the other end does not answer'));
     });
@@ -250,7 +251,7 @@ export class LinkClient {
 
   #take({ kind, call, payload }: LinkFrame): void {
     const pending = this.#pending.get(call);
-    if (pending === undefined) return; // cancelled before its answer came
+    if (pending === undefined) return; // The call was cancelled before its response arrived.
     const bytes = payload as Buffer;
     if (kind === LINK.answer) pending.settle(bytes);
     else if (kind === LINK.end) pending.settle(undefined);
@@ -267,7 +268,7 @@ export class LinkClient {
     }
   }
 
-  /** All calls that were on it: those on their way may have been carried out. */
+  /** Fails all pending calls after the connection is lost. Calls that were already sent may have been applied. */
   #lost(wasConnected: boolean, why: string): void {
     for (const { mutates, settle } of [...this.#pending.values()]) {
       if (wasConnected && mutates) settle(unknownOutcome(why));
@@ -281,7 +282,7 @@ function unasked(): void {
   throw new ShoalError('internal', 'one answer was expected, several came');
 }
 
-/** TLS is ready later than the connection below it. */
+/** Returns the event that signals a usable socket. A TLS socket is ready only after its handshake. */
 function readyEvent(socket: Socket): 'connect' | 'secureConnect' {
   return 'encrypted' in socket ? 'secureConnect' : 'connect';
 }

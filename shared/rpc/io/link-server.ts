@@ -10,14 +10,14 @@ import { loggedStatus, type RpcStatus } from '../status.ts';
 import { MESSAGE_MAX_BYTES } from './client.ts';
 import { FrameWriter } from './link-socket.ts';
 
-/** Under way at once on one connection; the Engine API's clients rarely have more than a few. */
+/** Maximum number of concurrent calls per connection. Engine API clients rarely cause more than a few. */
 const MAX_CALLS = 4_096;
-/** What may wait in a connection before a stream of responses pauses. */
+/** Number of buffered bytes above which a response stream waits for the connection to drain. */
 const HIGH_WATER_BYTES = 4 * 1024 * 1024;
-/** Requests of one call that wait to be read. */
+/** Maximum number of unread requests per streaming call. */
 const MAX_REQUESTS = 1_024;
 
-/** A method as the link serves it: bytes in, bytes out. */
+/** A method handler for links, which works on serialized messages. */
 export type LinkMethod =
   | Readonly<{
       kind: 'unary';
@@ -33,8 +33,8 @@ export type LinkMethod =
     }>;
 
 /**
- * The server's end of links (shared/rpc/link-frames.ts): unary calls and streams, many at a time on one
- * connection. A call costs a tenth of what gRPC takes for it.
+ * The server side of links (shared/rpc/link-frames.ts). It multiplexes unary and streaming calls on each connection. A
+ * call costs about a tenth of the CPU of a gRPC call.
  */
 export class LinkServer {
   readonly #methods = new Map<string, LinkMethod>();
@@ -49,14 +49,14 @@ export class LinkServer {
     this.#methods.set(path, method);
   }
 
-  /** Answers on this connection until it closes. `callerOf`: who makes a call that comes now. */
+  /** Serves a connection until it closes. `callerOf` is evaluated for each new call. */
   accept(socket: Socket, callerOf: () => Caller | undefined): void {
     const connection = new LinkConnection(socket, this.#methods, callerOf, this.#log);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
   }
 
-  /** Resolves when nothing is under way, or after `graceMs`; then all connections are cut. */
+  /** Waits up to `graceMs` for active calls to finish, then closes all connections. */
   async close(graceMs: number): Promise<void> {
     const finished = Promise.all([...this.#connections].map((connection) => connection.finish()));
     const { promise: late, resolve } = Promise.withResolvers<void>();
@@ -74,7 +74,7 @@ class LinkConnection {
   readonly #log: Log;
   readonly #writer: FrameWriter;
   readonly #calls = new Map<number, AbortController>();
-  /** Of calls that have many. */
+  /** The request queues of streaming calls, by call ID. */
   readonly #requests = new Map<number, Channel<Buffer>>();
   #isClosing = false;
   #whenIdle: (() => void) | undefined;
@@ -107,7 +107,7 @@ class LinkConnection {
     });
   }
 
-  /** Takes no more calls; resolves when none is under way. */
+  /** Stops accepting calls, and resolves when all active calls have finished. */
   finish(): Promise<void> {
     this.#isClosing = true;
     if (this.#calls.size === 0) return Promise.resolve();
@@ -127,14 +127,14 @@ class LinkConnection {
     }
     if (kind === LINK.ping) this.#writer.put(LINK.pong, call);
     if (kind === LINK.request) this.#takeRequest(call, payload);
-    if (kind !== LINK.cancel) return; // of a later version: nothing that this one has to answer
+    if (kind !== LINK.cancel) return; // Ignore other frame kinds, which a newer version may send.
     this.#calls.get(call)?.abort(gone());
     this.#end(call);
   }
 
   #takeRequest(call: number, payload: Uint8Array): void {
     const requests = this.#requests.get(call);
-    if (requests === undefined) return; // it has ended
+    if (requests === undefined) return; // The call has already ended.
     if (requests.isFull) {
       const why = `${MAX_REQUESTS} requests of a call wait to be read`;
       requests.fail(new ShoalError('resource-exhausted', why));
@@ -184,7 +184,7 @@ class LinkConnection {
         if (!controller.signal.aborted) this.#writer.put(LINK.end, call);
       }
     } catch (error) {
-      // Who cancelled reads no status.
+      // A client that cancelled the call does not read its status.
       if (!controller.signal.aborted) this.#fail(call, loggedStatus(error, path, this.#log));
     } finally {
       this.#end(call, controller);
@@ -204,7 +204,7 @@ class LinkConnection {
   }
 }
 
-/** Undefined on a socket of this host. */
+/** Returns the client's `address:port`, or undefined for a Unix socket. */
 function peerOf({ remoteAddress, remotePort }: Socket): string | undefined {
   return remoteAddress === undefined ? undefined : `${remoteAddress}:${remotePort}`;
 }

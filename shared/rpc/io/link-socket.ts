@@ -3,15 +3,15 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { messageOf, ShoalError } from '../../errors.ts';
 import { frameParts, type LinkKind } from '../link-frames.ts';
 
-/** Up to this much is copied together and written as one; larger writes go out part by part. */
+/** Up to this size, buffered parts are concatenated into one write. Larger batches are written part by part. */
 const JOIN_BYTES = 64 * 1024;
 
-/** Beside the gRPC socket of a manager: what is called often and by this host only. */
+/** Returns the path of a manager's link socket, which is next to its gRPC socket and carries frequent local calls. */
 export function linkPathOf(socketPath: string): string {
   return `${socketPath}.calls`;
 }
 
-/** A socket of mode 0600 at `path`; one left over by a process that died is replaced. */
+/** Listens on a Unix socket with mode 0600. A stale socket from a crashed process is replaced. */
 export async function listenAt(path: string, accept: (socket: Socket) => void): Promise<Server> {
   await rm(path, { force: true });
   const server = createServer(accept);
@@ -26,7 +26,7 @@ export async function listenAt(path: string, accept: (socket: Socket) => void): 
   return server;
 }
 
-/** Frames of one turn of the event loop leave in one write. */
+/** Batches the frames of one event loop turn into a single write. */
 export class FrameWriter {
   readonly #socket: Socket;
   #parts: Uint8Array[] = [];
@@ -44,7 +44,7 @@ export class FrameWriter {
     }
   }
 
-  /** What waits here and in the socket. */
+  /** Number of bytes buffered in this writer and in the socket. */
   get waitingBytes(): number {
     return this.#bytes + this.#socket.writableLength;
   }

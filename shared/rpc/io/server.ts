@@ -25,12 +25,12 @@ import { DroppedRoots } from './dropped-roots.ts';
 import { type LinkMethod, LinkServer } from './link-server.ts';
 import { linkPathOf, listenAt } from './link-socket.ts';
 
-/** What the adapters need to know of the server that a call came in by. */
+/** The per-server dependencies of a gRPC handler. */
 type ServerEnvironment = Readonly<{
   callerOf: (call: ServerCall) => Caller | undefined;
   log: Log;
 }>;
-/** What the four kinds of grpc-js calls have in common. */
+/** The members that all four kinds of grpc-js calls share. */
 type ServerCall = Pick<
   ServerUnaryCall<unknown, unknown>,
   'metadata' | 'getDeadline' | 'getAuthContext' | 'getPeer'
@@ -38,7 +38,7 @@ type ServerCall = Pick<
   Pick<NodeJS.EventEmitter, 'once' | 'off'>;
 
 declare const types: unique symbol;
-/** A handler that is not yet bound to a server; made by the three functions below. */
+/** A handler that is not yet bound to a server. Create one with `handleUnary`, `handleServerStream` or `handleBidi`. */
 export type Handler<Req, Res> = Readonly<{
   grpc: (environment: ServerEnvironment) => UntypedHandleCall;
   onLink: (definition: AnyMethod) => LinkMethod;
@@ -56,7 +56,10 @@ export type BidiFunction<Req, Res> = (
   context: CallContext,
 ) => AsyncIterable<Res>;
 
-/** Errors thrown become statuses (shared/rpc/status.ts); others than ShoalError are logged as well. */
+/**
+ * Creates a unary handler. Thrown errors become statuses (shared/rpc/status.ts), and those that are not a ShoalError
+ * are also logged.
+ */
 export function handleUnary<Req, Res>(fn: UnaryFunction<Req, Res>): Handler<Req, Res> {
   return {
     grpc: (environment) => (call: ServerUnaryCall<Req, Res>, callback: UnaryCallback<Res>) => {
@@ -80,7 +83,7 @@ export function handleUnary<Req, Res>(fn: UnaryFunction<Req, Res>): Handler<Req,
   };
 }
 
-/** In a promise also when `fn` throws at once. */
+/** Calls `fn` and turns a synchronous throw into a rejected promise. */
 async function answer<Req, Res>(
   fn: UnaryFunction<Req, Res>,
   request: Req,
@@ -90,7 +93,10 @@ async function answer<Req, Res>(
 }
 type UnaryCallback<Res> = (error: ServerError | null, response?: Res) => void;
 
-/** The next message is asked of `fn` when the transport took the last: a slow client slows `fn`. */
+/**
+ * Creates a server-streaming handler. Messages are pulled from `fn` only as the transport accepts them, so a slow
+ * client applies backpressure.
+ */
 export function handleServerStream<Req, Res>(
   fn: ServerStreamFunction<Req, Res>,
 ): Handler<Req, Res> {
@@ -110,7 +116,10 @@ export function handleServerStream<Req, Res>(
   };
 }
 
-/** Like handleServerStream; `requests` ends when the client ends its side, and throws when it is lost. */
+/**
+ * Creates a bidirectional handler, with the same backpressure as handleServerStream. `requests` ends when the client
+ * closes its side, and throws if the connection is lost.
+ */
 export function handleBidi<Req, Res>(fn: BidiFunction<Req, Res>): Handler<Req, Res> {
   return {
     grpc: (environment) => (call: ServerDuplexStream<Req, Res>) => {
@@ -136,7 +145,7 @@ async function* decodedBy<Req>(
   for await (const bytes of requests) yield decode(bytes);
 }
 
-/** The handlers of a service, by the names of its generated definition. */
+/** The handlers of a service, keyed by the method names in its generated definition. */
 export type ServiceHandlers<S> = {
   [K in keyof S]: S[K] extends MethodDefinition<infer Req, infer Res> ? Handler<Req, Res> : never;
 };
@@ -144,14 +153,17 @@ export type ServiceHandlers<S> = {
 export type RpcServerOptions = Readonly<{
   identity: IdentitySource;
   log?: Log;
-  /** Whose certificate TLS refuses is let in without one if this knows the certificate; left out: nobody is. */
+  /**
+   * Reports whether a client whose certificate fails TLS verification is admitted as unauthenticated. By default, none
+   * is.
+   */
   mayRecover?: (certificatePem: string) => boolean;
 }>;
 
 /**
- * One set of services on two kinds of listeners: mutual TLS for the network, and unix sockets for
- * this host, whose callers count as the node itself. Two gRPC servers inside, so that which kind a
- * call came by is a fact of wiring and not of anything that travels with the call.
+ * Serves one set of services on two kinds of listeners: mutual TLS for the network, and Unix sockets for this host,
+ * whose callers count as the node itself. Each kind has its own gRPC server, so that nothing a client sends can make a
+ * remote call appear local.
  */
 export class RpcServer {
   readonly #log: Log;
@@ -162,7 +174,7 @@ export class RpcServer {
   readonly #links: LinkServer;
   readonly #droppedRoots: DroppedRoots;
   readonly #listeners: { close: () => void }[] = [];
-  /** That carry gRPC. */
+  /** The open sockets that carry gRPC. */
   readonly #sockets = new Set<Socket>();
   #closing: Promise<void> | undefined;
   constructor(options: RpcServerOptions) {
@@ -182,7 +194,7 @@ export class RpcServer {
     this.#local = new Server(limits);
   }
 
-  /** Register all services before listening. */
+  /** Registers a service. Register all services before listening. */
   serve<S extends ServiceDefinition>(service: S, handlers: ServiceHandlers<S>): void {
     const bind = (callerOf: ServerEnvironment['callerOf']): UntypedServiceImplementation =>
       Object.fromEntries(
@@ -191,7 +203,7 @@ export class RpcServer {
           handler.grpc({ callerOf, log: this.#log }),
         ]),
       );
-    // grpc-js shows a certificate only when its chain was verified against the roots.
+    // grpc-js exposes a peer certificate only if its chain was verified against the roots.
     const remoteCaller = (call: ServerCall) =>
       this.#callerOf(call.getAuthContext().sslPeerCertificate);
     this.#remote.addService(service, bind(remoteCaller));
@@ -207,7 +219,7 @@ export class RpcServer {
     }
   }
 
-  /** `address`: host:port; port 0 takes a free one. Returns the port. */
+  /** Listens on `address` (host:port) and returns the bound port. Port 0 selects a free port. */
   async listen(address: string): Promise<number> {
     const injector = this.#remote.createConnectionInjector(ServerCredentials.createInsecure());
     const listener = await listenForCluster({
@@ -215,7 +227,8 @@ export class RpcServer {
       identity: this.#identity,
       log: this.#log,
       mayRecover: this.#mayRecover,
-      // It is secure: the handshake was made here, and gRPC looks at the socket it is given.
+      // The "insecure" credentials are safe here. The listener has done the TLS handshake, and gRPC inspects the
+      // injected socket.
       grpc: (socket) => {
         readCertificateOnce(socket);
         this.#keep(socket);
@@ -231,8 +244,8 @@ export class RpcServer {
   }
 
   /**
-   * Two sockets of mode 0600: gRPC at `path`, and beside it one for links (`linkPathOf`). Those left
-   * over by a process that died are replaced.
+   * Listens on two Unix sockets with mode 0600: one for gRPC at `path`, and one for links at `linkPathOf(path)`. Stale
+   * sockets from a crashed process are replaced.
    */
   async listenLocal(path: string): Promise<void> {
     const injector = this.#local.createConnectionInjector(ServerCredentials.createInsecure());
@@ -251,18 +264,23 @@ export class RpcServer {
     socket.once('close', () => this.#sockets.delete(socket));
   }
 
-  /** `certificate` was verified at the handshake; roots may have been dropped since. */
+  /**
+   * Returns the caller for a certificate that was verified at the handshake, unless its root has been dropped since.
+   */
   #callerOf(certificate: PeerCertificate | undefined): Caller | undefined {
     if (certificate !== undefined && this.#droppedRoots.issued(certificate)) return undefined;
     return callerOf(certificate);
   }
 
-  /** Whoever may open the socket is the node itself, and its administrator. */
+  /** Anyone who can open the local socket acts as the node itself, with administrator rights. */
   #localCaller(): Caller {
     return { ...this.#identity.current().holder, role: 'manager', local: true };
   }
 
-  /** Lets calls end for `graceMs`, then cuts them. Streams do not end by themselves: abort them first. */
+  /**
+   * Gives active calls `graceMs` to finish, then closes all connections. Streams do not end on their own, so abort them
+   * first.
+   */
   close(graceMs = 1_000): Promise<void> {
     this.#closing ??= this.#close(graceMs);
     return this.#closing;
@@ -270,17 +288,20 @@ export class RpcServer {
 
   async #close(graceMs: number): Promise<void> {
     this.#droppedRoots.close();
-    for (const listener of this.#listeners) listener.close(); // its socket goes with it
+    for (const listener of this.#listeners) listener.close(); // This also removes a Unix socket's file.
     await Promise.all([
       this.#links.close(graceMs),
       ...[this.#remote, this.#local].map((server) => shutDown(server, graceMs)),
     ]);
-    // A session that was to end in peace and is cut after all leaves its socket half open: its client would wait.
+    // Forcing shutdown after a graceful attempt can leave a session's socket half open, and its client would hang.
     for (const socket of this.#sockets) socket.destroy();
   }
 }
 
-/** gRPC reads it for each call, which costs a fourth of an idle leader's CPU; that of a connection never changes. */
+/**
+ * Caches the peer certificate, which never changes on a connection. gRPC reads it for every call, which would cost a
+ * quarter of an idle leader's CPU.
+ */
 function readCertificateOnce(socket: TLSSocket): void {
   const certificate = socket.getPeerCertificate();
   Object.assign(socket, { getPeerCertificate: () => certificate });
@@ -290,7 +311,7 @@ function shutDown(server: Server, graceMs: number): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => {
       server.forceShutdown();
-      resolve(); // tryShutdown() does not always call back once sessions were destroyed
+      resolve(); // tryShutdown() does not always call back after sessions are destroyed.
     }, graceMs);
     server.tryShutdown(() => {
       clearTimeout(timer);
@@ -321,7 +342,7 @@ function contextOf(
   };
 }
 
-/** gRPC has a word of its own for sockets without an address. */
+/** Returns the client's address, or undefined for a socket without one, which gRPC reports as `unknown`. */
 function peerOf(call: ServerCall): string | undefined {
   const peer = call.getPeer();
   return peer === 'unknown' ? undefined : peer;
@@ -340,7 +361,7 @@ async function pump(
     }
     call.end();
   } catch (error) {
-    // Nobody is there to read a status once the call is cancelled.
+    // A client that cancelled the call does not read its status.
     if (context.signal.aborted) return;
     call.emit('error', toServerError(error, call.getPath(), environment.log));
   }
@@ -364,15 +385,16 @@ async function* requestsOf<Req>(
 ): AsyncGenerator<Req, void, void> {
   const readable = call as unknown as Readable;
   try {
-    // Ending the loop early must not destroy the stream: its other half may still be writing.
+    // Exiting the loop early must not destroy the stream, because its response side may still be writing.
     for await (const request of readable.iterator({ destroyOnReturn: false })) {
       yield request as Req;
     }
   } catch (error) {
-    // A cancelled call is destroyed, which the iterator calls a premature close.
+    // A cancelled call is destroyed, which the iterator reports as a premature close.
     throw signal.aborted ? signal.reason : error;
   }
-  // HTTP/2 shows a stream that was reset as one that ended, and its closing only a moment later.
+  // Node's HTTP/2 reports a reset stream as ended first and as closed a moment later, so wait before checking for
+  // cancellation.
   await new Promise(setImmediate);
   signal.throwIfAborted();
 }

@@ -3,14 +3,17 @@ import { messageOf } from '../../errors.ts';
 import { isOsvRecord, type OsvRecord } from '../osv.ts';
 import { zipFiles } from './zip-files.ts';
 
-/** The longest text that Node holds has twice as many characters. */
+/** Maximum size of one JSON text. Node's maximum string length is twice this. */
 const MOST_TEXT_BYTES = 256 << 20;
 
-/** The records of a file in OSV's format: a zip with one in each file, JSON lines, one record, or a list of them. */
+/**
+ * Yields the records of an OSV file. It can be a zip with one record per file, JSON lines, a single record, or a JSON
+ * array.
+ */
 export async function* osvRecords(path: string): AsyncGenerator<OsvRecord, void, void> {
   let count = 0;
   for await (const record of isZip(path) ? zipRecords(path) : textRecords(path)) {
-    // Else a wrong file would read as one that finds nothing.
+    // Without this check, scanning with the wrong file would report no vulnerabilities.
     if (!isOsvRecord(record)) throw new Error(`${path} has something that is no record of OSV`);
     count += 1;
     yield record;
@@ -47,7 +50,7 @@ async function* textRecords(path: string): AsyncGenerator<unknown> {
     } catch (error) {
       if (!isFirst)
         throw new Error(`${path}, line ${number}: ${messageOf(error)}`, { cause: error });
-      // One text over several lines.
+      // The first line is not valid JSON by itself, so parse the file as one multi-line document.
       yield* recordsIn(parsed(await wholeText(path), path));
       return;
     }
@@ -55,7 +58,7 @@ async function* textRecords(path: string): AsyncGenerator<unknown> {
   }
 }
 
-/** A list, or what OSV's own API answers. */
+/** Extracts the records from an array, from an OSV API response, or from a single record. */
 function recordsIn(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
   const { vulns } = (value ?? {}) as { vulns?: unknown };

@@ -11,7 +11,7 @@ const MOST_FILE_BYTES = 64 << 20;
 const STORED = 0;
 const DEFLATED = 8;
 
-/** The files of a zip, one at a time. Throws for a damaged one. */
+/** Yields the files of a zip archive one at a time. Throws if the archive is corrupt. */
 export function* zipFiles(path: string): Generator<{ name: string; content: Buffer }> {
   const file = openSync(path, 'r');
   const sizeBytes = fstatSync(file).size;
@@ -51,7 +51,7 @@ export function* zipFiles(path: string): Generator<{ name: string; content: Buff
 
 type Read = (at: number, bytes: number) => Buffer;
 
-/** Where the list of files is. Of more than 65,535 files a second, larger record tells it. */
+/** Locates the central directory. An archive with more than 65,535 files stores the location in a ZIP64 record. */
 function listOf(read: Read, sizeBytes: number, path: string) {
   const tailBytes = Math.min(sizeBytes, MOST_COMMENT_BYTES + 22);
   const tail = read(sizeBytes - tailBytes, tailBytes);

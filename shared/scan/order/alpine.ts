@@ -6,8 +6,8 @@ const FORM =
   /^(\d+)((?:\.\d+)*)([a-z]?)((?:_(?:alpha|beta|pre|rc|cvs|svn|git|hg|p)\d*)*)(?:~([0-9a-f]+))?(?:-r(\d+))?$/;
 
 /**
- * The order of apk-tools: `1.2.3a_rc1-r4`. Where two versions differ in kind a number is the newest, then a letter, a suffix
- * that comes after the release, a revision, the end, and a suffix that comes before it.
+ * Compares versions such as `1.2.3a_rc1-r4` as apk-tools does. If the parts at one position differ in kind, the order
+ * from newest to oldest is: number, letter, post-release suffix, revision, end of version, pre-release suffix.
  */
 export function compareAlpine(a: string, b: string): number {
   return compareTokens(tokens(a), tokens(b), [1]);
@@ -22,7 +22,7 @@ function tokens(version: string): Token[] {
     ...others
       .split('.')
       .slice(1)
-      // With a zero in front they are compared as after a decimal point.
+      // A component with a leading zero is compared like a decimal fraction.
       .map((part): Token => (part.startsWith('0') ? [8, part] : [9, BigInt(part)])),
     ...(letter === '' ? [] : [[7, letter] as const]),
     ...[...suffixes.matchAll(/_([a-z]+)(\d*)/g)].flatMap(([, word = '', number = '']): Token[] => [

@@ -1,6 +1,6 @@
 import { compareTokens, type Token, ZERO } from './tokens.ts';
 
-/** As `dpkg --compare-versions`: epoch, upstream version, revision. */
+/** Compares versions as `dpkg --compare-versions` does, by epoch, upstream version and revision. */
 export function compareDebian(a: string, b: string): number {
   const [x, y] = [parts(a), parts(b)];
   return (
@@ -20,7 +20,10 @@ function parts(version: string) {
   };
 }
 
-/** Marks and numbers take turns. A tilde comes before the end of the marks, letters come before other marks. */
+/**
+ * Splits a version into alternating non-digit and digit runs. A tilde sorts before the end of a run, and letters sort
+ * before other characters.
+ */
 function tokens(text: string): Token[] {
   return [...text.matchAll(/(\D*)(\d*)/g)].flatMap(([, marks = '', number = '']) => [
     ...[...marks].map((mark): Token => [rankOf(mark), 0n]),

@@ -3,7 +3,7 @@ import { compareTokens, numbers, type Token, unreadable, ZERO } from './tokens.t
 const STAGES = ['dev', 'alpha', 'beta', 'rc', '', 'patch'];
 const SHORT: Readonly<Record<string, string>> = { a: 'alpha', b: 'beta', p: 'patch', pl: 'patch' };
 
-/** Composer: `v2.1.0-beta2`. Branches (`dev-main`) have no order, and come first. */
+/** Compares Composer versions such as `v2.1.0-beta2`. Branches such as `dev-main` sort before all versions. */
 export function comparePhp(a: string, b: string): number {
   const [x, y] = [parts(a), parts(b)];
   return compareTokens(x.release, y.release, ZERO) || compareTokens([x.stage], [y.stage], ZERO);

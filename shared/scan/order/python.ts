@@ -5,7 +5,7 @@ const FORM =
 const EARLY: Readonly<Record<string, number>> = { a: 0, alpha: 0, b: 1, beta: 1 };
 const CANDIDATE = 2;
 
-/** PEP 440: `1!2.0rc1.post2.dev3+local`. */
+/** Compares PEP 440 versions such as `1!2.0rc1.post2.dev3+local`. */
 export function comparePython(a: string, b: string): number {
   const [x, y] = [parts(a), parts(b)];
   return (
@@ -23,7 +23,7 @@ function parts(version: string): Record<'epoch' | 'release' | 'stage' | 'local',
     found;
   const [dev, devNumber = '', local] = found.slice(8);
   const hasPost = dashed !== undefined || post !== undefined;
-  // A development version comes before the first alpha, unless it leads to something later.
+  // A plain dev release sorts before the first alpha, but the dev release of a post-release does not.
   const start: Token = dev !== undefined && !hasPost ? [-1] : [3];
   return {
     epoch: numbers(epoch),

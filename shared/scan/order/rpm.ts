@@ -2,7 +2,7 @@ import { compareTokens, type Token, ZERO } from './tokens.ts';
 
 const END: Token = [0];
 
-/** rpm's order: epoch, version, release. */
+/** Compares versions as rpm does, by epoch, version and release. */
 export function compareRpm(a: string, b: string): number {
   const [x, y] = [parts(a), parts(b)];
   return (
@@ -22,7 +22,10 @@ function parts(text: string) {
   };
 }
 
-/** A tilde comes before the end, a caret after it, then words, then numbers. Other marks only separate. */
+/**
+ * Splits a version into tokens that sort in this order: tilde, end of version, caret, letters, numbers. Other
+ * characters are separators.
+ */
 function tokens(text: string): Token[] {
   return [...text.matchAll(/\d+|[a-z]+|[~^]/gi)].map(([part]): Token => {
     if (part === '~') return [-1];

@@ -2,7 +2,7 @@ import { compareTokens, type Token } from './tokens.ts';
 
 const ZERO: Token = [1, 0n];
 
-/** RubyGems: a word comes before a number, and what is missing is zero. */
+/** Compares RubyGems versions. Letters sort before numbers, and missing parts count as zero. */
 export function compareRuby(a: string, b: string): number {
   return compareTokens(tokens(a), tokens(b), ZERO);
 }
@@ -13,7 +13,7 @@ function tokens(version: string): Token[] {
   );
   const word = all.findIndex(([rank]) => rank === 0);
   const release = word < 0 ? all : all.slice(0, word);
-  // 1.0.a is 1.a
+  // Drop trailing zeros, so that 1.0.a equals 1.a.
   while (release.at(-1)?.[1] === 0n) release.pop();
   return word < 0 ? release : [...release, ...all.slice(word)];
 }

@@ -1,6 +1,9 @@
 import { compareTokens, numbers, type Token, unreadable, ZERO } from './tokens.ts';
 
-/** The order of semver.org, for npm, crates and Go. Also takes a `v` in front, and fewer or more than three numbers. */
+/**
+ * Compares semantic versions, for npm, crates.io and Go. Also accepts a leading `v` and any number of numeric
+ * components.
+ */
 export function compareSemver(a: string, b: string): number {
   const [x, y] = [parts(a), parts(b)];
   return compareTokens(x.release, y.release, ZERO) || compareTokens(x.early, y.early, [0]);

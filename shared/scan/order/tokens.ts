@@ -1,7 +1,7 @@
-/** A part of a version: the rank decides first, then the value. Values of one rank are of one type. */
+/** One part of a version. Tokens compare by rank and then by value. Values of the same rank have the same type. */
 export type Token = readonly [rank: number, value?: bigint | string];
 
-/** Compares lists part by part; `end` stands for what the shorter one lacks. So every order made of it is a total one. */
+/** Compares token lists lexicographically, padding the shorter one with `end`. The result is always a total order. */
 export function compareTokens(a: readonly Token[], b: readonly Token[], end: Token): number {
   for (let at = 0; at < Math.max(a.length, b.length); at += 1) {
     const [rankA, valueA = ''] = a[at] ?? end;
@@ -12,14 +12,14 @@ export function compareTokens(a: readonly Token[], b: readonly Token[], end: Tok
   return 0;
 }
 
-/** The end of versions whose missing parts count as zero. */
+/** The padding token for versions whose missing parts count as zero. */
 export const ZERO: Token = [0, 0n];
 
 export function numbers(text: string): Token[] {
   return text.split('.').map((part) => [0, BigInt(part)]);
 }
 
-/** Less than all versions that can be read. */
+/** Returns tokens for an unparsable version, which sort before all valid versions. */
 export function unreadable(text: string): Token[] {
   return [[-1, text]];
 }
