@@ -22,7 +22,10 @@ export class RoundTrip {
     this.#samples = [...this.#samples.slice(1 - SAMPLES), Math.round(responseMs)];
   }
 
-  /** The lower quartile, because retransmissions and busy processes only make responses slower. Undefined on a local link. */
+  /**
+   * The lower quartile of the samples, or undefined on a local link. It is used because retransmissions and busy
+   * processes can only make responses slower.
+   */
   get slowMs(): number | undefined {
     const ms = this.#samples.toSorted((a, b) => a - b)[Math.floor(this.#samples.length / 4)];
     return ms !== undefined && ms > SLOW_ROUND_TRIP_MS ? ms : undefined;

@@ -1,7 +1,7 @@
 import type { NodeDescription } from '../gen/shoal/v1/objects.ts';
 import { type Cidr, cidrsOverlap, parseCidr } from './cidr.ts';
 
-/** The destinations that a host has a route for, and its DNS servers. A network's subnet hides them from its containers. */
+/** A host's routes and DNS servers. Containers cannot reach those that overlap the subnet of one of their networks. */
 export type HostRoutes = Readonly<Pick<NodeDescription, 'routes' | 'dnsServers'>>;
 export type NamedHostRoutes = HostRoutes & Readonly<{ hostname: string }>;
 
