@@ -15,8 +15,8 @@ export type ClusterVersionsDeps = Readonly<{
 const RETRY_MS = 1_000;
 
 /**
- * The cluster's object as it is, then after each change of it; some may be left out, the last one never.
- * Begins when this replica has caught up: what it held before that may be long over.
+ * Yields the current cluster object and then each new version. Intermediate versions can be skipped, but the latest is
+ * always yielded. It starts only after this replica has caught up, because its earlier state may be long outdated.
  */
 export async function* clusterVersions(
   { store, consensus, clock }: ClusterVersionsDeps,

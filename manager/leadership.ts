@@ -9,8 +9,8 @@ const RESTART_AFTER_MS = 1_000;
 export type LeaderLoop = Readonly<{ name: string; run: (signal: AbortSignal) => Promise<void> }>;
 
 /**
- * Runs the loops of a leader while this manager leads, each from the beginning in each term: what they know,
- * they take from the store. Returns when the signal aborts and every loop has ended.
+ * Runs the leader loops while this manager is the leader. The loops are restarted in each term and rebuild their state
+ * from the store. Returns after the signal aborts and all loops have exited.
  */
 export async function superviseLeadership(
   consensus: Pick<Consensus, 'onStatus'>,
@@ -37,7 +37,7 @@ export async function superviseLeadership(
       done: Promise.all(loops.map((loop) => guarded(loop, clock, log, end.signal))),
     };
   };
-  // One change after the other: loops of two terms never run side by side.
+  // Handle status changes sequentially, so that loops from two terms never run concurrently.
   const unsubscribe = consensus.onStatus((status) => {
     changes = changes.then(() => follow(status));
   });
@@ -48,7 +48,10 @@ export async function superviseLeadership(
   await reign?.done;
 }
 
-/** A loop that breaks is a bug: it is said loudly, and the loop begins again, because a cluster without it is worse. */
+/**
+ * Runs a loop and restarts it if it fails or returns. Either is a bug and is logged as an error, but the cluster needs
+ * the loop.
+ */
 async function guarded(
   { name, run }: LeaderLoop,
   clock: Clock,
@@ -64,6 +67,6 @@ async function guarded(
       const stack = error instanceof Error ? error.stack : undefined;
       log.error('a leader loop broke', { loop: name, error: messageOf(error), stack });
     }
-    await sleep(clock, RESTART_AFTER_MS, signal).catch(() => undefined); // aborted: the loop's condition sees it
+    await sleep(clock, RESTART_AFTER_MS, signal).catch(() => undefined); // The loop condition handles an abort.
   }
 }

@@ -4,40 +4,45 @@ import { type ClusterVersionsDeps, clusterVersions } from './cluster-versions.ts
 type Key = Uint8Array | undefined;
 
 export type LogLockPorts = Readonly<{
-  /** Whether the log on this disk opens for who has `key`, or (undefined) has none. */
+  /** Reports whether the Raft log on disk can be opened with `key`, or without a key if it is undefined. */
   logOpens(key: Key): boolean;
   /**
-   * Orders it; it is done when the disk says so. The key before opens the log as well until the same is ordered
-   * again.
+   * Requests a new key for the log. The change is asynchronous, so poll `logOpens` for its completion. The previous key
+   * also stays valid until the same key is set a second time.
    */
   setKek(key: Key): void;
-  /** Whether the TLS key on this disk is locked, and `key` opens it. */
+  /** Reports whether the TLS key on disk is encrypted with `key`. */
   isTlsLockedBy(key: Uint8Array): Promise<boolean>;
 }>;
 
 const POLL_MS = 100;
 
 /**
- * Two things on this host are locked by the cluster's unlock key, in two processes: the log here, the TLS key by the
- * agent. Whoever can open the TLS key must be able to open the log, wherever a crash comes: a log that opens by
- * itself is locked after the TLS key, and opened before it; one key takes another's place in the log first, which
- * opens with both until the TLS key has followed. An agent that is away delays the next step until it is back.
+ * Applies autolock changes in a crash-safe order. The cluster's unlock key encrypts both the Raft log, which this
+ * process writes, and the TLS key, which the agent writes. At every point, a key that opens the TLS key must also open
+ * the log:
+ *
+ * - To enable autolock, the TLS key is encrypted before the log.
+ * - To disable it, the log is decrypted before the TLS key.
+ * - To rotate the key, the log is updated first and accepts both keys until the TLS key has been re-encrypted.
+ *
+ * If the agent is not running, the next step waits until it returns.
  */
 export class LogLock {
   readonly #deps: ClusterVersionsDeps;
   readonly #ports: LogLockPorts;
-  /** What the TLS key is to be locked by now. */
+  /** The unlock key with which the agent should currently encrypt the TLS key. */
   #tlsKey: Key;
   #changed = Promise.withResolvers<void>();
 
-  /** `key`: what opened TLS key and log at the start of this process. */
+  /** `key` is the unlock key that opened the TLS key and the log when this process started. */
   constructor(deps: ClusterVersionsDeps, ports: LogLockPorts, key: Key) {
     this.#deps = deps;
     this.#ports = ports;
     this.#tlsKey = key;
   }
 
-  /** Follows the cluster's key until the signal aborts. */
+  /** Applies changes of the cluster's unlock key until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     try {
       for await (const { unlockKey } of clusterVersions(this.#deps, signal)) {
@@ -51,7 +56,7 @@ export class LogLock {
     }
   }
 
-  /** What the TLS key is to be locked by, now and after each change. */
+  /** Yields the unlock key with which the agent should encrypt the TLS key, initially and after each change. */
   async *tlsKeys(signal: AbortSignal): AsyncGenerator<Key, void, void> {
     const aborted = new Promise<void>((resolve) => {
       signal.addEventListener('abort', () => resolve(), { once: true });
@@ -82,7 +87,7 @@ export class LogLock {
   async #replace(key: Uint8Array, signal: AbortSignal): Promise<void> {
     const { isTlsLockedBy, logOpens, setKek } = this.#ports;
     const before = this.#tlsKey;
-    // The log opens with two keys, not with three.
+    // The log accepts at most two keys, so wait for the previous rotation to finish.
     if (before !== undefined && !isSame(before, key)) {
       await this.#until(() => this.#isOver(key) || isTlsLockedBy(before), signal);
       if (this.#isOver(key)) return;
@@ -100,7 +105,7 @@ export class LogLock {
     this.#changed = Promise.withResolvers();
   }
 
-  /** The cluster has another key by now. */
+  /** Reports whether the cluster's unlock key is no longer `key`. */
   #isOver(key: Uint8Array): boolean {
     const now = this.#deps.store.cluster()?.unlockKey;
     return now !== undefined && !isSame(now, key);

@@ -73,14 +73,14 @@ const JOIN_RETRY_MS = 500;
 const JOIN_WITHIN_MS = 20_000;
 const JOIN_PATIENCE_MS = 30_000;
 /**
- * A member that was removed answers for so long: the leader that removed it may fall before it has written down
- * that this was committed, and then needs its vote once more. It does so within two ticks.
+ * Time for which a removed member keeps responding. The leader that removed it can fail before it has persisted that
+ * the removal was committed, and then needs this member's vote again. The leader persists the commit within two ticks.
  */
 const REMOVED_LINGER_MS = 1_000;
 const READY_WITHIN_MS = 10_000;
 const TRANSFER_WITHIN_MS = 2_000;
 
-const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // keeps T through resolve()
+const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // The cast lets resolve() infer T.
 const START = token<ManagerStart>('Start');
 const LOG = token<Log>('Log');
 const IDENTITY = token<IdentityHolder>('Identity');
@@ -138,10 +138,10 @@ container.register(AUDIT, {
   }),
 });
 
-/** A new cluster's log begins with a snapshot of this state, at this index. */
+/** The index of the snapshot with which a new cluster's log starts. */
 const BOOTSTRAP_INDEX = 1;
 
-/** Puts the first objects of a new cluster into the store, which the log's first snapshot is made of. */
+/** Writes the initial objects of a new cluster to the store, from which the log's first snapshot is taken. */
 function bootstrapStart(start: ManagerStart): ConsensusStart | undefined {
   if (start.mode.kind !== 'bootstrap') return undefined;
   const raftId = newId(systemRandom);
@@ -160,7 +160,9 @@ function bootstrapStart(start: ManagerStart): ConsensusStart | undefined {
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: BOOTSTRAP_INDEX };
 }
 
-/** The state of a backup, then a log that begins above it: versions of objects only ever grow. */
+/**
+ * Loads a backup into the store and starts the log above the backup's index, so that object versions never decrease.
+ */
 function restoreStart(start: ManagerStart): ConsensusStart | undefined {
   if (start.mode.kind !== 'restore') return undefined;
   const { index, chunks, hostname } = start.mode.restore;
@@ -188,7 +190,7 @@ function memberOf(start: ManagerStart, raftId: string): RaftMember {
   };
 }
 
-/** How this manager begins. The log of a member that was removed is deleted: it joins as a new one. */
+/** Determines how this manager starts Raft. If it was removed, its log is deleted and it joins as a new member. */
 async function beginning(
   start: ManagerStart,
   folder: string,
@@ -216,7 +218,10 @@ async function beginning(
   );
 }
 
-/** Asks the managers there are to add this one, until one does; not for ever: others may be known by then. */
+/**
+ * Asks the known managers to add this one until one succeeds. It gives up after `JOIN_PATIENCE_MS`, because a restart
+ * may get a newer list of managers.
+ */
 async function joinStart(
   start: ManagerStart,
   identity: IdentityHolder,
@@ -295,12 +300,13 @@ async function main(): Promise<void> {
   container.register(CONSENSUS, { useValue: consensus });
   cleanup.defer(() => consensus.close());
   consensus.onStatus(({ removed }) => {
-    // Started anew it deletes its log, and joins again if its node is still a manager's.
+    // Exit when removed. After a restart, the manager deletes its log and rejoins if its node still has the manager
+    // role.
     if (removed) stop.abort(new Error('removed from the managers'));
   });
 
   const writer = container.resolve(WRITER);
-  // Services answer of this replica: it must have caught up with what it is a member of.
+  // The RPC services read from this replica, so let it catch up with the cluster first.
   await consensus
     .readBarrier(AbortSignal.any([stop.signal, AbortSignal.timeout(READY_WITHIN_MS)]))
     .catch((error) => {
@@ -402,7 +408,7 @@ async function main(): Promise<void> {
 
   await aborted(stop.signal);
   log.info('manager stops');
-  // The others need not wait for an election when the leader says that it goes.
+  // Transfer leadership, so that the other managers do not have to wait for an election timeout.
   if (consensus.status().isLeader && consensus.status().members.length > 1) {
     await consensus
       .transferLeadership(undefined, AbortSignal.timeout(TRANSFER_WITHIN_MS))
@@ -417,7 +423,7 @@ async function main(): Promise<void> {
   if (consensus.status().removed) await sleep(systemClock, REMOVED_LINGER_MS);
 }
 
-/** How often the log is cut is the cluster's to say. */
+/** Applies the cluster's log compaction settings whenever they change. */
 async function followCompaction(
   deps: ClusterVersionsDeps,
   consensus: ConsensusClient,
@@ -436,7 +442,7 @@ async function followCompaction(
   }
 }
 
-/** The agent renews the certificate; it is used from the next connection on. */
+/** Reloads the certificate when the agent renews it. New connections then use the new certificate. */
 function followCertificate(
   dir: string,
   identity: IdentityHolder,
@@ -455,7 +461,7 @@ function followCertificate(
       if (file === IDENTITY_FILE) read();
     });
   } catch (error) {
-    // The kernel limits the watches of all programs of a user together.
+    // Fall back to polling, because the kernel's inotify limits are shared by all processes of a user.
     log.warn('the certificate is looked at each second', { error: messageOf(error) });
     watchFile(join(dir, IDENTITY_FILE), { interval: POLL_CERTIFICATE_MS }, read);
   }

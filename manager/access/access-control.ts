@@ -38,21 +38,23 @@ import { createUser, findUser, removeUser, shownUser, updateUser } from './users
 export type AccessControlDeps = AccessDeps &
   Readonly<{ consensus: Pick<Consensus, 'readBarrier'>; provider: ProviderSignIn }>;
 
-/** Password checks that are running or queued. Further attempts are rejected. */
+/** Maximum number of password checks that can be running or queued. Further attempts are rejected. */
 const MAX_ATTEMPTS = 16;
-/** Longer than any user name. Bounds the memory of the failure counters. */
+/**
+ * Maximum key length in the failure counters, which bounds their memory. It exceeds the length of any valid user name.
+ */
 const MAX_KEY_LENGTH = 256;
 
 /**
- * Users, their tokens and their sessions, without a transport. Who may call what was judged before. Writes work on the leader, and
- * sign-ins too: there the failures are counted.
+ * Manages users, tokens and sessions, independently of the transport. Callers must already be authorized. Writes run on
+ * the leader, and so do sign-ins, because the leader counts the failed attempts.
  */
 export class AccessControl {
   readonly #deps: AccessControlDeps;
   readonly #failuresOfName: Failures;
-  /** Many people may share one. */
+  /** Failures by client address. The threshold is higher than for names, because many users can share one address. */
   readonly #failuresOfAddress: Failures;
-  /** A write removes what has expired: two at a time would remove it twice. */
+  /** Serializes writes. Each write also removes expired credentials, so concurrent writes would remove them twice. */
   readonly #writes = new Limiter(1);
   /** Passwords are checked one at a time, so each attempt sees the failures of all earlier attempts. */
   readonly #passwordChecks = new Limiter(1);
@@ -66,7 +68,8 @@ export class AccessControl {
 
   async identify({ kind, secret }: IdentifyRequest, signal?: AbortSignal): Promise<Identity> {
     if (kind !== 'token' && kind !== 'session') throw invalid('kind: use token or session');
-    // This replica may be behind the manager that has just made it; that it is valid stands in any.
+    // This replica may not have a newly created credential yet, so catch up before rejecting it. A valid one needs no
+    // read barrier.
     if (findSecret(this.#deps, kind, secret) === undefined) {
       await this.#deps.consensus.readBarrier(signal);
     }
@@ -90,7 +93,10 @@ export class AccessControl {
     }
   }
 
-  /** Whoever has the session alone cannot: a browser may be left open. */
+  /**
+   * Changes a user's password. It requires the current password and not just a session, because a browser can be left
+   * unattended.
+   */
   async changePassword(
     { current, wanted, from }: ChangePasswordRequest,
     signal?: AbortSignal,
@@ -186,7 +192,10 @@ export class AccessControl {
     return this.#writes.run(() => this.#write(user, [], signal), signal);
   }
 
-  /** Where the provider tells groups with rights, they are the user's from now on. */
+  /**
+   * Starts a session for an identity provider sign-in. If the provider's groups map to permissions, those replace the
+   * user's stored permissions.
+   */
   async #beginOfProvider(answer: ProviderAnswer, signal?: AbortSignal): Promise<NewCredential> {
     const { name: claimed, account, rights } = await this.#deps.provider.finish(answer, signal);
     return await this.#writes.run(async () => {
@@ -205,7 +214,7 @@ export class AccessControl {
     }, signal);
   }
 
-  /** The link goes in the same entry: it works once. */
+  /** Starts a session for a sign-in link. The link is removed in the same Raft entry, so it works only once. */
   #beginByLink(secret: string, signal?: AbortSignal): Promise<NewCredential> {
     return this.#writes.run(async () => {
       const link = findSecret(this.#deps, 'link', secret);

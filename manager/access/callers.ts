@@ -10,8 +10,8 @@ import type { ReadView } from '../store/types.ts';
 type View = Pick<ReadView, 'get' | 'byName' | 'count'>;
 
 /**
- * Caller with the rights of now, whatever its host believes. Without a claim it is the host itself. Throws ShoalError
- * `unauthenticated`.
+ * Resolves a claim to a caller with its current permissions from the store, regardless of what the calling host has
+ * cached. Without a claim, the caller is the host itself. Throws ShoalError `unauthenticated`.
  */
 export function callerOf(view: View, claim: Claim | undefined, nowMs: number): Caller {
   if (claim === undefined) return SOCKET_CALLER;
@@ -19,7 +19,7 @@ export function callerOf(view: View, claim: Claim | undefined, nowMs: number): C
   if (way !== 'certificate') {
     return callerBy(view, view.get('credential', credentialId), way, from, nowMs);
   }
-  // As before there were users: the authority of certificates says who is an administrator.
+  // If the cluster has no users, every verified client certificate is an administrator.
   if (view.count('user') === 0) return { ...SOCKET_CALLER, name, way, from };
   const user = view.byName('user', name);
   if (user !== undefined) return callerWith(user, undefined, way, from);
@@ -29,7 +29,10 @@ export function callerOf(view: View, claim: Claim | undefined, nowMs: number): C
   );
 }
 
-/** Throws ShoalError `unauthenticated` for a credential that is of another kind, has expired, or has lost its user. */
+/**
+ * Returns the caller for a token or session. Throws ShoalError `unauthenticated` if the credential is missing, has the
+ * wrong kind, has expired, or belongs to a removed user.
+ */
 export function callerBy(
   view: View,
   credential: Credential | undefined,
@@ -53,7 +56,7 @@ export function isExpired({ expiresAtMs }: Credential, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** What a credential may is never more than its user may, and changes with that. */
+/** Computes a caller's effective permissions. A credential never has more permissions than its user currently has. */
 function callerWith(
   { spec }: User,
   credential: Credential | undefined,
@@ -63,13 +66,13 @@ function callerWith(
   const own = parseRole(spec?.role ?? '');
   const isLimited = scopeOf(credential?.limit).length > 0;
   const wanted = credential?.role ? parseRole(credential.role) : own;
-  // Nodes, users and the cluster itself have no scope: who is limited cannot be an administrator of them.
+  // A scoped credential is at most an operator, because nodes, users and the cluster itself cannot be scoped.
   const role = lowerRole(own, isLimited ? lowerRole(wanted, 'operator') : wanted);
   return {
     name: spec?.name ?? '',
     role,
     scope: scopeOf(spec?.limit, credential?.limit),
-    // Root on a host has all rights there are: a credential that is to have less does not get it.
+    // Host access implies full control, so a credential with a reduced role or scope never gets it.
     mayUseHosts: role === own && !isLimited && (own === 'admin' || spec?.mayUseHosts === true),
     way,
     credentialId: credential?.id ?? '',

@@ -15,7 +15,10 @@ export function needsUserInfo(
   return needed.some((name) => (idToken[name] ?? undefined) === undefined);
 }
 
-/** Fills in the claims that the ID token lacks. `email_verified` is never applied to another source's address. */
+/**
+ * Fills in the claims that the ID token lacks from the UserInfo response. `email_verified` from one source never
+ * applies to a different address from the other.
+ */
 export function mergeClaims(idToken: Claims, userInfo: Claims): Claims {
   const present = Object.entries(idToken).filter(([, value]) => (value ?? undefined) !== undefined);
   const merged = { ...userInfo, ...Object.fromEntries(present) };

@@ -13,17 +13,20 @@ import { callerBy, identityOf, isExpired } from './callers.ts';
 import type { AccessDeps } from './deps.ts';
 import { checkedLimit, credentialsOf, findUser } from './users.ts';
 
-/** `token`: of programs. `session`: of a browser. `link`: begins a session, once. */
+/** A `token` authenticates a program, a `session` authenticates a browser, and a `link` starts one session. */
 export type CredentialKind = 'token' | 'session' | 'link';
 
-/** Of one user. The oldest session gives way to a new one; a token is somebody's, and stays. */
+/**
+ * Maximum number of credentials per user. A new session or link evicts the oldest one. Tokens are never evicted,
+ * because they may be in use.
+ */
 const MOST: Readonly<Record<CredentialKind, number>> = { token: 100, session: 20, link: 5 };
 const MINUTE_MS = 60_000;
 const LINK_LIFE_MS = 10 * MINUTE_MS;
 const LONGEST_LINK_MS = 24 * 60 * MINUTE_MS;
 export const SESSION_LIFE_MS = 12 * 60 * MINUTE_MS;
 
-/** A token, or a link. Its secret is told here, and never again. */
+/** Creates a token or sign-in link. Its secret is returned only here and cannot be retrieved later. */
 export async function createCredential(
   deps: AccessDeps,
   request: CreateCredentialRequest,
@@ -58,7 +61,10 @@ export async function createCredential(
   return { id: credential.id, secret, expiresAtMs: credential.expiresAtMs, identity: undefined };
 }
 
-/** Actions of a new session of the user, to be written with whatever it is made from. */
+/**
+ * Prepares a new session. The caller writes the returned actions together with any related changes, such as removing a
+ * used link.
+ */
 export function beginSession(deps: AccessDeps, user: User) {
   const expiresAtMs = deps.clock.now() + SESSION_LIFE_MS;
   const { credential, secret } = newCredential(deps, user, { kind: 'session', expiresAtMs });
@@ -76,7 +82,7 @@ export function beginSession(deps: AccessDeps, user: User) {
   return { credential, actions, answer };
 }
 
-/** The credential with this secret; undefined when there is none, or it has expired. */
+/** Returns the credential with this secret, or undefined if there is none or it has expired. */
 export function findSecret(
   { store, clock, secrets }: Pick<AccessDeps, 'store' | 'clock' | 'secrets'>,
   kind: CredentialKind,
@@ -88,7 +94,7 @@ export function findSecret(
   return sameSecret(hex(secrets.digest(text)), hex(found.digest)) ? found : undefined;
 }
 
-/** Caller with a token or session. Throws ShoalError `unauthenticated`. */
+/** Returns the caller for a token or session secret. Throws ShoalError `unauthenticated`. */
 export function callerWithSecret(
   deps: Pick<AccessDeps, 'store' | 'clock' | 'secrets'>,
   way: 'token' | 'session',
@@ -98,7 +104,7 @@ export function callerWithSecret(
   return callerBy(deps.store, findSecret(deps, way, text), way, '', now);
 }
 
-/** By id, or by a name that only one token has. */
+/** Removes a credential by ID, or a token by name if the name is unique. */
 export async function removeCredential(
   { store, writer }: AccessDeps,
   reference: string,
@@ -123,12 +129,12 @@ export function findToken(view: ReadView, reference: string): Credential {
   return first;
 }
 
-/** As it may leave the managers. */
+/** Returns the credential without its digest, so that it can be sent to clients. */
 export function shownCredential(credential: Credential): Credential {
   return { ...credential, digest: Buffer.alloc(0) };
 }
 
-/** The id stands in the secret, so that one is found without looking at all. */
+/** Creates a credential and its secret. The secret contains the credential's ID, which allows a direct lookup. */
 function newCredential(
   { random, secrets }: AccessDeps,
   user: User,
@@ -147,7 +153,9 @@ function idIn(kind: CredentialKind, text: string): string | undefined {
   return isWhole && more.length === 0 ? id : undefined;
 }
 
-/** Removes what has expired, and of sessions and links the oldest. */
+/**
+ * Returns actions that remove the user's expired credentials, and the oldest sessions or links if the limit is reached.
+ */
 function makeRoom({ store, clock }: AccessDeps, user: User, kind: CredentialKind): StoreAction[] {
   const all = credentialsOf(store, user.id, ['token', 'session', 'link']);
   const over = all.filter((credential) => isExpired(credential, clock.now()));

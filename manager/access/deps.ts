@@ -2,13 +2,16 @@ import type { Clock } from '../../shared/clock.ts';
 import type { Random } from '../../shared/random.ts';
 import type { ReadView, Writer } from '../store/types.ts';
 
-/** Functions of one way (`io/secrets.ts`). */
+/** One-way hash functions, implemented in `io/secrets.ts`. */
 export interface Secrets {
-  /** With a salt of its own; takes some tenths of a second on purpose. */
+  /** Hashes a password with a new salt. It deliberately takes a few tenths of a second. */
   hashPassword(password: string): Promise<string>;
-  /** Without a hash it takes as long, and is false: nobody learns which users there are. */
+  /**
+   * Verifies a password. Without a hash it returns false but takes equally long, so timing does not reveal which users
+   * exist.
+   */
   isPassword(password: string, hash: string | undefined): Promise<boolean>;
-  /** Of a secret that is random: it cannot be guessed, so one fast round is enough. */
+  /** Hashes a random secret. Such a secret cannot be guessed, so a single fast round is enough. */
   digest(secret: string): Uint8Array;
 }
 

@@ -8,8 +8,8 @@ const MOST_KEYS = 10_000;
 type Entry = { failures: number; lastMs: number };
 
 /**
- * Slows the guessing of passwords: after some failures each next try has to wait, twice as long each time. Kept by the leader alone;
- * another one begins anew.
+ * Throttles password guessing. After `freeTries` failures, each further attempt must wait twice as long as the previous
+ * one. The counters are kept only in the leader's memory, so a new leader starts from zero.
  */
 export class Failures {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -22,7 +22,7 @@ export class Failures {
     this.#freeTries = freeTries;
   }
 
-  /** How long a try by this key has to wait; 0: not at all. */
+  /** Returns how long the next attempt for this key must wait, or 0 if it can proceed. */
   waitMs(key: string): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.failures < this.#freeTries) return 0;
@@ -37,7 +37,7 @@ export class Failures {
     const now = this.#clock.monotonicMs();
     const before = this.#entries.get(key);
     const isRecent = before !== undefined && now - before.lastMs < FORGOTTEN_AFTER_MS;
-    this.#entries.delete(key); // to the end of the order
+    this.#entries.delete(key); // Reinsert the key as the most recent entry.
     this.#entries.set(key, { failures: isRecent ? before.failures + 1 : 1, lastMs: now });
     for (const [oldest] of this.#entries) {
       if (this.#entries.size <= MOST_KEYS) break;

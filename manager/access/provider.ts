@@ -10,12 +10,15 @@ import { CLIENT_AUTH_METHODS, type ClientAuthMethod } from './client-auth.ts';
 import { userBoundTo } from './provider-account.ts';
 import { checkedSpec } from './users.ts';
 
-/** A config of the cluster with this label names the provider of identities (OpenID Connect). */
+/** The label that marks the config which holds the OpenID Connect identity provider's settings. */
 export const PROVIDER_LABEL = 'shoal.sign-in';
 
 type GroupRights = Readonly<{ group: string; rights: UserSpec }>;
 
-/** `rights`: as the provider's groups give them; undefined: those that the user has. */
+/**
+ * An identity that the provider has verified. `rights` are the permissions that its groups grant, or undefined to keep
+ * the user's stored permissions.
+ */
 export type ProvedIdentity = Readonly<{
   name: string;
   account: ProviderAccount;
@@ -25,19 +28,25 @@ export type ProvedIdentity = Readonly<{
 export type ProviderSettings = Readonly<{
   issuer: string;
   clientId: string;
-  /** Name of a secret of the cluster; empty: a client without one. */
+  /** The name of the cluster secret that holds the client secret, or empty for a public client. */
   clientSecret: string;
   /** How the client secret is sent. If undefined, the provider's discovery document decides. */
   clientAuth: ClientAuthMethod | undefined;
-  /** Of the identity: its value is the name of a user. */
+  /** The claim that holds the user name. */
   claim: string;
-  /** Of the identity: the groups that it is in. */
+  /** The claim that lists the user's groups. */
   groupsClaim: string;
-  /** Whoever signs in gets the rights of the first one that he is in; empty: users and rights are made by hand. */
+  /**
+   * Maps groups to permissions. A user gets those of the first matching entry. If it is empty, users and permissions
+   * are managed manually.
+   */
   groups: readonly GroupRights[];
 }>;
 
-/** Protocol with the provider (`io/oidc-client.ts`). `secret`: of this client; empty: none. */
+/**
+ * The OpenID Connect protocol, implemented in `io/oidc-client.ts`. `secret` is the client secret, or empty for a public
+ * client.
+ */
 export interface OidcClient {
   begin(
     settings: ProviderSettings,
@@ -45,7 +54,7 @@ export interface OidcClient {
     redirectUrl: string,
     signal?: AbortSignal,
   ): Promise<ProviderRequest>;
-  /** Claims of the identity, once the provider has proved them. Throws ShoalError `unauthenticated`. */
+  /** Finishes a sign-in and returns the verified claims. Throws ShoalError `unauthenticated`. */
   finish(
     settings: ProviderSettings,
     secret: string,
@@ -64,7 +73,7 @@ const KEYS = [
   'groups',
 ];
 
-/** Signs users in who have proved their identity to the provider of the cluster. */
+/** Signs users in through the cluster's identity provider. */
 export class ProviderSignIn {
   readonly #view: ReadView;
   readonly #client: OidcClient;
@@ -74,14 +83,17 @@ export class ProviderSignIn {
     this.#client = client;
   }
 
-  /** Address that the browser is sent to; empty when the cluster has no provider. */
+  /**
+   * Starts a sign-in and returns the URL to redirect the browser to. The URL is empty if the cluster has no identity
+   * provider.
+   */
   async begin(redirectUrl: string, signal?: AbortSignal): Promise<ProviderRequest> {
     const settings = this.#settings();
     if (settings === undefined) return { url: '', state: '' };
     return await this.#client.begin(settings, this.#secretOf(settings), redirectUrl, signal);
   }
 
-  /** Throws ShoalError `unauthenticated`. */
+  /** Finishes a sign-in and returns the verified identity. Throws ShoalError `unauthenticated`. */
   async finish(answer: ProviderAnswer, signal?: AbortSignal): Promise<ProvedIdentity> {
     const settings = this.#settings();
     if (settings === undefined) throw precondition('the cluster has no provider of identities');
@@ -96,7 +108,7 @@ export class ProviderSignIn {
       throw unauthenticated('the ID token of the provider has no issuer or no subject');
     }
     const account = { issuer, subject };
-    // Where people choose their address of mail themselves, they could choose another one's.
+    // Require a verified address, because some providers let users enter someone else's.
     if (settings.claim === 'email' && !isTrue(claims.email_verified)) {
       throw unauthenticated(
         `the provider has not verified the address ${name}: use another claim, for example preferred_username`,
@@ -129,7 +141,7 @@ export class ProviderSignIn {
   }
 }
 
-/** Throws ShoalError `invalid-argument` that names the key. */
+/** Parses the identity provider config. Throws ShoalError `invalid-argument` that names the invalid key. */
 export function parseProvider(data: Uint8Array): ProviderSettings {
   const values = parseObject(data);
   const unknown = Object.keys(values).find((key) => !KEYS.includes(key));
@@ -210,7 +222,10 @@ function checkIssuer(issuer: string): string {
   throw wrong('issuer', 'use https: what comes by http could be from anybody');
 }
 
-/** For a provider, or a tunnel to one, on the managers' own hosts. */
+/**
+ * Reports whether a URL is plain HTTP on the loopback interface, which is allowed for a provider or tunnel on the
+ * managers' own hosts.
+ */
 export function isLoopback({ protocol, hostname }: URL): boolean {
   return protocol === 'http:' && ['127.0.0.1', '[::1]', 'localhost'].includes(hostname);
 }

@@ -10,10 +10,10 @@ import { createAction, removeAction, requireAction, updateAction } from '../stor
 import type { ReadView } from '../store/types.ts';
 import type { AccessDeps } from './deps.ts';
 
-/** All nodes are told of them, and each of their tokens is an object. */
+/** Maximum number of users. The list is sent to every node, and each of their tokens is a stored object. */
 const MOST_USERS = 1_000;
 const LEAST_PASSWORD = 8;
-/** A longer one costs more to hash than it adds. */
+/** Maximum password length. A longer password adds hashing cost but no useful strength. */
 const MOST_PASSWORD = 1_024;
 const MOST_TERMS = 100;
 const MOST_TERM_LENGTH = 256;
@@ -41,7 +41,10 @@ export async function createUser(
   return shownUser(store.get('user', user.id) ?? user);
 }
 
-/** Setting a password or unbinding the account ends the user's sessions, which could belong to someone else. */
+/**
+ * Updates a user. Setting a password or unbinding the account ends the user's sessions, because someone else could hold
+ * them.
+ */
 export async function updateUser(
   { store, writer, secrets }: AccessDeps,
   { user: reference, spec: given, password, unbind }: UpdateUserRequest,
@@ -73,7 +76,7 @@ export async function updateUser(
   return shownUser(findUser(store, stored.id));
 }
 
-/** With all tokens and sessions. */
+/** Removes a user and all of their credentials. */
 export async function removeUser(
   { store, writer }: AccessDeps,
   reference: string,
@@ -91,7 +94,7 @@ export async function removeUser(
   );
 }
 
-/** By name, else by id. Throws ShoalError `not-found`. */
+/** Finds a user by name, or else by ID. Throws ShoalError `not-found`. */
 export function findUser(view: ReadView, reference: string): User {
   const found = view.byName('user', reference) ?? view.get('user', reference);
   if (found === undefined) throw notFound('user', reference);
@@ -104,7 +107,7 @@ export function credentialsOf(view: ReadView, userId: string, kinds: readonly st
     .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** As it may leave the managers. */
+/** Returns the user without the password hash, so that it can be sent to clients. */
 export function shownUser(user: User): User {
   return { ...user, passwordHash: '' };
 }
@@ -114,7 +117,7 @@ export function checkedLimit(limit: AccessLimit | undefined): AccessLimit | unde
   const [prefixes, labels] = [clean(limit?.prefixes), clean(limit?.labels)];
   const terms = [...prefixes, ...labels];
   if (terms.length === 0) return undefined;
-  // An empty prefix would fit all names, and so be the opposite of what is meant.
+  // An empty prefix would match every name, which is the opposite of a restriction.
   if (terms.some((term) => term === '' || term.startsWith('='))) {
     throw invalid('a prefix or label of a scope is empty: leave it out for the whole cluster');
   }
@@ -126,7 +129,7 @@ export function checkedLimit(limit: AccessLimit | undefined): AccessLimit | unde
   return { prefixes, labels };
 }
 
-/** Throws ShoalError `invalid-argument`. */
+/** Validates and normalizes a user spec. Throws ShoalError `invalid-argument`. */
 export function checkedSpec(given: UserSpec | undefined): UserSpec {
   const spec = given ?? UserSpec.fromPartial({});
   const role = parseRole(spec.role);
@@ -138,7 +141,7 @@ export function checkedSpec(given: UserSpec | undefined): UserSpec {
 }
 
 function checkName(name: string): void {
-  // As in certificates, and in addresses of mail, which providers of identities send.
+  // Allow the characters of certificate names and of the email addresses that identity providers send.
   if (/^[A-Za-z0-9][A-Za-z0-9_.@+-]{0,127}$/.test(name)) return;
   throw invalid(
     `invalid name of a user ${JSON.stringify(name)}: use up to 128 letters, digits and . _ @ + -, with a letter or digit first`,

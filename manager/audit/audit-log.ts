@@ -15,34 +15,35 @@ import {
 /** Storage on this host, with a separate size limit for each category (`io/audit-file.ts`). */
 export interface AuditFile {
   append(category: Category, lines: readonly string[]): Promise<void>;
-  /** Newest last. */
+  /** Returns the stored lines, oldest first. */
   read(category: Category): Promise<readonly string[]>;
 }
 
-/** Object of a change. */
+/** The action and object that an audit entry describes. */
 export type Subject = Readonly<{
   action: string;
   kind: string;
   name: string;
   id: string;
-  /** Run in a container of the task. */
+  /** The command that was run in the task's container. */
   command?: string;
 }>;
 
 export interface AuditTrail {
-  /** Carries the change out, and writes down how it ended. `subject` is asked at the end. */
+  /** Runs `change` and records its result. `subject` is evaluated after the change has finished. */
   follow<T>(caller: Caller, subject: () => Subject, change: () => Promise<T>): Promise<T>;
 }
 
 /** `sequence` orders entries of the same millisecond that are stored in different files. */
 type StoredLine = Readonly<{ line: AuditLine; sequence: number }>;
 
-/** Maximum number of lines of one category that wait for the disk. Further lines are dropped and counted. */
+/** Maximum number of lines per category that are waiting to be written. Further lines are dropped and counted. */
 const MOST_WAITING = 10_000;
 
 /**
- * Changes that this manager has carried out as the leader, and what its host did in tasks: who, from where, what, and the result.
- * Names and ids only, no values: nothing secret can be in it but what people write into commands.
+ * Records the changes that this manager applied as the leader, and the actions in tasks that went through its host.
+ * Each entry has the user, the origin, the action and the result. Entries hold names and IDs but no values, so only a
+ * user's command line can contain a secret.
  */
 export class AuditLog {
   readonly #file: AuditFile;
@@ -59,7 +60,7 @@ export class AuditLog {
     this.#log = log;
   }
 
-  /** For calls that came by `host`. */
+  /** Returns an audit trail for calls that came through `host`. */
   by(host: string): AuditTrail {
     return {
       follow: async (caller, subject, change) => {
@@ -69,7 +70,7 @@ export class AuditLog {
           end('done');
           return outcome;
         } catch (error) {
-          // Nothing was done: the call goes to the next leader, which writes it down.
+          // After a NotLeaderError nothing was done. The call is retried on the next leader, which records it.
           if (!(error instanceof NotLeaderError)) {
             end(isShoalError(error) ? error.code : 'internal');
           }
@@ -92,7 +93,7 @@ export class AuditLog {
       }
     }
     found.reverse().sort((a, b) => a.sequence - b.sequence);
-    // Earlier versions stored fields of any length.
+    // Older versions stored fields of any length, so truncate them when reading too.
     return mergeLines([found.map(({ line }) => line)], limit).map(boundedLine);
   }
 

@@ -6,7 +6,9 @@ export type Category = (typeof CATEGORIES)[number];
 
 const DEFAULT_LINES = 100;
 const MAX_LINES = 10_000;
-/** A short result always shows the newest entries, whatever their category. */
+/**
+ * Minimum number of entries per category, so that a short result shows the newest entries regardless of their category.
+ */
 const MIN_SHARE = 10;
 
 /** Maximum length of each string field. Valid names are shorter. */
@@ -38,13 +40,13 @@ export function boundedLine(line: AuditLine): AuditLine {
     const max = MAX_LENGTHS[field];
     const value = line[field];
     const short = value.length > max ? `${value.slice(0, max - 1)}…` : value;
-    // With the u flag, the class Cs matches half of a surrogate pair only.
+    // With the u flag, \p{Cs} matches only unpaired surrogates.
     bounded[field] = short.replace(/[\p{Cc}\p{Cs}]/gu, ' ');
   }
   return bounded;
 }
 
-/** Returns the number of entries for the `limit` of a query. */
+/** Returns the effective limit of a query, with the default and the maximum applied. */
 export function lineLimit(limit: number): number {
   return limit > 0 ? Math.min(limit, MAX_LINES) : DEFAULT_LINES;
 }

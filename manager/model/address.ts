@@ -1,19 +1,16 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** Where a source listens, as its spec names it. */
+/** The address of an external metric source, as given in its spec. */
 export type Address = Readonly<{ host: string; port: number }>;
 
-/** An address that a socket can be opened to, and the name that its certificate is checked by. */
+/** An address to connect to, and the name against which the server's certificate is verified. */
 export type Dial = Address & Readonly<{ serverName: string }>;
 
 export const REDIS_PORT = 6379;
 export const SENTINEL_PORT = 26379;
 export const NATS_PORT = 4222;
 
-/**
- * `host:port`, `host` (the port is then `defaultPort`) or `[::1]:port`. Throws ShoalError `invalid-argument` with what
- * is wrong.
- */
+/** Parses `host:port`, `[::1]:port`, or a bare host, which gets `defaultPort`. Throws ShoalError `invalid-argument`. */
 export function parseAddress(text: string, defaultPort: number): Address {
   const [, bracketed, plain, digits] =
     /^(?:\[([0-9a-fA-F:.]+)\]|([^[\]:/@\s]+))(?::(\d{1,5}))?$/.exec(text) ?? [];
@@ -25,7 +22,7 @@ export function parseAddress(text: string, defaultPort: number): Address {
   return { host, port };
 }
 
-/** A URL of http or https. Throws ShoalError `invalid-argument`, also for one with a user or password in it. */
+/** Parses an http or https URL. Throws ShoalError `invalid-argument` if it is invalid or contains credentials. */
 export function parseHttpUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
@@ -38,36 +35,38 @@ export function parseHttpUrl(text: string): URL {
   return url;
 }
 
-/** The host and port that a URL of http or https leads to; an IPv6 host without its brackets. */
+/** Returns the host and port of an http or https URL. An IPv6 host is returned without brackets. */
 export function addressOf(url: URL): Address {
   const port = url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port);
   return { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port };
 }
 
-/** Reports whether a host has the form `STACK_SERVICE`. Names of machines do not contain underscores. */
+/** Reports whether a host has the form `STACK_SERVICE`. Real host names do not contain underscores. */
 export function isStackServiceName(host: string): boolean {
   return host.includes('_') && !/[.:]/.test(host);
 }
 
-/** One of those that a source may be reached at. */
+/** One server of a metric source. */
 export type Server = Address & Readonly<{ tls: boolean }>;
 
-/** `nats://host:4222` or `tls://host:4222`, several separated by commas. Throws ShoalError `invalid-argument`. */
+/**
+ * Parses a comma-separated list of `nats://host:4222` or `tls://host:4222` URLs. Throws ShoalError `invalid-argument`.
+ */
 export function parseNatsUrls(text: string): Server[] {
   const expected = 'server of NATS: write nats://host:4222 or tls://host:4222';
   return parseServers(text, /^(?:nats|(tls)):\/\//, NATS_PORT, expected);
 }
 
 /**
- * `host:6379`, `redis://host:6379` or `rediss://host:6379`, several separated by commas. Throws ShoalError
- * `invalid-argument`.
+ * Parses a comma-separated list of `host:6379`, `redis://host:6379` or `rediss://host:6379` addresses. Throws
+ * ShoalError `invalid-argument`.
  */
 export function parseRedisAddresses(text: string, defaultPort = REDIS_PORT): Server[] {
   const expected = 'address: write host:port, or rediss://host:port for TLS';
   return parseServers(text, /^(?:redis|(rediss)):\/\//, defaultPort, expected);
 }
 
-/** `scheme` is what may go before the address, and has a group for TLS. */
+/** Parses a comma-separated server list. `scheme` matches the optional prefix, and its capture group indicates TLS. */
 function parseServers(
   text: string,
   scheme: RegExp,
@@ -97,7 +96,7 @@ function credentialsError(): ShoalError {
   );
 }
 
-/** What an operator wrote, unless it could hold a password. */
+/** Quotes user input for an error message, unless it could contain a password. */
 function shown(text: string): string {
   return text.includes('@') ? 'what is given' : JSON.stringify(text.slice(0, 100));
 }

@@ -4,7 +4,7 @@ import { usesS3Options } from '../../shared/model/s3-options.ts';
 import { decodeText } from '../../shared/text.ts';
 import { parseHttpUrl } from './address.ts';
 
-/** Where scheduled backups go. */
+/** The destination of scheduled backups. */
 export type BackupTarget =
   | Readonly<{ kind: 'folder'; path: string }>
   | Readonly<{
@@ -12,17 +12,17 @@ export type BackupTarget =
       endpoint: URL;
       region: string;
       bucket: string;
-      /** Empty, or ends with a slash. */
+      /** The key prefix, which is empty or ends with a slash. */
       prefix: string;
-      /** The bucket is addressed by host name instead of by path. */
+      /** Whether the bucket is addressed by host name instead of by path. */
       virtualHosted: boolean;
     }>;
 
-/** A region that stores without regions take as well. */
+/** The default region. S3-compatible stores that have no regions also accept it. */
 const DEFAULT_REGION = 'us-east-1';
 const BUCKET = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 
-/** Throws ShoalError `invalid-argument`. */
+/** Parses the target of a backup schedule. Throws ShoalError `invalid-argument`. */
 export function backupTarget(schedule: BackupSchedule): BackupTarget {
   const { target, endpoint, region, virtualHosted } = schedule;
   const [, bucket, path = ''] = /^s3:\/\/([^/]*)(?:\/(.*))?$/.exec(target) ?? [];
@@ -63,7 +63,10 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
   };
 }
 
-/** Its first line, as `shoal cluster restore --passphrase-file` reads it. Throws ShoalError `invalid-argument`. */
+/**
+ * Returns the first line of a secret as the passphrase, as `shoal cluster restore --passphrase-file` does. Throws
+ * ShoalError `invalid-argument`.
+ */
 export function backupPassphrase(data: Uint8Array): string {
   const words = decodeText(data).text.split('\n', 1)[0] ?? '';
   if (words === '') throw wrong('the secret with the passphrase has none in its first line');

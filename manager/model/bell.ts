@@ -1,4 +1,4 @@
-/** Wakes one waiting loop; rings that nobody hears are kept as one. */
+/** A wake-up signal for one waiting loop. Calls to `ring` while the loop is not waiting are coalesced into one. */
 export class Bell {
   #isRung = false;
   #wake: (() => void) | undefined;
@@ -8,12 +8,12 @@ export class Bell {
     this.#wake?.();
   }
 
-  /** Forgets a ring that nobody heard: what it was about is being done. */
+  /** Clears a pending wake-up, because the work that it requested is already being done. */
   hush(): void {
     this.#isRung = false;
   }
 
-  /** Resolves at the next ring, or at once after one that was not heard, or when the signal aborts. */
+  /** Waits for the next wake-up, or resolves immediately if one is pending. Also resolves when the signal aborts. */
   heard(signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {

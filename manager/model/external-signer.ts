@@ -4,8 +4,8 @@ import { precondition } from './refuse.ts';
 import type { SigningRoot } from './trust.ts';
 
 /**
- * Has certificates signed by the first of the servers that gives a correct one. Throws ShoalError `invalid-argument` for a
- * request that is malformed, `failed-precondition` with the reason of each server.
+ * Requests certificates from external CAs, trying each server until one returns a valid certificate. Throws ShoalError
+ * `invalid-argument` for a malformed request, or `failed-precondition` with each server's error.
  */
 export interface ExternalSigner {
   signNode(
@@ -19,13 +19,16 @@ export interface ExternalSigner {
     names: readonly string[],
     clusterId: string,
   ): Promise<string>;
-  /** The key of `next` in a certificate by the servers' root. */
+  /** Cross-signs the root `next` with the external CA's root. */
   crossSign(servers: readonly ExternalCa[], next: SigningRoot): Promise<string>;
-  /** Throws unless the server signs for nodes, and its certificates lead to `issuerPem`. The key of the trial is dropped. */
+  /**
+   * Issues a test certificate with a throwaway key. Throws unless the server signs node certificates that chain to
+   * `issuerPem`.
+   */
   check(server: ExternalCa, issuerPem: string): Promise<void>;
 }
 
-/** `external` loads the signer; left out where a manager makes no connections. */
+/** `external` loads the signer. It is omitted in environments where the manager makes no network connections. */
 export type ExternalDeps = Readonly<{ external?: (() => Promise<ExternalSigner>) | undefined }>;
 
 export async function externalSigner({ external }: ExternalDeps): Promise<ExternalSigner> {

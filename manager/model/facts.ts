@@ -9,7 +9,7 @@ import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { heartbeatPeriodMs } from './heartbeat.ts';
 import { signingRoot, trustedRootsPem, validityMsOf } from './trust.ts';
 
-/** What every agent is told of the cluster beside its assignments. */
+/** The cluster-wide information that every agent receives in addition to its assignments. */
 export type ClusterFacts = Readonly<{
   managers: readonly ManagerPeer[];
   rootCaPem: string;
@@ -28,7 +28,7 @@ export function factsOf(view: ReadView): ClusterFacts {
     const address = node.managerStatus?.address ?? '';
     if (address !== '') managers.push({ nodeId: node.id, address });
   }
-  // The table has no order of its own, and an order that changes is no news.
+  // Sort the managers, because the table is unordered and a different order must not count as a change.
   managers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   const cluster = view.cluster();
   const root = cluster?.rootCa;
@@ -36,7 +36,7 @@ export function factsOf(view: ReadView): ClusterFacts {
     managers,
     rootCaPem: root === undefined ? '' : trustedRootsPem(root),
     signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
-    // An external authority sets the life itself: nodes must not ask again for a shorter one.
+    // An external CA sets the validity itself, so send 0 to keep nodes from renewing in order to get a shorter one.
     certificateValidityMs: cluster?.spec?.externalCas.length ? 0 : validityMsOf(cluster?.spec),
     renewWithinMs: renewWithinMs(view.count('node')),
     dataPathPort: cluster?.dataPathPort ?? 0,
@@ -46,7 +46,7 @@ export function factsOf(view: ReadView): ClusterFacts {
   };
 }
 
-/** By them nodes judge who comes with a certificate: they know no passwords, and no scopes. */
+/** Returns the user list with which nodes authorize client certificates. It contains no passwords and no scopes. */
 function hostUsersOf(view: ReadView): HostUsers {
   const users = [...view.all('user')].flatMap(({ spec }) =>
     spec === undefined ? [] : [{ name: spec.name, role: spec.role, mayUseHosts: spec.mayUseHosts }],
@@ -58,25 +58,27 @@ const RENEWAL_SPREAD_MS = 20;
 const RENEWAL_LEAST_MS = 500;
 
 /**
- * Time over which renewals that are asked for are spread: a signature and a write each, for all nodes. In powers of
- * two, so that a node which joins is no news to the others.
+ * Returns the period over which nodes spread requested certificate renewals, each of which costs a signature and a
+ * write. It grows in powers of two, so that a joining node rarely causes an update for all other nodes.
  */
 function renewWithinMs(nodes: number): number {
   const atMostMs = RENEWAL_SPREAD_MS * 2 ** Math.ceil(Math.log2(Math.max(1, nodes)));
   return Math.max(RENEWAL_LEAST_MS, atMostMs);
 }
 
-/** Whether `factsOf` may say something else after these changes. */
+/** Reports whether a batch of changes can affect the result of `factsOf`. */
 export function touchesFacts(batch: ChangeBatch): boolean {
   return batch.changes.some((change) => {
     if (change.table === 'cluster' || change.table === 'user') return true;
     if (change.table !== 'node') return false;
-    if (change.action !== 'update') return true; // their number counts for the heartbeat
+    if (change.action !== 'update') return true; // The node count affects the heartbeat period.
     return !sameValue(change.object.managerStatus, change.previous?.managerStatus);
   });
 }
 
-/** Of its own node an agent learns what the operator wants, not what it reported itself. */
+/**
+ * Builds the session update for a node. It includes the node's spec, but not the data that the agent reported itself.
+ */
 export function updateFor(node: Node, facts: ClusterFacts): SessionUpdate {
   const { id, meta, spec, certificateRole } = node;
   return {
@@ -93,7 +95,7 @@ export function updateFor(node: Node, facts: ClusterFacts): SessionUpdate {
   };
 }
 
-/** Whether the agent of the node has something new to learn from `updateFor`. */
+/** Reports whether a node change leaves the result of `updateFor` the same for its agent. */
 export function sameForAgent(before: Node | undefined, after: Node): boolean {
   return (
     before !== undefined &&

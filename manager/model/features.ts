@@ -25,7 +25,7 @@ import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.t
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
 
-/** In words for people, after "knows no". */
+/** The feature names in error messages, where they follow "knows no". */
 const NAMES: Readonly<Record<string, string>> = {
   [USERS_FEATURE]: 'users',
   [EXTERNAL_CA_FEATURE]: 'external certificate authorities',
@@ -42,7 +42,7 @@ const NAMES: Readonly<Record<string, string>> = {
   [EXTENDED_SPECS_FEATURE]: '64-bit integers and named resource reservations',
 };
 
-/** A manager of an earlier version would lose that part of the state: throws when there is one. */
+/** Throws if any manager lacks a feature, because that manager would lose the corresponding state. */
 export function requireManagers(view: ReadView, feature: string): void {
   const manager = outdatedManager(view.all('node'), feature);
   if (manager === undefined) return;
@@ -60,7 +60,7 @@ export function featuresOfCluster(spec: ClusterSpec | undefined): string[] {
   ];
 }
 
-/** What managers must know to hold such a network. */
+/** Returns the features that all managers must support to store this network. */
 export function featuresOf(spec: NetworkSpec | undefined): string[] {
   return [
     ...(isNodeLocal(spec) ? [NODE_LOCAL_FEATURE] : []),
@@ -70,7 +70,7 @@ export function featuresOf(spec: NetworkSpec | undefined): string[] {
   ];
 }
 
-/** What managers must know to keep what such a service is promised. */
+/** Returns the features that all managers must support to store and enforce this service spec. */
 export function featuresOfService(spec: Partial<ServiceSpec> = {}): string[] {
   const { labels = {}, task } = spec;
   const isAwaited = partitionPolicyOf(labels).kind !== 'keep';
@@ -90,12 +90,12 @@ function isExtended({ task, update, rollback }: Partial<ServiceSpec>): boolean {
   );
 }
 
-/** Another one would not tell the hosts whom to keep away. */
+/** A manager without this feature would not send the access policy to the nodes. */
 function policyFeature(labels: Readonly<Record<string, string>> = {}): string[] {
   return ALLOW_FROM_LABEL in labels ? [POLICIES_FEATURE] : [];
 }
 
-/** The first part of the state that a manager with these features does not know, by its name. */
+/** Returns the name of the first feature that the cluster uses and `features` lacks, or undefined if there is none. */
 export function unknownFeature(view: ReadView, features: readonly string[]): string | undefined {
   const used = new Set<string>();
   if (view.count('user') > 0) used.add(USERS_FEATURE);

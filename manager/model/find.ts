@@ -3,11 +3,11 @@ import { taskName } from '../../shared/model/task-name.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 import { invalid, notFound } from './refuse.ts';
 
-/** Everything a client can name. */
+/** The kinds of objects that a client can refer to by name or ID. */
 const KINDS = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;
 export type Kind = (typeof KINDS)[number];
 
-/** What a watch may tell beside them. */
+/** The kinds of objects that a client can watch. */
 const WATCHED_KINDS = [...KINDS, 'autoscaling', 'cluster'] as const;
 type WatchedKind = (typeof WATCHED_KINDS)[number];
 
@@ -28,8 +28,9 @@ function oneOf<K extends string>(word: string, kinds: readonly K[]): K {
 }
 
 /**
- * Docker's order: full id, then exact name (a node's hostname), then a prefix of one id only.
- * Throws ShoalError `not-found`, or `invalid-argument` when several ids begin so or several hosts that live are called so.
+ * Finds an object in Docker's order: by full ID, then by exact name (the hostname for a node), then by unique ID
+ * prefix. Throws ShoalError `not-found`, or `invalid-argument` if the prefix is ambiguous or several live nodes have
+ * the hostname.
  */
 export function find<K extends Kind>(view: ReadView, kind: K, reference: string): Tables[K] {
   if (reference === '') throw invalid(`the id or name of the ${kind} is missing`);
@@ -49,8 +50,8 @@ export function find<K extends Kind>(view: ReadView, kind: K, reference: string)
 }
 
 /**
- * Hosts say themselves what they are called. One that took another's name must not get the labels or the role that are
- * meant for that one.
+ * Throws if several live nodes have the hostname. Nodes report their own hostnames, so a node that claims another's
+ * name must not receive the labels or role meant for that node.
  */
 function checkOneHost(view: ReadView, hostname: string): void {
   let live = 0;
@@ -61,7 +62,7 @@ function checkOneHost(view: ReadView, hostname: string): void {
   throw invalid(`node ${hostname} is ambiguous (${live} matches found): use the id of the node`);
 }
 
-/** The name a list's `name` filter looks at. */
+/** Returns the name that a list's `name` filter matches. */
 export function displayName<K extends Kind>(kind: K, object: Tables[K]): string {
   switch (kind) {
     case 'node':

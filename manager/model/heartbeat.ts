@@ -1,17 +1,19 @@
 import type { ReadView } from '../store/types.ts';
 
-/** Swarm's is 5 s. Sessions cost a manager little here, so silence can be noticed sooner. */
+/**
+ * The default heartbeat period. Swarm uses 5 s, but sessions are cheap in Shoal, so failures can be detected sooner.
+ */
 export const DEFAULT_HEARTBEAT_MS = 1_000;
-/** A node is down after this many periods without a word. */
+/** A node is marked down after this many missed heartbeats. */
 export const MISSED_HEARTBEATS = 3;
-/** A beat costs a manager 50 to 100 µs: this many a second are a tenth of a core at most. */
+/** Maximum heartbeat rate per manager. A heartbeat costs 50 to 100 µs, so this rate uses at most a tenth of a core. */
 const BEATS_PER_SECOND = 1_000;
 const STEP_MS = 500;
 
 /**
- * Period of the heartbeats of this cluster: as configured, but no shorter than what keeps each manager
- * below a fixed rate. All managers compute the same from the same state, in coarse steps so that a node
- * more or less changes nothing.
+ * Returns the cluster's heartbeat period. This is the configured period, lengthened if necessary to keep each manager
+ * below `BEATS_PER_SECOND`. All managers derive the same value from the same state. It changes in coarse steps, so
+ * adding or removing one node rarely affects it.
  */
 export function heartbeatPeriodMs(view: ReadView, managers: number): number {
   const configured = (view.cluster()?.spec?.dispatcherHeartbeatNs ?? 0) / 1e6;

@@ -7,15 +7,18 @@ import {
 import { POOL_HOST_LABEL } from '../../shared/model/host-pool.ts';
 import { sameSecret } from '../../shared/pki/join-token.ts';
 
-/** The host of the pool that this secret of a join token is for; undefined: none, or that host is up. */
+/**
+ * Returns the pool host that a join secret was issued for, or undefined if there is none or that host is already up.
+ */
 export function poolHostOf(cluster: Cluster, secret: string): PoolHost | undefined {
   const hosts = cluster.hostPool?.hosts ?? [];
   return hosts.find(({ joinSecret }) => joinSecret !== '' && sameSecret(secret, joinSecret));
 }
 
 /**
- * The node as a host of the pool, and the cluster that knows it as the only one of its token. Until the node is up its host
- * may join once more, because an answer may be lost: then the new node takes the place of `replaces`.
+ * Admits a node as a pool host. Returns the labelled node, and the cluster with that node recorded as the only user of
+ * the join token. The host can join again until the node is up, because a response can be lost. The new node then
+ * replaces the node `replaces`.
  */
 export function admitted(
   cluster: Cluster,

@@ -21,11 +21,11 @@ import { taskName } from '../../shared/model/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
 import { holdsConnections } from './scaling.ts';
 
-/** Characters of a container's id that people use. */
+/** Length of a short container ID. */
 const SHORT_ID = 12;
 
-// What the single items of a node's set are made of. Each is a function of the objects it names, so
-// that every manager shows the same at the same store index.
+// This file builds the individual items of a node's assignment set. Each item is a pure function of the objects that it
+// refers to, so all managers produce the same items at the same store index.
 
 export const keyOf = {
   task: (id: string) => `task/${id}`,
@@ -40,7 +40,7 @@ export const keyOf = {
 
 export type ParsedKey = Readonly<{ kind: string; first: string; second: string }>;
 
-/** By hand and not by `split`: a complete set of a large cluster parses its keys millions of times. */
+/** Parses an item key. It avoids `split`, because a full sync of a large cluster parses millions of keys. */
 export function parseKey(key: string): ParsedKey {
   const afterKind = key.indexOf('/');
   const afterFirst = key.indexOf('/', afterKind + 1);
@@ -51,35 +51,37 @@ export function parseKey(key: string): ParsedKey {
   };
 }
 
-/** The observed state; a task without a status was never looked at. */
+/** Returns the observed state of a task, or NEW if it has no status yet. */
 function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;
 }
 
 /**
- * Whether the task's node must know it: from ASSIGNED on, as long as the task is there. Ended ones stay
- * known, so that their containers and logs are kept as long as the task's history is. A global service's
- * task names its node from the start, but is the node's business only from ASSIGNED on.
+ * Reports whether a task belongs in its node's assignments, which is from ASSIGNED until the task is deleted.
+ * Terminated tasks stay, so that their containers and logs are kept as long as the task history. A global service's
+ * task has a node from the start, but is also sent only from ASSIGNED on.
  */
 export function isKnown(task: Task): boolean {
   return task.nodeId !== '' && stateOf(task) >= TaskState.ASSIGNED;
 }
 
-/** Known and not ended as far as the node reported: it needs its networks, secrets and configs. */
+/**
+ * Reports whether a task is assigned and not yet terminated, so that its node needs its networks, secrets and configs.
+ */
 export function isHeld(task: Task): boolean {
   return isKnown(task) && !isTerminal(stateOf(task));
 }
 
 /**
- * Whether a node that knows `before` would learn something from `after`. What it reported itself is
- * not echoed, and a version that only counts its reports is not news.
+ * Reports whether two versions of a task are the same assignment. The status and version are ignored, because a node
+ * does not need its own reports sent back.
  */
 export function sameAssignment(before: Task, after: Task): boolean {
   const bare = (task: Task) => ({ ...task, status: undefined, meta: undefined });
   return before === after || sameValue(bare(before), bare(after));
 }
 
-/** Ids of what a task needs on its node, each once. */
+/** The IDs of the networks, secrets and configs that a task needs on its node. */
 export type TaskNeeds = Readonly<{
   networks: ReadonlySet<string>;
   secrets: ReadonlySet<string>;
@@ -95,14 +97,17 @@ export function needsOf(task: Task): TaskNeeds {
   };
 }
 
-/** A node that cannot be seen, or is gone, takes no traffic. One that merely is not known yet may. */
+/**
+ * Reports whether traffic can be routed to a node. A down or removed node gets none, but a node in the unknown state
+ * does.
+ */
 export function takesTraffic(node: Node | undefined): boolean {
   return node !== undefined && node.status?.state !== NodeState.DOWN;
 }
 
 /**
- * The task's face on one network; undefined when it has none. It stays while the task drains, so that
- * its flows find their way, but is `ready` only while new ones may come.
+ * Returns a task's endpoint on a network, or undefined if it has none. The endpoint stays while the task drains, so
+ * that existing connections are still routed. It is `ready` only while the task accepts new connections.
  */
 export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   if (!isHeld(task)) return undefined;
@@ -127,7 +132,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   return endpoint;
 }
 
-/** Names under which Docker announces a container on its networks, beside those of its service. */
+/** Returns the DNS names that Docker registers for a container, in addition to those of its service. */
 function hostNamesOf({ status }: Task, aliases: readonly string[]): string[] {
   const { containerId = '', hostname = '' } = status?.container ?? {};
   return [...new Set([hostname, containerId.slice(0, SHORT_ID), ...aliases])].filter(
@@ -135,7 +140,7 @@ function hostNamesOf({ status }: Task, aliases: readonly string[]): string[] {
   );
 }
 
-/** The service's face on one network; undefined when it has none there. */
+/** Returns a service's virtual IP on a network, or undefined if it has none there. */
 export function vipOf(service: Service, network: Network): ServiceVip | undefined {
   const vips = service.endpoint?.virtualIps.filter((each) => each.networkId === network.id) ?? [];
   if (vips.length === 0) return undefined;
@@ -156,7 +161,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   };
 }
 
-/** The first address of each family, of some in CIDR form. */
+/** Returns the first IPv4 and the first IPv6 address of a list in CIDR notation, without their prefix lengths. */
 function byFamily(addresses: readonly string[]): { address: string; address6: string } {
   const isIpv6 = (address: string) => address.includes(':');
   return {
@@ -173,7 +178,7 @@ export function isIngress(network: Network | undefined): boolean {
   return network?.spec?.ingress === true;
 }
 
-/** Undefined until the host said where its VXLAN packets go: nothing can be routed to it before. */
+/** Returns the routing information of a node, or undefined until the node has reported its VXLAN data path address. */
 export function hostOf(node: Node): Host | undefined {
   const description = node.description;
   if (description === undefined || description.dataPathAddress === '') return undefined;
@@ -186,7 +191,9 @@ export function hostOf(node: Node): Host | undefined {
   };
 }
 
-/** Unallocated ports (0) wait until they have a number. */
+/**
+ * Reports whether a port is published through the ingress network. A port that is not yet allocated (0) is excluded.
+ */
 function isIngressPort(port: PortConfig): boolean {
   return port.publishMode !== 'host' && port.publishedPort !== 0;
 }

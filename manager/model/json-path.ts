@@ -1,12 +1,13 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** A member of an object, or an index into an array; -1 is its last element. */
+/** An object key or an array index. The index -1 is the last element. */
 export type PathStep = string | number;
 
 /**
- * Parses a way into a JSON document: names separated by dots, indexes in brackets, and names in brackets and double
- * quotes where they hold dots or brackets: `items[0].count`, `["queue.depth"].now`, `[-1]`. Empty: the document itself.
- * Throws ShoalError `invalid-argument` that tells the place (counted from 1) and what was expected there.
+ * Parses a path into a JSON document, such as `items[0].count`, `["queue.depth"].now` or `[-1]`. Keys are separated by
+ * dots, and indexes are in brackets. A key that contains dots or brackets is written in brackets and double quotes. An
+ * empty path selects the whole document. Throws ShoalError `invalid-argument` with the 1-based position and what was
+ * expected there.
  */
 export function parseJsonPath(path: string): PathStep[] {
   const steps: PathStep[] = [];
@@ -33,8 +34,8 @@ export function parseJsonPath(path: string): PathStep[] {
 }
 
 /**
- * The number at the end of the path: a number, or a string that holds nothing but one. Throws ShoalError
- * `failed-precondition` that tells how far the document can be followed.
+ * Returns the number or numeric string at a path as a number. Throws ShoalError `failed-precondition` that shows where
+ * the lookup failed.
  */
 export function numberAt(document: unknown, steps: readonly PathStep[]): number {
   let here = document;
@@ -62,7 +63,10 @@ export function numberAt(document: unknown, steps: readonly PathStep[]): number 
 
 const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
 
-/** Undefined when there is nothing; what is inherited (`constructor`) is nothing. */
+/**
+ * Returns the child at one step, or undefined if it is missing. Inherited properties such as `constructor` count as
+ * missing.
+ */
 function stepInto(here: unknown, step: PathStep): unknown {
   if (Array.isArray(here)) return typeof step === 'number' ? here.at(step) : undefined;
   if (typeof here !== 'object' || here === null || typeof step === 'number') return undefined;

@@ -7,7 +7,7 @@ import type { Random } from '../../shared/random.ts';
 import type { ChangeBatch, WatchableStore, Writer } from '../store/types.ts';
 import { sizeOfAction } from '../store/writer.ts';
 
-/** What every loop of the leader works with. */
+/** The dependencies of every leader loop. */
 export type LeaderDeps = Readonly<{
   store: WatchableStore;
   writer: Writer;
@@ -16,44 +16,50 @@ export type LeaderDeps = Readonly<{
   log: Log;
 }>;
 
-/** Actions that only make sense together: they are never split between two transactions. */
+/** A group of actions that must be applied atomically. It is never split across transactions. */
 export type Unit = readonly StoreAction[];
 
-/** What a round decided. */
+/** The result of one round of a loop. */
 export type Round = Readonly<{
   units: readonly Unit[];
-  /** When to decide again though nothing changed; 0: at once (the round was a slice); undefined: never. */
+  /**
+   * The delay until the next round if nothing changes. Use 0 if this round handled only part of the work, and undefined
+   * to wait for a change.
+   */
   wakeInMs?: number | undefined;
 }>;
 
-/** A leader's component: it watches changes, decides from the store as it is, and has it written. */
+/**
+ * A reconciler that runs on the leader. It observes changes and computes actions from the current store, which
+ * `runLeaderLoop` writes.
+ */
 export interface LoopBody {
   readonly name: string;
   /**
-   * Takes stock of the whole store; called once, before the first change is seen. `ring` asks for a round for what is
-   * not in the store.
+   * Initializes from the whole store. It is called once, before the first `onCommit`. `ring` requests a round for
+   * events that do not come from the store.
    */
   start(ring: () => void): void;
-  /** Called within the commit, so it only takes note. Returns whether a round is worth while. */
+  /** Called synchronously during a commit, so it should only record what changed. Returns whether a round is needed. */
   onCommit(batch: ChangeBatch): boolean;
-  /** Synchronous, so that all it reads is one snapshot. */
+  /** Computes a round. It is synchronous, so that all of its reads see one snapshot. */
   decide(): Round;
   /**
-   * All units of the round are committed; `wrote` is false when there were none. Returns whether that
-   * made another round worth while.
+   * Called after all units of a round are committed. `wrote` is false if there were none. Returns whether another round
+   * is needed.
    */
   committed?(wrote: boolean): boolean;
   /**
-   * Units of the round were perhaps not written (none, or those after the first of them): whatever
-   * `decide` took off its lists goes back on them.
+   * Called if some or all units of a round may not have been written. The body must requeue the work that `decide`
+   * dequeued.
    */
   failed(code: ErrorCode | undefined): void;
 }
 
-/** Of one transaction: below the writer's limit by what an estimate may be wrong. */
+/** Maximum estimated size of a transaction. It is below the writer's limit, to allow for estimation error. */
 const MAX_WRITE_BYTES = 900 * 1024;
 const MAX_WRITE_ACTIONS = 1000;
-/** Rounds keep apart by this much, so that changes which come together are handled together. */
+/** Minimum pause between rounds, so that changes that arrive together are batched. */
 const DEBOUNCE_MS = 3;
 const MAX_DEBOUNCE_MS = 250;
 const CONFLICTS: readonly ErrorCode[] = [
@@ -64,13 +70,12 @@ const CONFLICTS: readonly ErrorCode[] = [
 ];
 
 /**
- * Runs `body` until `signal` aborts, then resolves. The first change after a quiet time is handled
- * at once, later ones in rounds: between two of them passes at least twice the time that deciding
- * took, so a component keeps at most a third of a core busy however fast changes come in.
+ * Runs `body` until `signal` aborts. The first change after an idle period is handled immediately, and later changes
+ * are batched into rounds. The pause between rounds is twice the time that `decide` took, up to `MAX_DEBOUNCE_MS`. This
+ * limits a loop to about a third of a core, however fast changes arrive.
  *
- * A write that lost against another one (the store moved on) is decided again from fresh state at
- * once, then with growing pauses and smaller transactions. Every other error is waited out, with
- * back-off: the loop has no way to know better, and its end is the signal's business.
+ * After a write conflict, the round is recomputed from fresh state, first immediately and then with growing pauses and
+ * smaller transactions. All other errors are retried with backoff. Only the signal ends the loop.
  */
 export async function runLeaderLoop(
   deps: LeaderDeps,
@@ -115,7 +120,7 @@ export async function runLeaderLoop(
       await sleep(clock, pauseMs, signal);
     }
   } catch (error) {
-    if (!signal.aborted) throw error; // only waiting is outside of the inner try
+    if (!signal.aborted) throw error; // Only the waits are outside the inner try.
   } finally {
     unsubscribe();
     bell.close();
@@ -123,8 +128,8 @@ export async function runLeaderLoop(
 }
 
 /**
- * Cuts units into transactions, in order. Tasks of one service and version differ by a few hundred
- * bytes only, so one of them is encoded and its size taken for all.
+ * Packs units into transactions, in order. Tasks of one service and spec version differ by only a few hundred bytes, so
+ * one of them is encoded to estimate the size of all.
  */
 export function cutUnits(
   units: readonly Unit[],
@@ -174,7 +179,7 @@ function stackOf(error: unknown): string | undefined {
   return error instanceof Error ? error.stack : undefined;
 }
 
-/** How long to wait after failures in a row, and how small to make the next writes. */
+/** Tracks consecutive failures, and derives the next pause and transaction size from them. */
 class Backoff {
   failures = 0;
   maxActions = MAX_WRITE_ACTIONS;
@@ -192,7 +197,7 @@ class Backoff {
   next(code: ErrorCode | undefined): number {
     this.failures += 1;
     const conflict = code !== undefined && CONFLICTS.includes(code);
-    // Smaller transactions meet fewer other writers, and one object that is too large stands alone.
+    // Smaller transactions conflict less often, and they isolate a single object that is too large.
     if ((conflict && this.failures > 1) || code === 'resource-exhausted') {
       this.maxActions = Math.max(1, Math.floor(Math.min(this.maxActions, 1024) / 4));
     }
@@ -201,7 +206,7 @@ class Backoff {
   }
 }
 
-/** Rings are counted as one until they are heard. */
+/** A wake-up signal with an optional timer. Pending wake-ups are coalesced into one. */
 class Bell {
   readonly #clock: Clock;
   #rung = false;
@@ -217,7 +222,7 @@ class Bell {
     this.#wake?.();
   }
 
-  /** Replaces the ring that was planned before. */
+  /** Schedules a wake-up, replacing any that was scheduled before. */
   ringIn(delayMs: number): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -225,7 +230,7 @@ class Bell {
     else this.#timer = this.#clock.after(delayMs, () => this.ring());
   }
 
-  /** Rejects with the signal's reason when it aborts first. */
+  /** Waits for a wake-up. Rejects with the signal's reason if it aborts first. */
   heard(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const done = () => {

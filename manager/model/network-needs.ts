@@ -12,7 +12,7 @@ type Wired = Readonly<{
   networks: readonly Readonly<{ networkId: string }>[];
 }>;
 
-/** What a host must be able to do for the networks of this task. */
+/** Returns the network capabilities that a node needs in order to run a task. */
 export function networkNeeds(
   store: Pick<ReadView, 'get'>,
   { spec: task, networks, serviceId = '' }: Wired,
@@ -21,7 +21,8 @@ export function networkNeeds(
   for (const { networkId } of networks) {
     const spec = store.get('network', networkId)?.spec;
     if (isNodeLocal(spec)) needs.add('node-local');
-    // Clients by IPv4 reach published services on hosts without IPv6 all the same.
+    // The ingress network does not require IPv6, because IPv4 clients can still reach published services on nodes
+    // without it.
     if (spec?.ipv6 && !spec.ingress) needs.add('ipv6');
     if (isEncrypted(spec?.driverOptions)) needs.add('encrypted');
     const service = store.get('service', serviceId)?.spec;
@@ -32,7 +33,7 @@ export function networkNeeds(
   return [...needs];
 }
 
-/** In words for people; undefined when the node can do all of it. */
+/** Returns a message about the first capability that a node lacks, or undefined if it has them all. */
 export function missingFeature(
   node: Node | undefined,
   needs: readonly NetworkFeature[],

@@ -1,16 +1,16 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** The request is wrong whatever the state is. */
+/** Returns the error for a request that is invalid in any state. */
 export function invalid(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }
 
-/** The state forbids it; the message says what to do first. */
+/** Returns the error for a request that the current state forbids. The message should say what to do first. */
 export function precondition(message: string): ShoalError {
   return new ShoalError('failed-precondition', message);
 }
 
-/** Swarm has it, this version does not. `what` names the field. */
+/** Returns the error for a Swarm feature that this version does not support. `what` names the field. */
 export function unimplemented(what: string): ShoalError {
   return new ShoalError('unimplemented', what);
 }

@@ -5,7 +5,7 @@ import { invalid } from './refuse.ts';
 
 /**
  * Returns the keys in a secret that contains `ID:KEY` or an AWS credentials file. All values come from one profile.
- * Without a profile name, this is `[default]`, or else the first profile that has keys: schedules that earlier versions
+ * Without a profile name, this is `[default]`, or else the first profile that has keys. Schedules that older versions
  * stored rely on that fallback. Throws ShoalError `invalid-argument`, which never quotes the secret.
  */
 export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {

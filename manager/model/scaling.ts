@@ -4,13 +4,13 @@ import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts'
 import { withAutoscaleDefaults } from '../../shared/model/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
 
-/** What agents measure of a task. */
+/** The per-task metrics that agents measure. */
 export type Signal = 'cpu' | 'memory' | 'network' | 'pids' | 'requests' | 'connections';
 
-// What of a service's spec concerns its scaling: the same on every manager, so that it is asked by what the hosts
-// are told as well as by who decides.
+// These functions derive autoscaling behavior from a service's spec. They give the same result on every manager, so
+// both the node assignments and the autoscaler use them.
 
-/** How the service follows its load; undefined: it does not. */
+/** Returns the autoscaling spec of a service, or undefined if it is not autoscaled. */
 export function scalingOf(service: Service | undefined): AutoscaleSpec | undefined {
   return scalingOfSpec(service?.spec);
 }
@@ -19,14 +19,14 @@ export function scalingOfSpec(spec: ServiceSpec | undefined): AutoscaleSpec | un
   return spec && effectiveAutoscale(spec);
 }
 
-/** In `recommend` it is only said what would be done. */
+/** Reports whether the autoscaler applies its decisions. In `recommend` mode, it only records them. */
 export function isActive({ mode }: Pick<AutoscaleSpec, 'mode'>): boolean {
   return mode !== 'recommend';
 }
 
 /**
- * Whether connections to the service are held while it has no task: somebody is going to start one for them. Also where
- * only a schedule lets it have none: which one is in force, hosts are not told.
+ * Reports whether nodes hold connections to the service while it has no tasks, so that the autoscaler can start one.
+ * This also applies if only a schedule allows zero replicas, because nodes are not informed which schedule is active.
  */
 export function holdsConnections(service: Service): boolean {
   const scaling = scalingOf(service);
@@ -34,7 +34,7 @@ export function holdsConnections(service: Service): boolean {
   return scaling.min === 0 || scaling.schedules.some(({ min }) => min === 0);
 }
 
-/** What is to be measured of the service's tasks; undefined: nothing. */
+/** Returns what agents must sample for the service's tasks, or undefined if they need not sample anything. */
 export function samplingOf(service: Service | undefined): Sampling | undefined {
   const scaling = scalingOf(service);
   if (service === undefined || scaling === undefined) return undefined;
@@ -47,7 +47,7 @@ export function samplingOf(service: Service | undefined): Sampling | undefined {
   return { serviceId: service.id, resources, requests };
 }
 
-/** What agents measure for the metric; undefined: it is read elsewhere. */
+/** Returns the signal that agents measure for a metric, or undefined for an external source. */
 export function signalOf({ kind }: AutoscaleMetric): Signal | undefined {
   switch (kind?.$case) {
     case 'cpu':

@@ -5,13 +5,13 @@ import { nsToMs } from '../../shared/model/units.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-/** Zones set their clocks back by an hour, and by no more than this. */
+/** The largest amount by which any time zone sets its clocks back. The usual amount is one hour. */
 const MOST_SET_BACK_MS = 3 * 60 * MINUTE_MS;
 
 /**
- * When the schedule fired last, milliseconds since 1970; undefined when that is `for` or longer ago.
- * A local time that is skipped when clocks go forward fires an hour later, one that comes twice fires at
- * the first.
+ * Returns the time at which an active schedule last fired, or undefined if that was at least its `for` duration ago. A
+ * local time that is skipped by a daylight saving change fires an hour later, and a repeated one fires at its first
+ * occurrence.
  */
 export function inForceSince(schedule: AutoscaleSchedule, nowMs: number): number | undefined {
   const cron = cronOf(schedule.cron);
@@ -19,7 +19,7 @@ export function inForceSince(schedule: AutoscaleSchedule, nowMs: number): number
   const forMs = nsToMs(schedule.forNs);
   const localNowMs = latestLocalMs(schedule.timezone, nowMs);
   const today = Math.floor(localNowMs / DAY_MS);
-  // A day more than `for` covers: the length of a day changes with the clocks.
+  // Search one extra day, because daylight saving changes alter the length of a day.
   const first = Math.floor((localNowMs - forMs) / DAY_MS) - 1;
   for (let day = today; day >= first; day--) {
     if (!matchesDay(cron, day)) continue;
@@ -37,27 +37,30 @@ export function inForceSince(schedule: AutoscaleSchedule, nowMs: number): number
   return undefined;
 }
 
-/** The latest local time that has been: just after clocks went back it is later than the present one. */
+/**
+ * Returns the latest local time that has occurred. Just after the clocks go back, it is later than the current local
+ * time.
+ */
 function latestLocalMs(timezone: string, nowMs: number): number {
   const before = offsetMs(timezone, nowMs - MOST_SET_BACK_MS);
   return nowMs + Math.max(before, offsetMs(timezone, nowMs));
 }
 
 function toUtc(timezone: string, localMs: number): number {
-  // The offset before the change, if there is one near: the first of two equal local times.
+  // Try the offset from before any nearby clock change, which selects the first occurrence of a repeated local time.
   const before = offsetMs(timezone, localMs - DAY_MS);
   const candidate = localMs - before;
   if (offsetMs(timezone, candidate) === before) return candidate;
   const after = offsetMs(timezone, candidate);
   const moved = localMs - after;
-  // A skipped local time is none by either offset; by the old one it is as much later as was skipped.
+  // A skipped local time matches neither offset. Using the old offset delays it by the skipped amount.
   return offsetMs(timezone, moved) === after ? moved : candidate;
 }
 
 const MOST_REMEMBERED = 1_000;
 const crons = new Map<string, Cron | undefined>();
 
-/** Remembered: the same text has the same answer. */
+/** Parses a cron expression and caches the result. */
 function cronOf(text: string): Cron | undefined {
   if (!crons.has(text)) {
     if (crons.size >= MOST_REMEMBERED) crons.clear();

@@ -1,7 +1,10 @@
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
 
-/** The content of a secret that managers use themselves; undefined when there is none of the name. Throws for one of a driver. */
+/**
+ * Returns the content of a secret for the managers' own use, or undefined if it does not exist. Throws if the secret
+ * comes from a driver.
+ */
 export function secretData(view: Pick<ReadView, 'byName'>, name: string): Uint8Array | undefined {
   const spec = view.byName('secret', name)?.spec;
   if (spec?.driver === undefined) return spec?.data;

@@ -2,31 +2,34 @@ import type { ClusterSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { FormerRoot, type RootCa } from '../../shared/gen/shoal/v1/objects.ts';
 import { certExpiryMs } from '../../shared/model/cluster-spec.ts';
 
-/** How long a node may be off and still come back by a certificate of a dropped root. */
+/**
+ * Time for which a dropped root is kept, so that a node that was offline can still rejoin with a certificate from that
+ * root.
+ */
 const FORMER_KEPT_MS = 365 * 24 * 3_600_000;
-/** Each is one more certificate in every handshake. */
+/** Maximum number of former roots. Each adds a certificate to every TLS handshake. */
 const MAX_FORMER = 4;
 
-/** Swarm's, and the least it allows. */
+/** The default and minimum certificate validity, as in Swarm. */
 const DEFAULT_VALIDITY_MS = 90 * 24 * 3_600_000;
 const MIN_VALIDITY_MS = 3_600_000;
 
-/** The key is empty where only an external authority has it. */
+/** A root certificate and its key. The key is empty if only an external CA has it. */
 export type SigningRoot = Readonly<{ certificatePem: string; keyPem: string }>;
 
-/** The root that certificates are issued by: during a rotation the next one. */
+/** Returns the root that issues certificates. During a rotation, this is the new root. */
 export function signingRoot(root: RootCa): SigningRoot {
   return root.rotation ?? root;
 }
 
-/** What nodes trust: during a rotation both roots. */
+/** Returns the roots that nodes trust. During a rotation, these are both the old and the new root. */
 export function trustedRootsPem(root: RootCa): string {
   return root.certificatePem + (root.rotation?.certificatePem ?? '');
 }
 
 /**
- * What follows a node's certificate in a handshake: from the signing root back to the oldest that is kept, so
- * that a node which slept through rotations still believes the managers.
+ * Returns the cross-signed certificates that follow a node's certificate in a handshake. They link the signing root to
+ * the oldest retained root, so that a node that was offline during rotations can still verify the managers.
  */
 export function chainPem(root: RootCa, nowMs: number): string {
   const former = root.former.filter(({ untilMs }) => untilMs > nowMs);
@@ -34,25 +37,25 @@ export function chainPem(root: RootCa, nowMs: number): string {
   return links.join('');
 }
 
-/** By which a certificate of a node is known to have been issued by this cluster. */
+/** Returns all current and retained roots, for checking whether this cluster issued a node certificate. */
 export function knownRootsPem(root: RootCa, nowMs: number): string {
   const former = root.former.filter(({ untilMs }) => untilMs > nowMs);
   return trustedRootsPem(root) + former.map(({ certificatePem }) => certificatePem).join('');
 }
 
-/** Life of certificates, by the cluster's spec. */
+/** Returns the validity period for new certificates. */
 export function validityMsOf(spec: ClusterSpec | undefined): number {
   const configuredMs = certExpiryMs(spec);
   return configuredMs > 0 ? Math.max(MIN_VALIDITY_MS, configuredMs) : DEFAULT_VALIDITY_MS;
 }
 
-/** `next` signs from now on, and both are trusted. */
+/** Starts a root rotation. `next` becomes the signing root, and both roots are trusted. */
 export function beginRotation(root: RootCa, next: SigningRoot, crossSignedPem: string): RootCa {
   const { certificatePem, keyPem } = next;
   return { ...root, rotation: { certificatePem, keyPem, crossSignedPem } };
 }
 
-/** The present root is dropped, and remembered for a while for the nodes that were off. */
+/** Finishes a root rotation. The old root is no longer trusted, but is retained for nodes that were offline. */
 export function finishRotation(root: RootCa, nowMs: number): RootCa {
   const { rotation, certificatePem, former } = root;
   if (rotation === undefined) return root;

@@ -2,8 +2,8 @@ import { NodeRemovedError, ShoalError } from '../../shared/errors.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * What a node is told that the store does not know. A host that hears of its removal erases what it has, so a
- * manager may say it only with a state at hand: without the cluster's own object it knows of nobody.
+ * Returns the error for a calling node that is not in the store. A node erases its state when it learns that it was
+ * removed, so a manager reports a removal only if it has the cluster's state. Otherwise, the error is `unavailable`.
  */
 export function unknownNode(store: Pick<ReadView, 'cluster'>, nodeId: string): ShoalError {
   return store.cluster() === undefined

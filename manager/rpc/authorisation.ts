@@ -8,8 +8,8 @@ import type { PeerService } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Caller } from '../../shared/rpc/caller.ts';
 
 /**
- * Who calls: nobody known (no certificate), a node with a worker's or a manager's certificate, or
- * somebody on this manager's own socket, who is its administrator and its node in one.
+ * The kind of caller. `none` has no certificate, and `worker` and `manager` have node certificates. `local` is on this
+ * manager's Unix socket, and acts as both the node and its administrator.
  */
 export type CallerKind = 'none' | 'worker' | 'manager' | 'local';
 
@@ -28,22 +28,22 @@ const MANAGERS: readonly CallerKind[] = ['manager'];
 const THIS_HOST: readonly CallerKind[] = ['local'];
 
 /**
- * Who may call what: the whole of it, and what is not named is refused. A new method does not compile
- * until it stands here.
+ * The complete table of which callers can use each method. Anything not listed is denied. A new method does not compile
+ * until it is added here.
  */
 export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.CertificateAuthority/GetRootCertificate': ANYONE,
-  '/shoal.v1.CertificateAuthority/IssueNodeCertificate': ANYONE, // the join token authorises
+  '/shoal.v1.CertificateAuthority/IssueNodeCertificate': ANYONE, // Authorized by the join token.
   '/shoal.v1.CertificateAuthority/RenewNodeCertificate': NODES,
-  '/shoal.v1.CertificateAuthority/RecoverNodeCertificate': ANYONE, // the key of a former certificate authorises
+  '/shoal.v1.CertificateAuthority/RecoverNodeCertificate': ANYONE, // Authorized by a former certificate's key.
 
   '/shoal.v1.Dispatcher/Session': NODES,
   '/shoal.v1.Dispatcher/PublishLogs': NODES,
-  '/shoal.v1.Dispatcher/AttachNetwork': NODES, // for containers of their own
+  '/shoal.v1.Dispatcher/AttachNetwork': NODES, // Only for the node's own containers.
   '/shoal.v1.Dispatcher/DetachNetwork': NODES,
   '/shoal.v1.Dispatcher/LocateImage': NODES,
-  '/shoal.v1.Dispatcher/CheckInbound': NODES, // only reports whether the caller itself answers
-  '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // for tasks of their own
+  '/shoal.v1.Dispatcher/CheckInbound': NODES, // Only reports whether the caller itself is reachable.
+  '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // Only for the node's own tasks.
 
   '/shoal.v1.Control/Get': ADMINISTRATORS,
   '/shoal.v1.Control/List': ADMINISTRATORS,
@@ -59,14 +59,14 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/PlanService': ADMINISTRATORS,
   '/shoal.v1.Control/GetUnlockKey': THIS_HOST,
   '/shoal.v1.Control/FollowUnlockKey': THIS_HOST,
-  '/shoal.v1.Control/Backup': THIS_HOST, // it holds the key of the cluster
+  '/shoal.v1.Control/Backup': THIS_HOST, // A backup contains the cluster's CA key.
   '/shoal.v1.Control/GetMetrics': THIS_HOST,
   '/shoal.v1.Control/GetNodeLoads': ADMINISTRATORS,
-  '/shoal.v1.Control/IssueServerCertificate': THIS_HOST, // for any name
+  '/shoal.v1.Control/IssueServerCertificate': THIS_HOST, // It can issue a certificate for any name.
   '/shoal.v1.Control/FindTaskContainer': THIS_HOST,
   '/shoal.v1.Control/FindVolumeHost': THIS_HOST,
 
-  // Whoever is in the name of a user is judged once more, by manager/control/rights.ts.
+  // Calls on behalf of a user are also authorized by manager/control/rights.ts.
   '/shoal.v1.Access/Identify': ADMINISTRATORS,
   '/shoal.v1.Access/BeginProviderSignIn': ADMINISTRATORS,
   '/shoal.v1.Access/SignIn': ADMINISTRATORS,
@@ -81,7 +81,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Access/ReadAudit': ADMINISTRATORS,
 
   '/shoal.v1.Peer/JoinRaft': MANAGERS,
-  '/shoal.v1.Peer/LeaveRaft': ADMINISTRATORS, // also the host's own shoald, on leaving the cluster
+  '/shoal.v1.Peer/LeaveRaft': ADMINISTRATORS, // The local shoald also calls this when it leaves the cluster.
   '/shoal.v1.Peer/ReportTaskStatuses': MANAGERS,
   '/shoal.v1.Peer/ReportLiveness': MANAGERS,
   '/shoal.v1.Peer/AwaitApplied': MANAGERS,
@@ -93,13 +93,14 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
 export type Verdict =
   | Readonly<{ kind: 'allowed'; as: CallerKind }>
   | Readonly<{ kind: 'refused'; error: ShoalError }>
-  /** The caller's node is not in this replica: removed, or not here yet. */
+  /**
+   * The caller's node is not in this replica, either because it was removed or because it has not been replicated yet.
+   */
   | Readonly<{ kind: 'node-unknown'; nodeId: string }>;
 
 /**
- * Judges one call. `node`: the caller's, as the store has it. A manager's certificate counts as one
- * only while its node is meant to be a manager, or is still a member of consensus on its way out: a
- * certificate outlives a demotion by weeks.
+ * Authorizes one call. `node` is the caller's node in the store. A manager certificate stays valid for weeks after a
+ * demotion, so it counts only while the node has the manager role or is still a Raft member.
  */
 export function judge(
   path: MethodPath,

@@ -8,11 +8,11 @@ export type LeaderRoute =
   | Readonly<{ kind: 'there'; nodeId: string; address: string; term: number }>
   | Readonly<{ kind: 'unknown' }>;
 
-/** Where the leader is, as this manager knows it. */
+/** Returns the route to the leader according to this manager's Raft status. */
 export function routeTo(status: ConsensusStatus): LeaderRoute {
   if (status.isLeader) return { kind: 'here' };
   if (status.leaderRaftId === undefined || status.leaderRaftId === status.raftId) {
-    return { kind: 'unknown' }; // elected, but not ready to write yet: soon
+    return { kind: 'unknown' }; // No leader yet, or this manager was elected but cannot write yet.
   }
   const leader = status.members.find(({ member }) => member.raftId === status.leaderRaftId);
   if (leader === undefined || leader.member.address === '') return { kind: 'unknown' };
@@ -26,30 +26,34 @@ export type ForwardDeps = Readonly<{
 }>;
 
 export type LeaderCall<T> = Readonly<{
-  /** Carries it out here; NotLeaderError says that nothing was done. */
+  /** Executes the call on this manager. NotLeaderError means that nothing was done. */
   local: (signal: AbortSignal) => Promise<T>;
   /**
-   * Sends it on. `unavailable` says that nothing was done; whatever else goes wrong once it was sent
-   * must come as `unknown-outcome`.
+   * Forwards the call. `unavailable` must mean that nothing was done. Any other transport failure after sending must be
+   * reported as `unknown-outcome`.
    */
   remote: (address: string, signal: AbortSignal) => Promise<T>;
-  /** Came from another manager: it is carried out here or not at all. */
+  /** Whether another manager forwarded the call. If so, it is never forwarded again. */
   isForwarded: boolean;
   signal: AbortSignal;
-  /** Wall time at which the caller stops waiting. */
+  /** The caller's deadline in wall time. */
   deadlineAtMs?: number | undefined;
 }>;
 
-/** An election takes one to two seconds; a write that comes in the middle of it waits for its end. */
+/**
+ * Time to wait for a leader. An election takes one to two seconds, and a write that arrives during one waits for it.
+ */
 const WAIT_FOR_LEADER_MS = 2_500;
-/** Where the state said to be the leader did not take it, it is not asked again sooner than this. */
+/** Minimum delay before retrying a presumed leader that did not accept the call. */
 const RETRY_MS = 100;
-/** A leader that lost its office still answers what it knows, if it lives. */
+/**
+ * Time to wait for a response after the leader changes. A deposed leader that is still alive can report the outcome.
+ */
 const LOST_LEADER_GRACE_MS = 500;
 
 /**
- * Carries out what only the leader can: here, or there. While there is no leader it waits a while for
- * one. It tries again only when it is certain that nothing was done; never when the outcome is unknown.
+ * Executes a leader-only call, locally or by forwarding it. If there is no leader, it waits briefly for one. It retries
+ * only if the call certainly had no effect, and never if the outcome is unknown.
  */
 export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promise<T> {
   const { consensus, clock } = deps;
@@ -86,11 +90,15 @@ export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promi
 
 function wasNotDone(error: unknown, route: LeaderRoute): boolean {
   if (error instanceof NotLeaderError) return true;
-  // Elsewhere the caller would only be told to try again. Here it may have been something else.
+  // From a remote leader, `unavailable` means that the call had no effect. A local `unavailable` can have other causes,
+  // so it is not retried.
   return route.kind === 'there' && isShoalError(error, 'unavailable');
 }
 
-/** Gives up soon after another leader took over: this one may be a host without power, which never answers. */
+/**
+ * Forwards a call, and gives up shortly after the leader changes. The old leader may have lost power and would never
+ * respond.
+ */
 async function whileLeader<T>(
   { consensus, clock }: ForwardDeps,
   call: LeaderCall<T>,
@@ -118,7 +126,7 @@ async function whileLeader<T>(
   }
 }
 
-/** Resolves when another leader is known, after `waitMs`, or when the signal aborts. */
+/** Resolves when the leader changes, `waitMs` elapses, or the signal aborts. */
 function changeOf({ consensus, clock }: ForwardDeps, waitMs: number, signal: AbortSignal) {
   const before = consensus.status();
   return new Promise<void>((resolve) => {

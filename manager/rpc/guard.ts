@@ -11,24 +11,29 @@ import type { Consensus } from '../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../store/types.ts';
 import { type CallerKind, judge, type MethodPath, type Verdict } from './authorisation.ts';
 
-/** What of a call tells who makes it. */
+/** The parts of a call that identify its caller. */
 export type CallOrigin = Readonly<{
   caller: Caller | undefined;
   metadata: (key: string) => string | undefined;
   signal: AbortSignal;
 }>;
 
-/** Set by a manager that sends a call on to the leader: its own node id, and that of the caller. */
+/**
+ * Metadata keys that a manager sets when it forwards a call to the leader. They hold its own node ID and the original
+ * caller's.
+ */
 export const FORWARDED_BY = 'shoal-forwarded';
 export const FORWARDED_FOR = 'shoal-forwarded-for';
 
 export type Admitted = Readonly<{
   as: CallerKind;
-  /** Node in whose name the call is made; '' when it is not known. */
+  /** The node on whose behalf the call is made, or empty if it is unknown. */
   nodeId: string;
-  /** Another manager sent the call on: it goes no further. */
+  /** Whether another manager forwarded the call. If so, it is not forwarded again. */
   isForwarded: boolean;
-  /** In whose name the node calls, with the rights of now: its own where it says nothing. */
+  /**
+   * The user on whose behalf the node calls, with their current permissions. Without a claim, it is the node itself.
+   */
   user: User;
 }>;
 
@@ -39,19 +44,19 @@ export type GuardDeps = Readonly<{
   clock: Pick<Clock, 'now' | 'after'>;
 }>;
 
-/** A stream that was let begin. */
+/** An admitted stream from a node. */
 type OpenStream = Readonly<{
   path: MethodPath;
   caller: Caller;
   revoked: AbortController;
 }>;
-/** One in the name of a user, by what that claimed. */
+/** An admitted stream on behalf of a user, with the claim that identified the user. */
 type UserStream = Readonly<{ claim: string; user: User; revoked: AbortController }>;
 
-/** Stands before every method. */
+/** Authorizes every RPC call, and revokes open streams whose authorization changes. */
 export class Guard {
   readonly #deps: GuardDeps;
-  /** By node; only what comes over the network. */
+  /** The open streams of remote callers, by node ID. */
   readonly #open = new Map<string, Set<OpenStream>>();
   readonly #ofUsers = new Set<UserStream>();
 
@@ -60,27 +65,28 @@ export class Guard {
     deps.store.onCommit((batch) => this.#committed(batch));
   }
 
-  /** Throws ShoalError `unauthenticated` or `permission-denied`. */
+  /** Authorizes a call. Throws ShoalError `unauthenticated` or `permission-denied`. */
   async admit(path: MethodPath, origin: CallOrigin): Promise<Admitted> {
     const { consensus } = this.#deps;
     const { caller } = origin;
     let verdict = this.#judge(path, caller);
     if (verdict.kind === 'node-unknown') {
-      // A node that has just joined at the leader may be ahead of this replica.
+      // This replica may not yet have a node that just joined at the leader.
       await consensus.readBarrier(origin.signal);
       verdict = this.#judge(path, caller);
     }
     const refusal = this.#refusalOf(verdict);
     if (refusal !== undefined || verdict.kind !== 'allowed') throw refusal;
     const by = origin.metadata(FORWARDED_BY);
-    // Only a manager can speak for another node: it could have signed its certificate.
+    // Only a manager can act for another node. This grants nothing extra, because a manager could issue that node's
+    // certificate anyway.
     const isForwarded = by !== undefined && verdict.as === 'manager';
     const nodeId = isForwarded ? (origin.metadata(FORWARDED_FOR) ?? '') : (caller?.nodeId ?? '');
     const user = await this.#userOf(path, origin);
     return { as: verdict.as, nodeId, isForwarded, user };
   }
 
-  /** A host may claim any identity for its call: that only takes rights away from it. */
+  /** Resolves the user claim of a call. A host can claim any identity, because a claim only reduces its permissions. */
   async #userOf(path: MethodPath, origin: CallOrigin): Promise<User> {
     const { store, clock, consensus } = this.#deps;
     const text = isJudged(path) ? origin.metadata(CLAIM_KEY) : undefined;
@@ -94,7 +100,7 @@ export class Guard {
     try {
       return judge();
     } catch (error) {
-      // A user or a right that is new may be ahead of this replica.
+      // This replica may not yet have a new user or permission, so catch up and check again.
       if (!isShoalError(error)) throw error;
       await consensus.readBarrier(origin.signal);
       return judge();
@@ -102,8 +108,8 @@ export class Guard {
   }
 
   /**
-   * For a stream that was admitted: `signal` aborts, with what the caller is to be told, when it would not be any
-   * more: its node was removed, or is no manager now. `release` when the stream ends.
+   * Monitors an admitted stream. The returned `signal` aborts with an error for the caller if the stream is no longer
+   * authorized, for example because its node was removed or demoted. Call `release` when the stream ends.
    */
   follow(path: MethodPath, origin: Pick<CallOrigin, 'caller' | 'metadata'>, user: User) {
     const { caller } = origin;
@@ -124,7 +130,7 @@ export class Guard {
     const stream: OpenStream = { path, caller, revoked };
     const streams = this.#open.get(caller.nodeId) ?? new Set();
     this.#open.set(caller.nodeId, streams.add(stream));
-    this.#check(stream); // it may have been removed since it was admitted
+    this.#check(stream); // The node may have been removed since the call was admitted.
     const release = () => {
       streams.delete(stream);
       if (streams.size === 0) this.#open.delete(caller.nodeId);
@@ -164,7 +170,7 @@ export class Guard {
     if (refusal !== undefined) revoked.abort(refusal);
   }
 
-  /** Rights that changed count for streams that are open, too. */
+  /** Revokes a stream if its user's permissions have changed or its credential is no longer valid. */
   #checkUser({ claim, user, revoked }: UserStream): void {
     const { store, clock } = this.#deps;
     try {
@@ -188,7 +194,7 @@ export class Guard {
   }
 }
 
-/** Longest timer for an expiry. The wall clock can step, and timers overflow after 24 days. */
+/** Maximum duration of an expiry timer. The wall clock can jump, and timers overflow after 24 days. */
 const EXPIRY_CHECK_MS = 60_000;
 
 const USER_TABLES: ReadonlySet<string> = new Set(['user', 'credential']);

@@ -15,15 +15,15 @@ import type { Writer } from '../store/types.ts';
 import { writeInBatches } from '../store/writer.ts';
 import { routeTo } from './forward.ts';
 
-/** What the leader does with the reports of managers, its own included. */
+/** The leader's handlers for reports from managers, including its own. */
 export interface LeaderSide {
-  /** Resolves once committed. */
+  /** Writes task statuses, and resolves when they are committed. */
   takeStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
-  /** Throws NotLeaderError while it is not ready for digests. */
+  /** Processes a liveness digest. Throws NotLeaderError if this manager is not ready to act as the leader. */
   takeDigest(digest: LivenessDigest): void;
-  /** Throws NotLeaderError as `takeDigest` does. */
+  /** Processes metric samples. Throws NotLeaderError as `takeDigest` does. */
   takeSamples(batch: SampleBatch): void;
-  /** Throws NotLeaderError as `takeDigest` does. */
+  /** Waits for the nodes on the given networks to apply a revision. Throws NotLeaderError as `takeDigest` does. */
   awaitApplied(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse>;
 }
 
@@ -47,7 +47,7 @@ export function leaderSide(
   };
 }
 
-/** The calls to another manager that carry reports. */
+/** The RPC calls that send reports to another manager. */
 export interface ReportCalls {
   reportTaskStatuses(address: string, batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
   reportLiveness(address: string, digest: LivenessDigest, signal: AbortSignal): Promise<void>;
@@ -60,8 +60,8 @@ export interface ReportCalls {
 }
 
 /**
- * To whoever leads now. It neither waits for a leader nor tries again: who reports does, with what is
- * new by then.
+ * Returns a link that sends reports to the current leader. It neither waits for a leader nor retries, because the
+ * reporter retries with fresher data.
  */
 export function leaderLink(
   consensus: Pick<Consensus, 'status'>,

@@ -4,13 +4,13 @@ import { mergeClaims, needsUserInfo } from '../claims.ts';
 import { clientAuthMethods } from '../client-auth.ts';
 import { isLoopback, type OidcClient, type ProviderSettings } from '../provider.ts';
 
-/** In seconds, of each request to the provider. */
+/** The timeout for each request to the identity provider, in seconds. */
 const TIMEOUT = 10;
 
-/** What a sign-in needs again at its end; the browser keeps it meanwhile, so that any manager can go on. */
+/** The state that is needed to finish a sign-in. The browser stores it, so that any manager can finish the sign-in. */
 type Pending = Readonly<{ verifier: string; state: string; nonce: string }>;
 
-/** Loaded when somebody signs in this way: most clusters never need it. */
+/** Loads openid-client on demand, because most clusters never use it. */
 const library = () => import('openid-client');
 
 export const oidcClient: OidcClient = {
@@ -95,7 +95,7 @@ async function withClientAuth<T>(
   throw firstError;
 }
 
-/** Returns the HTTP status and OAuth error code that an error of openid-client carries, if any. */
+/** Returns the HTTP status and OAuth error code of an openid-client error, if it has them. */
 function rejectionOf(thrown: unknown): { status: number | undefined; error: string | undefined } {
   if (!(thrown instanceof Error)) return { status: undefined, error: undefined };
   const response = thrown.cause instanceof Response ? thrown.cause : thrown;
@@ -105,13 +105,16 @@ function rejectionOf(thrown: unknown): { status: number | undefined; error: stri
   };
 }
 
-/** Some providers tell groups by a scope of their own; others refuse one that they do not know. */
+/**
+ * Returns the OAuth scopes to request. Some providers return groups only for the `groups` scope, and others reject
+ * scopes that they do not support.
+ */
 function scopeFor({ groups }: ProviderSettings, supported: readonly string[] = []): string {
   const basic = 'openid email profile';
   return groups.length > 0 && supported.includes('groups') ? `${basic} groups` : basic;
 }
 
-/** Asked each time: a provider changes its keys. */
+/** Fetches the provider's discovery document. It is not cached, because providers rotate their keys. */
 async function discover({ issuer, clientId }: ProviderSettings) {
   const oidc = await library();
   const url = new URL(issuer);

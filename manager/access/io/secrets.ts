@@ -3,16 +3,19 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Secrets } from '../deps.ts';
 
-/** OWASP's recommendation for scrypt with little memory: 32 MiB, three times. */
+/** OWASP's recommended scrypt parameters for low memory use, with three passes over 32 MiB. */
 const COST = { N: 2 ** 15, r: 8, p: 3 } as const;
 const MOST_MEMORY_BYTES = 64 * 1024 * 1024;
 const KEY_BYTES = 32;
 const SALT_BYTES = 16;
-/** Each takes a thread and its memory: more at once would stop the manager's files. */
+/**
+ * Maximum number of concurrent hashes. Each occupies memory and a thread pool thread, so more would block the manager's
+ * file I/O.
+ */
 const AT_ONCE = 1;
 const MOST_WAITING = 16;
 
-/** Passwords by scrypt, as `scrypt$N$r$p$salt$key`. */
+/** Returns the hash functions. Passwords are hashed with scrypt and stored as `scrypt$N$r$p$salt$key`. */
 export function systemSecrets(): Secrets {
   const limiter = new Limiter(AT_ONCE);
   let waiting = 0;
@@ -57,7 +60,7 @@ export function systemSecrets(): Secrets {
 
 function scryptKey(password: string, salt: Buffer, cost: ScryptOptions): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    // As people type it on different keyboards: one character may have several encodings.
+    // Normalize the password, because different keyboards can encode the same character differently.
     const text = password.normalize('NFKC');
     scrypt(text, salt, KEY_BYTES, { ...cost, maxmem: MOST_MEMORY_BYTES }, (error, key) => {
       if (error === null) resolve(key);

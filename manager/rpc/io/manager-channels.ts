@@ -15,19 +15,21 @@ import type { ReportCalls } from '../leader-link.ts';
 
 type Credentials = ReturnType<typeof clusterCredentials>;
 
-/** A report that takes longer than this is out of date anyway, or its leader is gone. */
+/** The deadline for status reports. A report that takes longer is stale anyway, or its leader is gone. */
 const STATUS_DEADLINE_MS = 5_000;
 const DIGEST_DEADLINE_MS = 1_000;
-/** A file of some megabytes is read. */
+/** The deadline for audit queries, which read files of several megabytes. */
 const AUDIT_DEADLINE_MS = 5_000;
-/** Longer than a call that was sent on may take: after a renewal nothing goes by the old ways any more. */
+/**
+ * Time for which old connections stay open after a certificate renewal. It exceeds the duration of any forwarded call.
+ */
 const RETIRE_AFTER_MS = 60_000;
-/** What an answer takes beyond the time that the request leaves for it. */
+/** Extra time for a response, in addition to the wait time in the request. */
 const ANSWER_MS = 500;
 
 /**
- * Ways to the other managers, opened when first needed: a link for calls, which costs an idle cluster a tenth of what
- * gRPC does, and a gRPC channel for streams.
+ * Lazily opened connections to the other managers. Unary calls use a link, which in an idle cluster costs a tenth of
+ * the CPU of gRPC. Streams use a gRPC channel.
  */
 export class ManagerChannels implements ReportCalls, PeerLogs {
   readonly #identity: IdentitySource;
@@ -48,8 +50,8 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
   }
 
   /**
-   * A connection lives by the certificate it began with, and the other side looks at it at each call: with a new
-   * certificate new ways are opened.
+   * Replaces all connections after a certificate renewal. A connection keeps the certificate from its handshake, and
+   * the peer checks that certificate on every call.
    */
   #retire(): void {
     const old = [...this.#channels.values(), ...this.#links.values()];
@@ -74,18 +76,18 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
     const known = this.#channels.get(address);
     if (known !== undefined) return known;
     const channel = openChannel(address, this.#credentials, {
-      // A manager without power must be noticed within seconds, not minutes. One that is only busy must not lose its
-      // streams: reports have deadlines of their own, and go elsewhere when another manager leads.
+      // Detect a manager that lost power within seconds. The timeout is long enough that a busy manager keeps its
+      // streams. Reports have their own deadlines, and are redirected when the leader changes.
       'grpc.keepalive_time_ms': 2_000,
       'grpc.keepalive_timeout_ms': 5_000,
-      // Or a channel opened after a renewal would share the connection of the one before.
+      // Otherwise, a channel opened after a renewal would reuse the previous channel's connection.
       'grpc.use_local_subchannel_pool': 1,
     });
     this.#channels.set(address, channel);
     return channel;
   }
 
-  /** Closes those to addresses that no manager has any more. */
+  /** Closes the connections to all addresses that are not in `addresses`. */
   keepOnly(addresses: ReadonlySet<string>): void {
     for (const ways of [this.#channels, this.#links]) {
       for (const [address, way] of ways) {

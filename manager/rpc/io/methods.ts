@@ -12,16 +12,16 @@ export type MethodDeps = ForwardDeps &
     nodeId: string;
     guard: Guard;
     channels: ManagerChannels;
-    /** Aborts when the manager stops: then streams end too. */
+    /** Aborts when the manager stops, which also ends all streams. */
     stop: AbortSignal;
   }>;
 
 type Definition<Req, Res> = Parameters<typeof LinkClient.prototype.unary<Req, Res>>[0];
 
-/** Of calls whose caller names no deadline: nothing waits for ever on another host. */
+/** The deadline for forwarding a call that has none, so that it cannot wait forever on another host. */
 const FORWARD_DEADLINE_MS = 30_000;
 
-/** The ways a method is served: each is admitted first, by the table in `../authorisation.ts`. */
+/** Wrappers for RPC handlers. Each one first authorizes the call against the table in `../authorisation.ts`. */
 export class Methods {
   readonly #deps: MethodDeps;
 
@@ -29,7 +29,7 @@ export class Methods {
     this.#deps = deps;
   }
 
-  /** On this manager, whoever leads. */
+  /** Wraps a handler that runs on this manager, whether or not it is the leader. */
   here<Req, Res>(
     path: MethodPath,
     fn: (request: Req, signal: AbortSignal, admitted: Admitted) => Promise<Res> | Res,
@@ -40,7 +40,7 @@ export class Methods {
     };
   }
 
-  /** On the leader: carried out here, or sent on to it. */
+  /** Wraps a handler that must run on the leader. The call is forwarded if necessary. */
   onLeader<Req, Res>(
     method: Definition<Req, Res> & Readonly<{ path: MethodPath }>,
     fn: (request: Req, signal: AbortSignal, admitted: Admitted) => Promise<Res>,
@@ -61,7 +61,7 @@ export class Methods {
     };
   }
 
-  /** Ends when the caller loses the right to it. */
+  /** Wraps a streaming handler. The stream ends if the caller loses its authorization. */
   stream<Req, Res>(
     path: MethodPath,
     fn: (
@@ -84,7 +84,7 @@ export class Methods {
         throw signal.aborted ? signal.reason : error;
       } finally {
         release();
-        over.abort(); // or `stop` would keep whatever still listens, as long as this manager lives
+        over.abort(); // Otherwise `stop` would retain the remaining abort listeners for the manager's lifetime.
       }
     };
   }

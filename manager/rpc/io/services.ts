@@ -64,24 +64,27 @@ export type ManagerServicesDeps = Readonly<{
   random: Random;
   log: Log;
   callPlugin: PluginCall;
-  /** Whether a shoald runs on this host. */
+  /** Reports whether shoald is running on this host. */
   isAgentAlive: () => boolean;
-  /** What locks the TLS key of this host, and what takes its place; undefined for nothing. */
+  /** Yields the unlock key for this host's TLS key, initially and after each change. Undefined means no encryption. */
   tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
 }> &
   ExternalDeps;
 
-/** On the wire. */
+/** The wire representation of "no unlock key". */
 const NO_KEY = new Uint8Array(0);
 
 type LeaderLoop = Readonly<{ name: string; run: (signal: AbortSignal) => Promise<void> }>;
 
 export type ManagerServices = Readonly<{
-  /** Puts all services on the server; before it listens. */
+  /** Registers all services. Call it before the server listens. */
   register(server: RpcServer): void;
-  /** To be run while this manager leads; each ends when its signal aborts. */
+  /** The loops to run while this manager is the leader. Each exits when its signal aborts. */
   leaderLoops: readonly LeaderLoop[];
-  /** To be run as long as the manager: sessions, reports to the leader. Ends all streams with the signal. */
+  /**
+   * Runs agent sessions and reports to the leader for the manager's lifetime. When the signal aborts, it ends all
+   * streams.
+   */
   run(signal: AbortSignal): Promise<void>;
   dispatcher: Dispatcher;
   liveness: LeaderLiveness;
@@ -90,7 +93,7 @@ export type ManagerServices = Readonly<{
   logs: LogBroker;
 }>;
 
-/** The gRPC face of a manager, put together. */
+/** Creates and connects the manager's RPC services. */
 export function createManagerServices(deps: ManagerServicesDeps): ManagerServices {
   const { identity, store, writer, consensus, control, audit, clock, random, log } = deps;
   const { nodeId, clusterId } = identity.current().holder;
@@ -220,7 +223,9 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
   };
 }
 
-/** The same service on the wire; the messages of a list are encoded already. */
+/**
+ * The server's definition of the Control service. It has the same wire format, but `list` yields pre-encoded messages.
+ */
 const CONTROL_ON_SERVER = {
   ...ControlService,
   list: {
@@ -354,7 +359,8 @@ function controlHandlers(
         certificatePem: await authority.issueServer(request),
       })),
     ),
-    // On this manager, also without a leader: people look into containers when something is wrong.
+    // This runs locally and works without a leader, because users need to inspect containers when the cluster is
+    // unhealthy.
     findTaskContainer: handleUnary(
       methods.here(ControlService.findTaskContainer.path, (request, signal, by) => {
         const { store, consensus, audit } = deps;
@@ -402,7 +408,7 @@ function accessHandlers(
     signIn: handleUnary(
       methods.onLeader(service.signIn, (request, signal, by) => {
         const { proof, from } = request;
-        // Of a link or a provider it is known once they have proved it.
+        // For a link or provider sign-in, the name is known only after authentication succeeds.
         let name = proof?.$case === 'password' ? proof.value.name : '';
         const subject = () => ({ action: 'sign-in', kind: proof?.$case ?? '', name, id: '' });
         const user = { ...by.user, name, way: 'session', from } as const;
@@ -490,8 +496,9 @@ function accessHandlers(
 }
 
 /**
- * The same service on the wire, with two differences on this side: sessions give messages (ManagerMessage) that are
- * encoded already, and a publication is answered while it still goes on when nobody reads it any more.
+ * The server's definition of the Dispatcher service, with the same wire format and two differences. `session` yields
+ * pre-encoded ManagerMessages. `publishLogs` is bidirectional, so that it can respond before the upload ends if the
+ * logs have no subscriber left.
  */
 const DISPATCHER_ON_SERVER = {
   session: {
@@ -508,7 +515,9 @@ const DISPATCHER_ON_SERVER = {
   checkInbound: DispatcherService.checkInbound,
 } as const;
 
-/** For a whole image over a slow line; asked for again with each task. */
+/**
+ * Lifetime of an image ticket, long enough to transfer a whole image over a slow link. Each task requests a new ticket.
+ */
 const TICKET_MS = 4 * 3_600_000;
 
 function dispatcherHandlers(
@@ -615,7 +624,7 @@ function peerHandlers(methods: Methods, { members, side, logs, audit }: PeerDeps
         return {};
       }),
     ),
-    // These four are sent to the leader only, by managers that know it: they are not sent on.
+    // Managers send these four calls directly to the leader, so they are never forwarded.
     reportTaskStatuses: handleUnary(
       methods.here(PeerService.reportTaskStatuses.path, async (request, signal) => {
         await side.takeStatuses(request, signal);
