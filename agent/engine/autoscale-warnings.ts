@@ -12,8 +12,8 @@ import { replicasOf, saidReplicas } from '../../shared/model/replicas.ts';
 const HELD_MINUTES = BY_HAND_HOLD_MS / 60_000;
 
 /**
- * What whoever declared the service should know of its scaling: words of other tools that mean something
- * else here, and a count that is not what was asked for or will not stay so. null as Docker has it: nothing.
+ * Returns warnings about a service's autoscaling settings, such as settings from other tools that mean something else
+ * in Shoal, or a replica count that was adjusted or will not last. Like Docker, returns null if there are no warnings.
  */
 export function autoscaleWarnings(
   given: ServiceSpec,
@@ -28,7 +28,7 @@ export function autoscaleWarnings(
     if (labels === undefined) warnings.push(...misplaced(spec));
     else if (labels.ok) warnings.push(...labels.warnings);
   } else if (labels !== undefined) {
-    // Only who changes them expects something of it.
+    // Warn only if this request changes the labels, because only then does the client expect them to take effect.
     const known = parseAutoscaleLabels(before?.spec?.labels ?? {});
     if (!sameValue(known, labels)) warnings.push(overruled(spec));
   }
@@ -41,7 +41,10 @@ function overruled({ name }: ServiceSpec): string {
   return `labels ${AUTOSCALE_PREFIX}* count for nothing here: the service is scaled as its field Autoscale says, which shoal service autoscale sets; shoal service autoscale ${name} --unset '*' goes back to the labels`;
 }
 
-/** `labels:` beside `deploy:` in a compose file are the containers': nothing would scale, and nobody would know why. */
+/**
+ * Warns about autoscaling labels on the containers. In a Compose file, `labels:` outside `deploy:` apply to the
+ * containers, where they silently have no effect on scaling.
+ */
 function misplaced({ task }: ServiceSpec): string[] {
   const label = Object.keys(task?.container?.labels ?? {}).find((key) =>
     key.startsWith(AUTOSCALE_PREFIX),
@@ -67,7 +70,7 @@ function countWarning(
   }
   if (asked === undefined || asked === replicasOf(before.spec) || asked === before.declaredReplicas)
     return undefined;
-  // Where none is among what the load may ask for, it is a count like others.
+  // A count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count itself.
   if (set === 0 && effectiveAutoscale(spec)?.min !== 0) {
     return 'autoscaling is active, and paused by a count of 0: give another count to go on';
   }

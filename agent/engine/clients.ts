@@ -1,8 +1,8 @@
 import type { Caller } from '../../shared/access/caller.ts';
 
-/** Identity that a connection by TCP has proved. */
+/** Authenticated identity of a TCP client. */
 export type Client = Readonly<{
-  /** Common name of its certificate; empty when that has none. */
+  /** Common name of the client certificate. Empty if the certificate has none. */
   certificateName: string;
   address: string;
   /** When the certificate expires. TLS checks that only during the handshake. */
@@ -10,8 +10,8 @@ export type Client = Readonly<{
 }>;
 
 /**
- * Finds who makes a request by such a connection; `authorization` is its header. Throws ShoalError `unauthenticated`, and
- * `unavailable` while nobody can tell.
+ * Identifies the caller of a request on a TCP connection. `authorization` is the request's Authorization header. Throws
+ * ShoalError `unauthenticated`, or `unavailable` if the credentials cannot be verified at the moment.
  */
 export type Identify = (
   client: Client,

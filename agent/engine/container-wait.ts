@@ -4,15 +4,18 @@ import { HttpError } from './http.ts';
 
 const CONDITIONS = ['', 'not-running', 'next-exit', 'removed'];
 
-/** Throws HttpError 400 for a condition that Docker does not have. */
+/** Throws HttpError 400 for a wait condition that Docker does not define. */
 export function checkCondition(condition: string): void {
   if (CONDITIONS.includes(condition)) return;
   throw new HttpError(400, `invalid condition: "${condition}"`);
 }
 
 /**
- * The exit code once the condition holds. `not-running`: at once unless it runs. `next-exit`: never by an end that was
- * before. `removed`: once it is gone. A removal ends every wait.
+ * Waits for the condition and returns the container's exit code. Removing the container ends the wait for any
+ * condition.
+ * - `not-running` returns immediately if the container is not running.
+ * - `next-exit` ignores exits that happened before the call.
+ * - `removed` waits until the container is removed.
  */
 export async function untilCondition(
   deps: Readonly<{ runtime: Pick<Runtime, 'get' | 'wait'>; events: Pick<EventBus, 'subscribe'> }>,
@@ -25,7 +28,7 @@ export async function untilCondition(
     return isUp ? (await deps.runtime.wait(id, signal)).exitCode : state.exitCode;
   }
   const done = Promise.withResolvers<number>();
-  done.promise.catch(() => undefined); // the client may leave before it is awaited
+  done.promise.catch(() => undefined); // The client can disconnect before the promise is awaited.
   let { exitCode } = state;
   const unsubscribe = deps.events.subscribe(({ type, action, actorId, attributes }) => {
     if (type !== 'container' || actorId !== id) return;
@@ -34,21 +37,21 @@ export async function untilCondition(
       done.resolve(exitCode);
     }
   });
-  // The runtime knows the code of an end even when the container is gone before an event could tell it.
+  // The runtime reports the exit code even if the container is removed before its `die` event is published.
   if (state.status !== 'exited') {
     deps.runtime.wait(id, signal).then(
       (end) => {
         exitCode = end.exitCode;
         if (condition === 'next-exit') done.resolve(exitCode);
       },
-      () => undefined, // removed without a run, which its event tells, or nobody waits any more
+      () => undefined, // The wait was aborted, or the container was removed without running, which `destroy` reports.
     );
   }
   const onAbort = () => done.reject(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
   try {
     signal.throwIfAborted();
-    // It may have gone before the events were listened to.
+    // The container may have been removed before the subscription started.
     const now = await deps.runtime.get(id);
     return now === undefined ? exitCode : await done.promise;
   } finally {

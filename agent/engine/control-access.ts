@@ -11,22 +11,31 @@ const WORKER =
 const STARTING =
   "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";
 
-/** The way from the API to the cluster: refuses where this host may not, and words errors as Docker does. */
+/**
+ * Gives API routes access to the cluster. Rejects calls if this host is not a manager, and converts errors to Docker's
+ * format.
+ */
 export class ControlAccess {
   readonly #membership: Membership;
   readonly #connect: (caller: Caller) => ControlClient | undefined;
-  /** A network's spec and subnets never change once it is allocated; tasks lists ask for the same ones. */
+  /**
+   * Caches networks for task lists, which request the same ones repeatedly. A network's spec and subnets never change
+   * after allocation.
+   */
   readonly #networks = new Map<string, Network>();
 
-  /** `connect` gives the manager of this host as the caller may use it, undefined while there is none. */
+  /**
+   * `connect` returns a client that calls the local manager on behalf of the caller, or undefined if no manager is
+   * running.
+   */
   constructor(membership: Membership, connect: (caller: Caller) => ControlClient | undefined) {
     this.#membership = membership;
     this.#connect = connect;
   }
 
   /**
-   * Throws HttpError 503 with Docker's words where this host is no manager. All reads through what is
-   * returned are made as `reads` say; without, they are linearizable.
+   * Returns a client for the local manager. Throws HttpError 503 with Docker's message if this host is not a manager.
+   * `reads` sets the consistency of the client's reads, which are linearizable by default.
    */
   control(caller: Caller, reads?: Reads): ControlClient {
     const { error, localState, isManager } = this.#membership.standing();
@@ -39,14 +48,17 @@ export class ControlAccess {
     return withRpcWords(client, reads);
   }
 
-  /** For views that show what they can: undefined instead of an error. */
+  /** Like `control`, but returns undefined instead of throwing. Used by endpoints that can return partial results. */
   controlIfManager(caller: Caller, reads?: Reads): ControlClient | undefined {
     const { localState, isManager } = this.#membership.standing();
     const client = localState === 'active' && isManager ? this.#connect(caller) : undefined;
     return client && withRpcWords(client, reads);
   }
 
-  /** The networks with these ids, as far as they exist. */
+  /**
+   * Returns a lookup function for the networks with these ids. The function returns undefined for a network that does
+   * not exist.
+   */
   async networks(
     ids: ReadonlySet<string>,
     caller: Caller,
@@ -55,7 +67,7 @@ export class ControlAccess {
     const isKnown = (id: string) => this.#networks.has(id);
     if (![...ids].every(isKnown)) {
       const { objects } = await this.control(caller, reads).list('network', {});
-      // Replaced and not added to: the map stays as large as the cluster's list of networks.
+      // Replace the whole cache, so that it never grows beyond the cluster's list of networks.
       this.#networks.clear();
       for (const network of objects) {
         if (network.ipam.length > 0) this.#networks.set(network.id, network);
@@ -68,8 +80,9 @@ export class ControlAccess {
 }
 
 /**
- * The full id of an object that a filter names by id, name or prefix. What looks like a full id is
- * taken for one: pollers send these many times a second, and an unknown one matches nothing.
+ * Returns the full id of an object that a filter references by id, name or prefix. A value in the format of a full id
+ * is returned without a lookup, because polling clients send such filters many times a second and an unknown id matches
+ * nothing.
  */
 export async function idForFilter(control: ControlClient, kind: ObjectKind, name: string) {
   return isId(name) ? name : (await control.get(kind, name)).id;
@@ -106,7 +119,7 @@ function withRpcWords(client: ControlClient, by: Reads | undefined): ControlClie
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>
       client.issueServerCertificate(csrPem, names).catch(raise),
-    // Errors are of this one host, and so in its words.
+    // These errors concern a single host, so they keep the local format without the `rpc error` prefix.
     findTaskContainer: (request, signal) => client.findTaskContainer(request, signal),
     findVolumeHost: (request, signal) => client.findVolumeHost(request, signal),
     unlockKey: (signal) => client.unlockKey(signal).catch(raise),

@@ -27,49 +27,52 @@ import type { Sessions } from './buildkit/sessions.ts';
 import type { ControlAccess } from './control-access.ts';
 import type { HostFacts, Membership, ProcessTable } from './types.ts';
 
-/** Everything the Engine API shows or changes. */
+/** Dependencies through which the Engine API reads and changes state. */
 export type EngineDeps = Readonly<{
   membership: Membership;
   access: ControlAccess;
-  /** Users of the cluster. Throws ShoalError `unavailable` where this host is no manager. */
+  /** Manages the cluster's users. Throws ShoalError `unavailable` if this host is not a manager. */
   people: (caller: Caller) => People;
   images: Images;
-  /** What is installed in them. */
+  /** Lists the packages installed in images. */
   packages: Pick<ImagePackages, 'document'>;
-  /** Their signatures. */
+  /** Handles image signatures. */
   trust: ImageTrust;
   runtime: Runtime;
-  /** Throws ShoalError `failed-precondition` when nothing listens on the port in the process's network. */
+  /**
+   * Connects to a port in the process's network namespace. Throws ShoalError `failed-precondition` if nothing listens
+   * on it.
+   */
   linkToPort: (pid: number, port: number) => Promise<PortLink>;
-  /** Makes and removes containers. */
+  /** Creates and removes standalone containers. */
   standalone: StandaloneContainers;
-  /** Starts and stops them. */
+  /** Starts and stops containers. */
   lifecycle: Lifecycle;
   volumes: Volumes;
   volumeArchives: Pick<VolumeArchives, 'pack' | 'restore' | 'state'>;
   volumeClaims: VolumeClaims;
   files: ContainerFiles;
-  /** Of this host alone, whether or not it is in a cluster. */
+  /** Networks local to this host. They are available with or without a cluster. */
   networks: HostNetworks;
-  /** Of the containers here that have a health check. */
+  /** Health status of local containers that have a health check. */
   health: Pick<HealthBook, 'of'>;
-  /** Makes images; undefined where that is not possible. */
+  /** Builds images. Undefined if this host cannot build. */
   builder?: Builder;
   contexts: Contexts;
   events: EventBus;
   disk: DiskMonitor;
   host: HostFacts;
   processes: ProcessTable;
-  /** What this program itself takes. */
+  /** Returns metrics about the daemon's own resource usage. */
   ownMetrics: () => readonly Metric[];
   /** Returns the names of the devices that this host's CDI files describe. */
   cdiDevices: () => readonly string[];
-  /** That clients have opened for their builds. */
+  /** BuildKit sessions that clients have opened for their builds. */
   sessions: Sessions;
   hostRoutes: () => Promise<NamedHostRoutes>;
-  /** Looks at this host for what is wrong with it. */
+  /** Runs diagnostic checks on this host. */
   examine: (signal: AbortSignal) => Promise<HostCheck>;
-  /** What builds take from them. */
+  /** Reads the inputs of a build from its client's session. */
   sessionInputs: SessionInputs;
   clock: Clock;
   random: Random;

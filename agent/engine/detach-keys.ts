@@ -2,12 +2,13 @@ import { HttpError } from './http.ts';
 
 /** ctrl-p, ctrl-q. */
 const DEFAULT = [16, 17];
-/** Those after the letters, from 27 on. */
+/** Characters whose control codes follow those of the letters, starting at 27. */
 const BRACKETS = '[\\]^_';
 
 /**
- * The bytes of `ctrl-p,ctrl-q` or `a,ctrl-c`; empty where no keys detach. Without a terminal only keys that were asked for
- * do: any bytes may be data there. Throws HttpError 400.
+ * Parses a detach sequence such as `ctrl-p,ctrl-q` or `a,ctrl-c` into bytes. An empty result disables detaching. The
+ * default sequence applies only with a TTY, because input without a TTY can be arbitrary binary data. Throws HttpError
+ * 400.
  */
 export function detachKeys(text: string, tty: boolean): readonly number[] {
   if (text === '') return tty ? DEFAULT : [];
@@ -27,10 +28,10 @@ function controlCode(key: string): number {
   return at < 0 ? -1 : 27 + at;
 }
 
-/** Looks for the keys in what a client types, in whatever pieces it comes. */
+/** Detects the detach sequence in a client's input, even if the sequence is split across chunks. */
 export class DetachWatch {
   readonly #keys: readonly number[];
-  /** How many of them were typed last: they are held back until it is clear what they mean. */
+  /** Number of keys matched so far. They are withheld until the sequence either completes or stops matching. */
   #typed = 0;
 
   constructor(keys: readonly number[]) {
@@ -40,7 +41,7 @@ export class DetachWatch {
   push(data: Uint8Array): { data: Uint8Array; isDetached: boolean } {
     const keys = this.#keys;
     const [first = -1] = keys;
-    // Nearly always: what is copied, not typed, is not looked at byte by byte.
+    // Fast path for the common case, so that bulk input is not scanned byte by byte.
     if (this.#typed === 0 && !data.includes(first)) return { data, isDetached: false };
     const passed: number[] = [];
     for (const byte of data) {
@@ -60,14 +61,15 @@ export class DetachWatch {
     return { data: Uint8Array.from(passed), isDetached: false };
   }
 
-  /** What is held back when the client ends. */
+  /** Returns the withheld bytes. Call this when the input ends. */
   rest(): Uint8Array {
     return Uint8Array.from(this.#keys.slice(0, this.#typed));
   }
 }
 
 /**
- * Gives what a client types to a process; true when its keys detached it, false at its end. `input` is read no further then.
+ * Copies a client's input to a process's stdin. Returns true and stops reading `input` when it finds the detach
+ * sequence. Returns false at the end of the input.
  */
 export async function typeInto(
   process: Readonly<{ writeStdin(data: Uint8Array): Promise<void> }>,

@@ -15,7 +15,10 @@ const REPEATABLE = /^(DELETE|POST) \/(services|nodes)\/\{id\}(\/update)?$/;
 const RETRY_MS = 1_000;
 const MAX_RETRIES = 3;
 
-/** Makes space for requests that free space, and adds the disk and the remedy to errors that a state disk caused. */
+/**
+ * Ensures disk headroom for requests that free space. If the state disk caused an error, adds the disk's name and a
+ * remedy to the message.
+ */
 export function withDiskGuard(routes: readonly Route[], deps: Deps): Route[] {
   return routes.map(([pattern, handler]) => {
     const retries = REPEATABLE.test(pattern) ? MAX_RETRIES : 0;

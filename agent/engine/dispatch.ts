@@ -8,28 +8,31 @@ import { checkRoute } from './rights.ts';
 import { type Route, Router } from './router.ts';
 import { splitVersion } from './version.ts';
 
-/** A request as the socket gave it. */
+/** An HTTP request as received by the server, before routing. */
 export type RawRequest = Readonly<{
   caller: Caller;
   method: string;
   /** Path and query as sent. */
   target: string;
-  /** Lower-case names. */
+  /** Header names are lowercase. */
   headers: Readonly<Record<string, string | undefined>>;
   body: () => AsyncIterable<Uint8Array>;
   signal: AbortSignal;
-  /** Told how many more bytes of the body are kept until it is whole. */
+  /** Accounts for additional bytes that are buffered until the body is complete. */
   hold: (bytes: number) => void;
-  /** Closes the client's connection. Absent for requests that have none of their own. */
+  /** Closes the client's connection. Absent if the request has no dedicated connection. */
   disconnect?: () => void;
 }>;
 
-/** Answers a request; never throws. `error` is what led to an answer of 500 and above. */
+/** Handles a request and never throws. `error` is the cause of a 5xx response other than 501 and 503. */
 export type Dispatch = (
   request: RawRequest,
 ) => Promise<Readonly<{ reply: Reply; error?: unknown }>>;
 
-/** Larger than any spec: a secret of 500 KiB is 683 KiB of base64, a config twice that. */
+/**
+ * Maximum size of a JSON body. It exceeds any spec, since a 500 KiB secret is 683 KiB in base64 and a config is twice
+ * that.
+ */
 export const JSON_MAX_BYTES = 4 * 1024 * 1024;
 
 export function engineDispatch(routes: readonly Route[]): Dispatch {

@@ -4,7 +4,7 @@ import type { Random } from '../../shared/random.ts';
 import type { ExecConfig, ExecProcess } from '../runtime/types.ts';
 import { HttpError } from './http.ts';
 
-/** A process asked for in a container: created by one request, started by another, inspected by a third. */
+/** An exec instance. Separate API requests create, start and inspect it. */
 export type Exec = {
   readonly id: string;
   readonly containerId: string;
@@ -13,11 +13,14 @@ export type Exec = {
   state: 'created' | 'starting' | 'running' | 'ended';
   process: ExecProcess | undefined;
   exitCode: number | undefined;
-  /** Asked for before the process was there to take it. */
+  /** Terminal size that the client requested before the process started. */
   size: Readonly<{ width: number; height: number }> | undefined;
 };
 
-/** Ended ones are kept so that their exit codes can be read, and forgotten oldest first. */
+/**
+ * Maximum size of the table. Finished execs are kept so that clients can read their exit codes, and are evicted oldest
+ * first.
+ */
 const KEPT_EXECS = 1024;
 
 export class ExecTable {
@@ -28,7 +31,7 @@ export class ExecTable {
     this.#random = random;
   }
 
-  /** Throws `resource-exhausted` when as many as are kept have not ended yet. */
+  /** Adds an exec. Throws `resource-exhausted` if the table is full of running execs. */
   add(containerId: string, config: ExecConfig, detachKeys: string): Exec {
     if (this.#execs.size >= KEPT_EXECS) this.#makeRoom();
     const id = newHexId(this.#random);
@@ -60,7 +63,7 @@ export class ExecTable {
   }
 
   #makeRoom(): void {
-    // Those never started count as ended: their client has gone away long ago.
+    // Execs that were never started can be evicted too, because their clients are long gone.
     for (const exec of this.#execs.values()) {
       if (exec.state === 'running' || exec.state === 'starting') continue;
       this.#execs.delete(exec.id);

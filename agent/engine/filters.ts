@@ -2,12 +2,15 @@ import { isObject } from '../../shared/codec.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { HttpError } from './http.ts';
 
-/** Values by filter name. Values of one name: any (labels: all); names: all. */
+/**
+ * Filter values by filter name. An object must match every filter. Within a filter it must match any value, or all
+ * values for labels.
+ */
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
 /**
- * Reads `filters=` in both encodings, `{"label":["a=b"]}` and `{"label":{"a=b":true}}`. Names
- * outside `known` are refused, as silently ignoring one would show too much, or prune it.
+ * Parses the `filters` parameter in either encoding, `{"label":["a=b"]}` or `{"label":{"a=b":true}}`. Rejects names
+ * that are not in `known`, because ignoring a filter would list or prune too many objects.
  */
 export function parseFilters(query: URLSearchParams, known: readonly string[]): Filters {
   const raw = query.get('filters');
@@ -42,12 +45,15 @@ function valuesOf(name: string, values: unknown): string[] {
   return list;
 }
 
-/** The values of a filter; none when it was not given. */
+/** Returns the values of a filter, or an empty array if the filter is absent. */
 export function valuesIn(filters: Filters, name: string): string[] {
   return [...(filters.get(name) ?? [])];
 }
 
-/** A filter that says yes or no. Throws HttpError 400 for other values, and for both at once. */
+/**
+ * Returns the value of a boolean filter. Throws HttpError 400 for a non-boolean value, or if both true and false are
+ * given.
+ */
 export function booleanIn(filters: Filters, name: string): boolean | undefined {
   const values = filters.get(name) ?? [];
   if (values.length === 0) return undefined;
@@ -56,17 +62,23 @@ export function booleanIn(filters: Filters, name: string): boolean | undefined {
   throw new HttpError(400, `invalid filter '${name}=[${values.join(' ')}]'`);
 }
 
-/** The values of a filter that takes certain words only, in any case. Throws HttpError 400 in Docker's words. */
+/**
+ * Returns the lowercased values of a filter that accepts only `words`. Throws HttpError 400 with Docker's message for
+ * other values.
+ */
 export function wordsIn(filters: Filters, name: string, words: readonly string[]): string[] {
   return valuesIn(filters, name).flatMap((value) => {
     const word = value.toLowerCase();
-    if (word === '') return []; // as if it were not given
+    if (word === '') return []; // An empty value is ignored.
     if (!words.includes(word)) throw new HttpError(400, `Invalid ${name} filter: '${value}'`);
     return [word];
   });
 }
 
-/** True when no label filter was given, or all given ones (`key` or `key=value`) hold. */
+/**
+ * Reports whether the labels match all label filters (`key` or `key=value`). Returns true if there are no label
+ * filters.
+ */
 export function labelsMatch(
   filters: Filters,
   labels: Readonly<Record<string, string>>,

@@ -1,14 +1,14 @@
-/** Gives the memory back; may be called more than once. */
+/** One tracked allocation. `release` is idempotent. */
 export type Holding = Readonly<{ grow: (bytes: number) => void; release: () => void }>;
 
 /**
- * Memory that clients make the daemon hold: bodies that are not complete, answers that are not taken. Past the bound
- * the connection that has held some the longest is cut. One that is in use holds its part for milliseconds, so this
- * is a client that has stalled.
+ * Limits the memory that the daemon buffers for clients, namely incomplete request bodies and unread responses. When
+ * the limit is exceeded, the connection with the oldest allocation is closed. An active connection holds its buffers
+ * for only milliseconds, so the oldest allocation belongs to a stalled client.
  */
 export class HeldMemory {
   readonly #mostBytes: number;
-  /** The oldest first. */
+  /** Ordered from oldest to newest. */
   readonly #holdings = new Map<object, { bytes: number; readonly cut: () => void }>();
   #bytes = 0;
 
@@ -34,7 +34,9 @@ export class HeldMemory {
     return { grow, release: () => this.#release(key) };
   }
 
-  /** The one that asks is spared: what it asks for is bounded by itself. */
+  /**
+   * Closes connections until usage is within the limit. Skips the requesting allocation, whose size has its own limit.
+   */
   #makeRoom(asking: object): void {
     for (const [key, { bytes, cut }] of this.#holdings) {
       if (this.#bytes <= this.#mostBytes) return;

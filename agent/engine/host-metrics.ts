@@ -5,11 +5,11 @@ import type { HostFacts, NodeStanding } from './types.ts';
 
 export type MeasuredContainer = Readonly<{
   container: Container;
-  /** Undefined: it does not run. */
+  /** Undefined if the container is not running. */
   stats: ContainerStats | undefined;
 }>;
 
-/** Of those that dashboards group containers by; all others would only make the answer larger. */
+/** Labels that dashboards group containers by. Other labels are omitted to keep the response small. */
 const SHOWN_LABELS = [
   'com.docker.swarm.service.name',
   'com.docker.swarm.task.name',
@@ -22,8 +22,8 @@ const CONTAINER_STATES = ['running', 'paused', 'stopped'] as const;
 const NS = 1e9;
 
 /**
- * This host and its containers. The names are those of Docker (`engine_daemon_...`, `swarm_node_...`) and of cAdvisor
- * (`container_...`), so that dashboards made for them go on working.
+ * Returns the metrics of this host and its containers. The metric names match Docker's (`engine_daemon_...`,
+ * `swarm_node_...`) and cAdvisor's (`container_...`), so that existing dashboards keep working.
  */
 export function hostMetrics(
   host: HostFacts,

@@ -2,38 +2,40 @@ import type { Caller } from '../../shared/access/caller.ts';
 import { type ErrorCode, isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { Reads } from './types.ts';
 
-/** A request as the routes see it: values and lazy readers, no sockets. */
+/** The request that a route handler receives. It exposes values and lazy body readers, but no socket. */
 export type Call = Readonly<{
-  /** By whom it is made, which managers judge it by. */
+  /** Identity of the client. Managers use it to authorize the request. */
   caller: Caller;
   method: string;
-  /** Path below the version prefix. */
+  /** Path without the version prefix. */
   path: string;
   params: Readonly<Record<string, string>>;
   query: URLSearchParams;
-  /** Lower-case names; of repeated headers the first. */
+  /** Header names are lowercase. A repeated header has its first value. */
   headers: Readonly<Record<string, string | undefined>>;
-  /** Minor number of the API version asked for: 24 to 51. */
+  /** Minor number of the requested API version, from 24 to 51. */
   api: number;
   /** Whether the path names a version. If not, `api` is the newest. */
   hasVersion: boolean;
-  /** The parsed body. Throws HttpError 400 or 413; 400 when there is none. */
+  /**
+   * Returns the parsed JSON body. Throws HttpError 400 if the body is missing or invalid, and 413 if it is too large.
+   */
   json(): Promise<unknown>;
-  /** The same, but undefined when there is none. */
+  /** Like `json`, but returns undefined if there is no body. */
   optionalJson(): Promise<unknown>;
-  /** The body as it comes; read at most once. */
+  /** Streams the raw body. It can be read only once. */
   body(): AsyncIterable<Uint8Array>;
-  /** Aborts when the client goes away. */
+  /** Aborts when the client disconnects. */
   signal: AbortSignal;
-  /** For routes whose answer is to tell how old it is: all their reads are made with it. */
+  /** Pass this to every cluster read of a route whose response headers should report how fresh the data is. */
   reads: Reads;
 }>;
 
 /** The client's side of a hijacked connection. */
 export interface Duplex {
-  /** What the client sends, until it closes its half. */
+  /** Yields the client's input until the client half-closes the connection. */
   input(): AsyncIterable<Uint8Array>;
-  /** Resolves when there is room for more. Bytes for a client that is gone are dropped. */
+  /** Resolves when the connection can accept more data. Discards the data if the client has disconnected. */
   write(data: Uint8Array): Promise<void>;
 }
 
@@ -52,7 +54,7 @@ export type Reply =
       headers?: Readonly<Record<string, string>>;
     }>
   | Readonly<{ kind: 'empty'; status: number; headers?: Readonly<Record<string, string>> }>
-  /** Headers leave at once, then the chunks as they come; an error cuts the connection. */
+  /** Sends the headers immediately and then each chunk as it is produced. An error closes the connection. */
   | Readonly<{
       kind: 'stream';
       status: number;
@@ -60,10 +62,10 @@ export type Reply =
       headers?: Readonly<Record<string, string>>;
       chunks: AsyncIterable<Uint8Array | string>;
     }>
-  /** The connection becomes raw bytes both ways, and is closed when `run` is done. */
+  /** Turns the connection into a raw bidirectional stream, and closes it when `run` finishes. */
   | Readonly<{
       kind: 'hijack';
-      /** Answered when the client asked for an upgrade; else it is the raw one. */
+      /** Used if the client requested an upgrade. Otherwise the response has the type `RAW_STREAM`. */
       contentType: string;
       run(duplex: Duplex): Promise<void>;
     }>;
@@ -79,9 +81,9 @@ const BETWEEN = Buffer.from(',');
 const CLOSE = Buffer.from(']');
 const END = Buffer.from('\n');
 
-/** JSON that is text already. */
+/** Returns a reply with JSON that is already serialized. */
 export const jsonText = (text: Buffer): Reply => jsonParts([text]);
-/** A list of such texts. */
+/** Returns a reply with a JSON array of items that are already serialized. */
 export const jsonTexts = (items: readonly Buffer[]): Reply =>
   jsonParts([OPEN, ...items.flatMap((item, i) => (i === 0 ? [item] : [BETWEEN, item])), CLOSE]);
 const jsonParts = (parts: Buffer[]): Reply => ({
@@ -92,7 +94,7 @@ const jsonParts = (parts: Buffer[]): Reply => ({
 });
 export const empty = (status = 200): Reply => ({ kind: 'empty', status });
 
-/** An error that already knows its HTTP status and its exact words. */
+/** An error with an explicit HTTP status. Its message is sent to the client unchanged. */
 export class HttpError extends Error {
   readonly status: number;
   constructor(status: number, message: string, options?: ErrorOptions) {
@@ -102,15 +104,15 @@ export class HttpError extends Error {
 }
 
 /**
- * Every code's HTTP status, and what gRPC calls it: the API shows errors of the control plane as
- * `rpc error: code = X desc = ...`, and clients look for these words. The whole table is here.
+ * Maps every error code to its HTTP status and gRPC code name. The API formats control plane errors as `rpc error: code
+ * = X desc = ...`, and clients match on that text.
  */
 const CODES: Readonly<Record<ErrorCode, Readonly<{ status: number; rpc: string }>>> = {
   'invalid-argument': { status: 400, rpc: 'InvalidArgument' },
   'not-found': { status: 404, rpc: 'NotFound' },
   'already-exists': { status: 409, rpc: 'AlreadyExists' },
   'failed-precondition': { status: 400, rpc: 'FailedPrecondition' },
-  // Swarm has no code of its own for it; clients that re-read and retry look for the text.
+  // Swarm has no dedicated code for this error. Clients match on the message to decide whether to re-read and retry.
   'out-of-sequence': { status: 500, rpc: 'Unknown' },
   'permission-denied': { status: 403, rpc: 'PermissionDenied' },
   unauthenticated: { status: 401, rpc: 'Unauthenticated' },
@@ -123,10 +125,13 @@ const CODES: Readonly<Record<ErrorCode, Readonly<{ status: number; rpc: string }
   internal: { status: 500, rpc: 'Internal' },
 };
 
-/** On this host, what the state forbids is a conflict: a running container, an image in use. */
+/**
+ * Overrides for local errors. An operation that the current state forbids, such as removing an image in use, is a
+ * conflict.
+ */
 const LOCAL_STATUS: Partial<Record<ErrorCode, number>> = { 'failed-precondition': 409 };
 
-/** What a client is told about an error of this host. */
+/** Returns the HTTP status and message for a local error. */
 export function errorAnswer(error: unknown): { status: number; message: string } {
   if (error instanceof HttpError) return { status: error.status, message: error.message };
   if (isShoalError(error)) {
@@ -136,7 +141,7 @@ export function errorAnswer(error: unknown): { status: number; message: string }
   return { status: 500, message: messageOf(error) || 'internal error' };
 }
 
-/** An error of the control plane, in its words. */
+/** Converts a control plane error to an HttpError in Swarm's `rpc error` format. */
 export function rpcError(error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const { status, rpc } = CODES[error.code];
@@ -148,7 +153,7 @@ export function notSupported(what: string): ShoalError {
   return new ShoalError('unimplemented', `this is not supported yet: ${what}`);
 }
 
-/** Docker's reading of a boolean in a query. */
+/** Parses a boolean query parameter the way Docker does. */
 export function isTrue(value: string | null): boolean {
   return value !== null && !['', '0', 'no', 'false', 'none'].includes(value.trim().toLowerCase());
 }

@@ -16,8 +16,8 @@ export const IMAGE_FILTERS = [
 ];
 
 /**
- * The images that `docker images --filter` asks for, with the names that `reference` leaves of them. `find` resolves
- * an image that `before` or `since` names.
+ * Applies the filters of `docker images --filter`. With a `reference` filter, each image keeps only its matching names.
+ * `find` resolves the images named in `before` and `since`.
  */
 export async function filterImages(
   images: readonly Image[],
@@ -43,7 +43,7 @@ export async function filterImages(
     const { labels } = image.config;
     const created = nanoseconds(createdAt);
     const fits =
-      // An image that was pulled by its digest has no tag, but is not without a name either.
+      // An image pulled by digest has no tag, but its repo digest still counts as a name.
       (dangling !== true || tags.length === 0) &&
       (dangling !== false || tags.length + repoDigests.length > 0) &&
       labelsMatch(filters, labels) &&
@@ -58,14 +58,20 @@ export async function filterImages(
   });
 }
 
-/** A pattern as Go's path.Match has it, against `name:tag` and against the name alone. Throws HttpError 400. */
+/**
+ * Compiles a pattern in the syntax of Go's path.Match. The result tests both `name:tag` and the bare name. Throws
+ * HttpError 400.
+ */
 export function referencePattern(pattern: string): (name: string) => boolean {
   const expression = linearRegExp(`^${sourceOf(pattern)}$`);
   return (name) =>
     expression.test(name) || expression.test(familiarRepository(parseReference(name)));
 }
 
-/** `*` and `?` stop at a slash; `[a-c]` and `[^a-c]`; a backslash takes the next character as it is. */
+/**
+ * Translates a glob to a regular expression. `*` and `?` do not match a slash, `[a-c]` and `[^a-c]` are character
+ * classes, and a backslash escapes the next character.
+ */
 function sourceOf(pattern: string): string {
   const bad = () =>
     new HttpError(400, `invalid filter 'reference=[${pattern}]': syntax error in pattern`);
@@ -93,7 +99,7 @@ function sourceOf(pattern: string): string {
         const isRange = characters[0] === '-';
         if (isRange) characters.shift();
         const to = isRange ? next() : from;
-        // Code points compare as numbers; a range the wrong way round has nothing in it.
+        // A reversed range, such as `[c-a]`, matches nothing.
         if (pointOf(from) <= pointOf(to)) set += `${from}-${to}`;
       } while (characters[0] !== ']');
       characters.shift();

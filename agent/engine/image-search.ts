@@ -7,7 +7,7 @@ export const SEARCH_FILTERS = ['is-automated', 'is-official', 'stars'];
 const DEFAULT_LIMIT = 25;
 const MAX_LIMIT = 100;
 
-/** Throws HttpError 400 in Docker's words. */
+/** Parses the `limit` parameter. Throws HttpError 400 with Docker's message if it is out of range. */
 export function searchLimit(raw: string | null): number {
   if (raw === null || raw === '' || raw === '0') return DEFAULT_LIMIT;
   const limit = Number(raw);
@@ -15,7 +15,7 @@ export function searchLimit(raw: string | null): number {
   throw new HttpError(400, `limit ${raw} is outside the range of [1, ${MAX_LIMIT}]`);
 }
 
-/** Repositories that `docker search --filter` asks for. */
+/** Returns the repositories that match the filters of `docker search --filter`. */
 export function filterFound(
   found: readonly FoundRepository[],
   filters: Filters,

@@ -1,7 +1,7 @@
 import type { ImageUser } from '../image/types.ts';
 import type { Runtime } from '../runtime/types.ts';
 
-/** Tells by which container an image is used, a running one first. */
+/** Returns a function that finds a container that uses an image. It prefers a running container. */
 export async function imageUsers(
   runtime: Pick<Runtime, 'list'>,
 ): Promise<(imageId: string) => ImageUser | undefined> {

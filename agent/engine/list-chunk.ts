@@ -1,21 +1,24 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { ListChunk, type ServiceStatusCount } from '../../shared/gen/shoal/v1/control.ts';
 
-/** A chunk of a list whose objects are not decoded: most of them were seen before. */
+/** A list chunk whose objects are still encoded. Most objects are already cached and never need decoding. */
 export type OpenedChunk = Readonly<{
-  /** Encoded `StoreObject`s; views into the chunk. */
+  /** Encoded `StoreObject`s. The buffers share memory with the chunk. */
   entries: readonly Buffer[];
   serviceStatus: readonly ServiceStatusCount[];
   index: number;
 }>;
 
-/** Tags of the wire format: field number, and 2 for bytes of a length, 0 for a number. */
+/** Protobuf field tags. Each combines a field number with a wire type, 2 for length-delimited or 0 for varint. */
 const OBJECTS = (1 << 3) | 2;
 const ID = (1 << 3) | 2;
 const META = (2 << 3) | 2;
 const VERSION = 1 << 3;
 
-/** Throws ShoalError `internal` for bytes that are no ListChunk as managers write them. */
+/**
+ * Splits an encoded ListChunk into its entries. Throws ShoalError `internal` if it is not encoded the way managers
+ * encode it.
+ */
 export function openChunk(bytes: Buffer): OpenedChunk {
   const entries: Buffer[] = [];
   const at = new Cursor(bytes);
@@ -23,7 +26,7 @@ export function openChunk(bytes: Buffer): OpenedChunk {
     at.skip(1);
     entries.push(at.take(at.number()));
   }
-  // Fields are written in order: no objects come after what stands beside them.
+  // Managers encode fields in order, so the remainder contains no objects.
   const { objects, serviceStatus, index } = ListChunk.decode(at.rest());
   if (objects.length > 0) throw broken();
   return { entries, serviceStatus, index };
@@ -32,12 +35,12 @@ export function openChunk(bytes: Buffer): OpenedChunk {
 export type Head = Readonly<{ id: string; version: number }>;
 
 /**
- * Id and version of an encoded StoreObject: every kind but the cluster begins with `id` and `meta`,
- * and `meta` with the version. Costs a hundredth of decoding a service.
+ * Returns the id and version of an encoded StoreObject, at a hundredth of the cost of decoding a service. Relies on
+ * every kind except the cluster starting with `id` and `meta`, and on `meta` starting with the version.
  */
 export function headOf(entry: Buffer): Head {
   const outer = new Cursor(entry);
-  outer.skip(1); // which kind it is
+  outer.skip(1); // Skip the tag that identifies the object's kind.
   const object = new Cursor(outer.take(outer.number()));
   if (object.number() !== ID) throw broken();
   const id = object.take(object.number()).toString('latin1');
@@ -75,7 +78,7 @@ class Cursor {
     return this.#bytes.subarray(this.#at);
   }
 
-  /** A varint of up to 53 bits. */
+  /** Reads a varint of up to 53 bits. */
   number(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 53; scale *= 128) {

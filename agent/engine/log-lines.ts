@@ -1,21 +1,23 @@
 import type { LogMessage } from '../../shared/gen/shoal/v1/logs.ts';
 
-/** What may wait for the ends of lines, of one line and of all: past it a line is shown in pieces. */
+/**
+ * Maximum bytes buffered for one incomplete line and for all of them. Beyond either limit, a line is emitted in pieces.
+ */
 const LINE_BYTES_MAX = 1 << 20;
 const HELD_BYTES_MAX = 8 << 20;
 
 type Open = { readonly first: LogMessage; readonly parts: Uint8Array[]; bytes: number };
 
 /**
- * Whole lines from parts: those of one line come between the lines of other tasks, and a client that prints
- * what it gets would mix them. Each line keeps the time of its first part. One that is too long comes in
- * pieces, each but the last still `partial`.
+ * Reassembles log lines from partial messages. The parts of a line can be interleaved with lines from other tasks, and
+ * a client that printed them directly would mix them up. Each line keeps the timestamp of its first part. A line that
+ * is too long is emitted in pieces, and all but the last are marked `partial`.
  */
 export class LineJoiner {
   readonly #open = new Map<string, Open>();
   #heldBytes = 0;
 
-  /** The line or piece that this part completes; undefined while it waits for its end. */
+  /** Returns the line or piece that this message completes, or undefined if the line is still incomplete. */
   push(message: LogMessage): LogMessage | undefined {
     const key = `${message.taskId} ${message.stream}`;
     const open = this.#open.get(key);
@@ -34,7 +36,7 @@ export class LineJoiner {
     return { ...line.first, data: Buffer.concat(line.parts), partial: message.partial };
   }
 
-  /** Lines whose ends never came. */
+  /** Removes and returns the lines that were never completed. */
   rest(): LogMessage[] {
     const lines = [...this.#open.values()].map(({ first, parts }) => ({
       ...first,

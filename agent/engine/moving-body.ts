@@ -1,17 +1,18 @@
 import type { Clock } from '../../shared/clock.ts';
 import { HttpError } from './http.ts';
 
-/** In so much waiting for a body, at least so many bytes of it must come. */
+/** Minimum transfer rate of a request body. At least `leastBytes` must arrive in every `withinMs` of waiting. */
 export type Pace = Readonly<{ withinMs: number; leastBytes: number }>;
 
-/** A request's JSON is there as a whole before it is sent. */
+/** Clients have the complete JSON body before they send it, so long pauses are not expected. */
 export const JSON_PACE: Pace = { withinMs: 60_000, leastBytes: 4_096 };
-/** What makes an archive may pause for minutes, as a build does. */
+/** The producer of an archive, such as a build, can pause for minutes. */
 export const STREAM_PACE: Pace = { withinMs: 900_000, leastBytes: 4_096 };
 
 /**
- * Passes a body on. Throws HttpError 408 when its sender stalls: it holds a connection, and maybe more, for nothing.
- * Time in which nobody reads does not count against the sender.
+ * Yields the chunks of a body. Throws HttpError 408 if the sender stalls, because a stalled request ties up a
+ * connection and possibly other resources. Time during which the consumer is not reading does not count toward the
+ * timeout.
  */
 export async function* movingBody(
   body: AsyncIterable<Uint8Array>,
@@ -40,12 +41,12 @@ export async function* movingBody(
       yield next.value;
     }
   } finally {
-    // One that waits for its next chunk cannot be closed before that comes.
+    // An iterator cannot be closed while its next() call is pending.
     if (!isStalled) await chunks.return?.();
   }
 }
 
-/** Undefined when the time is over first. */
+/** Returns the promise's result, or undefined on timeout. */
 function within<T>(promise: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(Math.max(0, limitMs), () => resolve(undefined));

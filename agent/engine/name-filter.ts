@@ -14,7 +14,7 @@ export function filterByName<T>(
   if (!filters.has('name')) return [...items];
   const names = items.flatMap(namesOf);
   const values = valuesIn(filters, 'name');
-  // Most values are plain names, which do not need the engine.
+  // Most values are plain names, which do not need the regular expression engine.
   const literals = values.filter(isLiteral);
   const found = new Set(names.filter((name) => literals.some((part) => name.includes(part))));
   const expressions = values.filter((value) => !isLiteral(value));

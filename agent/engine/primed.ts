@@ -1,6 +1,6 @@
 /**
- * Waits for the first item, so that an error before it is thrown here and not in the middle of an
- * answer that has already begun.
+ * Waits for the first item and returns an iterable of all items. An early error is thus thrown before the response has
+ * started.
  */
 export async function primed<T>(source: AsyncIterable<T>): Promise<AsyncIterable<T>> {
   const iterator = source[Symbol.asyncIterator]();

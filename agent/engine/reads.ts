@@ -2,9 +2,9 @@ import type { Reply } from './http.ts';
 import type { Reads } from './types.ts';
 
 /**
- * The reads of one request, whose answer says how old it may be: `Shoal-Index` is the index of the replica
- * at the oldest of them (a watch from there misses nothing), `Shoal-Stale` stands on what was read without
- * asking the leader.
+ * Tracks the cluster reads of one request and reports their freshness in response headers. `Shoal-Index` is the
+ * replica's index at the oldest read, so a watch from that index misses no change. `Shoal-Stale` is set if the reads
+ * did not consult the leader.
  */
 export class MarkedReads implements Reads {
   readonly stale: boolean;
@@ -18,7 +18,7 @@ export class MarkedReads implements Reads {
     this.#index = Math.min(index, this.#index ?? index);
   }
 
-  /** The reply with its marks; as it is when nothing was read. */
+  /** Adds the freshness headers to the reply. Returns the reply unchanged if nothing was read. */
   mark(reply: Reply): Reply {
     if (this.#index === undefined || reply.kind === 'stream' || reply.kind === 'hijack') {
       return reply;

@@ -3,14 +3,17 @@ import { loginDomain } from '../image/reference.ts';
 import type { RegistryAuth } from '../image/types.ts';
 
 /**
- * Credentials out of `X-Registry-Auth`: base64url of JSON. Clients send it always, mostly empty, and
- * some send nonsense: what cannot be read counts as none, as in Docker.
+ * Parses the credentials in `X-Registry-Auth`, which is base64url-encoded JSON. Clients always send the header, usually
+ * empty and sometimes malformed. As in Docker, a malformed header means no credentials.
  */
 export function registryAuth(header: string | undefined): RegistryAuth | undefined {
   return credentialsOf(parsed(header));
 }
 
-/** Those of `X-Registry-Config`, which a build brings, by registry: `docker.io`, `registry.example:5000`. */
+/**
+ * Parses the `X-Registry-Config` header of a build. Returns credentials by registry, such as `docker.io` or
+ * `registry.example:5000`.
+ */
 export function registryAuths(header: string | undefined): ReadonlyMap<string, RegistryAuth> {
   const config = parsed(header);
   const auths = new Map<string, RegistryAuth>();
@@ -32,7 +35,7 @@ function parsed(header: string | undefined): unknown {
 
 function credentialsOf(value: unknown): RegistryAuth | undefined {
   if (!isObject(value)) return undefined;
-  // Docker matches keys in any case, and SDKs send `IdentityToken` or `serverAddress`.
+  // Docker matches keys case-insensitively, and SDKs send `IdentityToken` or `serverAddress`.
   const fields = new Map(Object.entries(value).map(([key, each]) => [key.toLowerCase(), each]));
   const field = (name: string) => {
     const found = fields.get(name);

@@ -4,13 +4,13 @@ import type { Head } from './list-chunk.ts';
 
 type Versioned = Readonly<{ id: string; meta: Meta | undefined }>;
 
-/** Several thousand services of middling size. */
+/** Maximum size of the cache. It fits several thousand services of average size. */
 const KEPT_BYTES = 4 * 1024 * 1024;
 
 /**
- * JSON texts of stored objects, in the bytes that leave. An object with the same id and version is the same object,
- * so its text is made once: lists that are asked for again and again cost a look-up per object (a thousand services:
- * 18 ms of CPU less than rendering each anew).
+ * Caches the serialized JSON of stored objects. An id and a version identify an object's content, so each version is
+ * rendered once and repeated list requests cost one lookup per object. For 1,000 services this saves 18 ms of CPU per
+ * request.
  */
 export class Rendered<T extends Versioned> {
   readonly #render: (object: T) => unknown;
@@ -25,7 +25,7 @@ export class Rendered<T extends Versioned> {
     return this.text({ id: object.id, version: object.meta?.version ?? 0 }, () => object);
   }
 
-  /** The same where the object is not at hand: it is asked for only if its text is not known. */
+  /** Like `textOf`, but calls `object` to obtain the object only on a cache miss. */
   text({ id, version }: Head, object: () => T): Buffer {
     const known = this.#texts.get(id);
     if (known?.version === version) return known.text;

@@ -6,8 +6,8 @@ import { ShoalError } from '../../shared/errors.ts';
 const HOST: AccessObject = { kind: 'host', name: '', labels: {} };
 
 /**
- * Routes that do not reach this host itself: about the cluster, where managers judge each call, or harmless. A route that is not
- * here needs the right to use hosts, so one that is added and forgotten is closed.
+ * Routes that need no access to this host, because they are harmless or are cluster calls that the managers authorize.
+ * Every other route requires permission to use hosts, so a new route is restricted by default.
  */
 export const OPEN_ROUTES: ReadonlySet<string> = new Set([
   'GET /_ping',
@@ -63,20 +63,20 @@ export const OPEN_ROUTES: ReadonlySet<string> = new Set([
     `POST /${files}/{id}/update`,
     `DELETE /${files}/{id}`,
   ]),
-  // Of the cluster; those of the host are kept apart by `usesHosts`.
+  // These routes are open for cluster networks only. The handlers check `usesHosts` for host-local networks.
   'GET /networks',
   'POST /networks/create',
   'GET /networks/{id}',
   'DELETE /networks/{id}',
-  // `docker inspect` asks here on its way.
+  // `docker inspect` also queries these routes when it searches for an object.
   'GET /plugins',
   'GET /plugins/{name*}/json',
 ]);
 
-/** Questions to a registry by this host, before a service is deployed. */
+/** Routes that make this host query a registry. Operators need them to deploy a service. */
 const OF_OPERATORS: ReadonlySet<string> = new Set(['GET /distribution/{name*}/json', 'POST /auth']);
 
-/** Throws ShoalError `permission-denied`, with the right that is missing. */
+/** Authorizes a route. Throws ShoalError `permission-denied`, which names the missing permission. */
 export function checkRoute(caller: Caller, route: string): void {
   if (OPEN_ROUTES.has(route)) return;
   if (OF_OPERATORS.has(route) && hasRole(caller.role, 'operator')) return;
@@ -88,13 +88,13 @@ export function canQueryRegistries(caller: Caller): boolean {
   return hasRole(caller.role, 'operator') || usesHosts(caller);
 }
 
-/** Throws ShoalError `permission-denied`. */
+/** Throws ShoalError `permission-denied` unless the caller is allowed to use hosts. */
 export function checkHostUse(caller: Caller): void {
   const missing = missingRight(caller, 'use', HOST);
   if (missing !== undefined) throw new ShoalError('permission-denied', missing);
 }
 
-/** Whether containers and networks of this host are the caller's to see and to change. */
+/** Reports whether the caller is allowed to view and change this host's containers and networks. */
 export function usesHosts(caller: Caller): boolean {
   return can(caller, 'use', HOST);
 }

@@ -1,10 +1,13 @@
 import type { Handler } from './http.ts';
 
-/** `GET /services/{id}/logs`; `{name*}` also takes slashes, as image names have them. */
+/**
+ * A pattern such as `GET /services/{id}/logs` and its handler. `{name*}` also matches slashes, which image names
+ * contain.
+ */
 export type Route = readonly [pattern: string, handler: Handler];
 
 export type Match = Readonly<{
-  /** As the route was given. */
+  /** The pattern that the route was registered with. */
   pattern: string;
   handler: Handler;
   params: Readonly<Record<string, string>>;
@@ -18,8 +21,8 @@ type Compiled = Readonly<{
 }>;
 
 /**
- * Finds the handler of a request. Routes are kept by method and first part of the path, in the
- * order given: of several that match the first is taken, so longer suffixes come first.
+ * Finds the handler for a request. Routes are indexed by method and first path segment, and are tried in registration
+ * order. The first match wins, so register routes with longer suffixes first.
  */
 export class Router {
   readonly #routes = new Map<string, Compiled[]>();
@@ -68,6 +71,6 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    return part; // A stray % is part of a name that nothing has.
+    return part; // Treat a stray % as part of the name, which then matches no object.
   }
 }

@@ -1,4 +1,4 @@
-/** Docker's sentences that more than one part of this program says; scripts look for them. */
+/** Docker's error messages that several modules use. Scripts match on the exact text. */
 export const NOT_A_MANAGER =
   'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.';
 export const LOCKED =

@@ -3,7 +3,7 @@ import { cidrContains, parseCidr, parseIp } from '../../shared/model/cidr.ts';
 
 /** Paths of PEM files. */
 export type TlsFiles = Readonly<{
-  /** Authorities that sign the certificates of clients. */
+  /** Certificate authorities that sign client certificates. */
   ca: string;
   cert: string;
   key: string;
@@ -11,10 +11,10 @@ export type TlsFiles = Readonly<{
 
 export type TcpAddress = Readonly<{ address: string; port: number }>;
 
-/** Where the Engine API is served by TCP. */
+/** A TCP address on which the Engine API is served. */
 export type TcpHost = TcpAddress &
   Readonly<{
-    /** Undefined: plain TCP, for loopback only. */
+    /** Undefined for plain TCP, which is allowed only on loopback. */
     tls: TlsFiles | undefined;
   }>;
 
@@ -24,8 +24,8 @@ const TLS_PORT = 2376;
 const LOOPBACK = ['127.0.0.0/8', '::1/128', '::ffff:127.0.0.0/104'].map(parseCidr);
 
 /**
- * Reads `tcp://ADDRESS:PORT` as dockerd does: without an address it is loopback. Throws ShoalError `invalid-argument`,
- * also for plain TCP that other hosts could reach.
+ * Parses `tcp://ADDRESS:PORT` as dockerd does. The address defaults to loopback. Throws ShoalError `invalid-argument`
+ * for invalid syntax, or if other hosts could reach the address without TLS.
  */
 export function parseTcpHost(text: string, tls: TlsFiles | undefined): TcpHost {
   const found = parseTcpAddress(text.replace(/^tcp:\/\/|\/$/g, ''), tls ? TLS_PORT : PORT);
@@ -46,7 +46,10 @@ export function parseTcpHost(text: string, tls: TlsFiles | undefined): TcpHost {
   return { ...found, tls };
 }
 
-/** Reads `ADDRESS:PORT`, `[IPV6]:PORT` or `:PORT`; without an address it is loopback. Undefined for anything else. */
+/**
+ * Parses `ADDRESS:PORT`, `[IPV6]:PORT` or `:PORT`. The address defaults to loopback. Returns undefined for invalid
+ * input.
+ */
 export function parseTcpAddress(text: string, defaultPort?: number): TcpAddress | undefined {
   const [, bracketed, plain, digits = defaultPort] =
     /^(?:\[([^\]]*)\]|([^:[\]/]*))(?::(\d{1,5}))?$/.exec(text) ?? [];
@@ -62,7 +65,7 @@ export function tcpHostUrl({ address, port }: TcpHost): string {
   return `tcp://${address.includes(':') ? `[${address}]` : address}:${port}`;
 }
 
-/** For the log and `docker info`. */
+/** Returns a warning for each listener without TLS, for the log and `docker info`. */
 export function plainHostWarnings(hosts: readonly TcpHost[]): string[] {
   return hosts
     .filter(({ tls }) => tls === undefined)

@@ -2,8 +2,8 @@ import { parseDuration } from '../../shared/model/duration.ts';
 import { HttpError } from './http.ts';
 
 /**
- * A `since` or `until`: Unix seconds with an optional fraction, RFC 3339, or a Go duration before
- * now. Answers milliseconds since 1970; undefined when nothing is given. Throws HttpError 400.
+ * Parses a `since` or `until` value, which is Unix seconds with an optional fraction, an RFC 3339 time, or a Go
+ * duration before now. Returns milliseconds since 1970, or undefined if the value is empty. Throws HttpError 400.
  */
 export function parseTime(name: string, raw: string | null, nowMs: number): number | undefined {
   if (raw === null || raw === '' || raw === '0') return undefined;
@@ -44,7 +44,10 @@ export function isInRange(atNs: bigint, { sinceNs, untilNs }: TimeRange): boolea
   return atNs >= (sinceNs ?? atNs) && atNs <= (untilNs ?? atNs);
 }
 
-/** Nanoseconds since 1970 of an RFC 3339 time with up to nine digits of a second; 0 for none. */
+/**
+ * Converts an RFC 3339 time with up to nine fractional digits to nanoseconds since 1970. Returns 0 for an empty or
+ * invalid time.
+ */
 export function nanoseconds(at: string): bigint {
   const ms = Date.parse(at);
   if (Number.isNaN(ms)) return 0n;

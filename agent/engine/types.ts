@@ -30,18 +30,18 @@ import type { ProxySettings } from '../image/proxy.ts';
 import type { CgroupLimits } from '../runtime/cgroup-limits.ts';
 import type { Head } from './list-chunk.ts';
 
-/** Where this host stands, as `docker info` shows it. */
+/** This host's cluster status, as `docker info` shows it. */
 export type NodeStanding = Readonly<{
   localState: 'inactive' | 'active' | 'locked' | 'error';
-  /** In the state `error`: names the damaged file and the remedy. */
+  /** Set in the `error` state. Names the damaged file and the remedy. */
   error?: string | undefined;
-  nodeId: string; // empty when inactive
+  nodeId: string; // Empty when inactive.
   nodeAddress: string;
   isManager: boolean;
   remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
   clusterId: string;
   description: NodeDescription;
-  /** What the administrator of this host has to see to. */
+  /** Problems that need the attention of this host's administrator. */
   warnings: readonly string[];
 }>;
 
@@ -54,7 +54,7 @@ export type InitRequest = Readonly<{
   subnetSize: number;
   forceNewCluster: boolean;
   availability: NodeAvailability;
-  /** What was left out is 0 or empty. */
+  /** Fields that the client omitted are 0 or empty. */
   spec: ClusterSpec;
   autoLock: boolean;
 }>;
@@ -79,22 +79,34 @@ export type RestoreRequest = Readonly<{
 /** This host's membership in a cluster; implemented by the node supervisor (agent/node). */
 export interface Membership {
   standing(): NodeStanding;
-  /** The node's id once its manager answers. Throws ShoalError `unavailable`, in Docker's words, on a node of a cluster. */
+  /**
+   * Creates a cluster and returns the node id once the manager responds. Throws ShoalError `unavailable` with Docker's
+   * message if this host already belongs to a cluster.
+   */
   init(request: InitRequest, signal: AbortSignal): Promise<string>;
   /** Resolves to a warning if the node has joined but does not accept inbound connections. */
   join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
   leave(force: boolean, signal: AbortSignal): Promise<void>;
-  /** With the key that `docker swarm unlock-key` showed; `failed-precondition` when nothing is locked. */
+  /**
+   * Unlocks the manager with the key from `docker swarm unlock-key`. Throws `failed-precondition` if it is not locked.
+   */
   unlock(key: string, signal: AbortSignal): Promise<void>;
-  /** Present while this host is a manager. */
+  /** Returns undefined if this host is not a manager. */
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
-  /** Of the cluster, as far as this host has to do with them: what a worker knows. Empty in no cluster. */
+  /** Returns the cluster networks that this host uses, which is also available on workers. Empty outside a cluster. */
   networks(): readonly Network[];
-  /** An image that another node has under the name; undefined also where this host is no manager. */
+  /**
+   * Finds an image with this name on another node. Returns undefined if there is none or this host is not a manager.
+   */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
-  /** Encoded BackupMessages of the whole cluster. Throws ShoalError `unavailable` where this host is no manager. */
+  /**
+   * Streams a backup of the cluster as encoded BackupMessages. Throws ShoalError `unavailable` if this host is not a
+   * manager.
+   */
   backup(signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** As `init`, with the state of a backup: this host becomes the first manager of that cluster. */
+  /**
+   * Like `init`, but starts from the state in a backup. This host becomes the first manager of the restored cluster.
+   */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<string>;
 }
 
@@ -105,26 +117,26 @@ export type ObjectKind = Exclude<StoreKinds['$case'], 'cluster'>;
 export type WatchedKind = StoreKinds['$case'];
 export type ObjectOf<K extends ObjectKind> = Extract<StoreKinds, { $case: K }>['value'];
 
-/** How the reads of one request are made, and where that was. */
+/** Sets the consistency of one request's reads and records the index of each. */
 export interface Reads {
-  /** From this manager's replica, however old it is: also without a leader. */
+  /** If true, reads use this manager's replica however old it is, and work without a leader. */
   readonly stale: boolean;
-  /** Told the replica's index of each read. */
+  /** Called with the replica's index for each read. */
   note(index: number): void;
 }
 
-/** From where on changes are told: now, a time, or after the index of what was told before. */
+/** Starting point of a watch: the present, a past time, or the index of the last change received. */
 export type WatchStart =
   | 'now'
   | Readonly<{ kind: 'since'; ms: number }>
   | Readonly<{ kind: 'after'; index: number }>;
 
 /**
- * The cluster, through the manager of this host. Reads are linearizable unless `reads` say else. Objects of another
- * kind than asked for never come back. Errors are ShoalError with the manager's words.
+ * Client for the cluster's control API, served by this host's manager. Reads are linearizable unless `reads` specifies
+ * otherwise. Results always have the requested kind. Errors are ShoalErrors with the manager's message.
  */
 export interface ControlClient {
-  /** By full id, else exact name, else unique id prefix. */
+  /** Looks up an object by full id, then by exact name, then by unique id prefix. */
   get<K extends ObjectKind>(
     kind: K,
     id: string,
@@ -139,13 +151,13 @@ export interface ControlClient {
   ): Promise<
     Readonly<{
       objects: readonly ObjectOf<K>[];
-      /** Services listed with `withStatus`: one for each object, in their order. */
+      /** When services are listed with `withStatus`, has one entry per object in the same order. */
       serviceStatus: readonly ServiceStatusCount[];
     }>
   >;
   /**
-   * A list of which only what is new needs to be decoded: `each` is called for every object, in order,
-   * with its id and version.
+   * Lists objects without decoding them up front. Calls `each` for every object in order, with its id, its version and
+   * a function that decodes it.
    */
   listHeads<K extends ObjectKind, T>(
     kind: K,
@@ -157,54 +169,69 @@ export interface ControlClient {
   create(object: StoreObject, signal?: AbortSignal): Promise<StoreObject>;
   update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject>;
   remove(kind: ObjectKind, id: string, force: boolean, signal?: AbortSignal): Promise<void>;
-  /** Its index is not told. */
+  /** Does not report the index of the read. */
   getCluster(signal?: AbortSignal, reads?: Pick<Reads, 'stale'>): Promise<ClusterInfo>;
   updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo>;
-  /** How services follow their load, as the leader sees it now; without `services` all that do. */
+  /**
+   * Returns the leader's current autoscaling state for `services`, or for all autoscaled services if none are given.
+   */
   autoscaling(
     request: GetAutoscalingRequest,
     signal?: AbortSignal,
   ): Promise<GetAutoscalingResponse>;
-  /** Why the tasks of a service are where they are, or wait. */
+  /** Explains the placement of a service's tasks, and why any are pending. */
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
-  /** What a new or changed service would do to its tasks; nothing is changed. */
+  /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(
     change: NonNullable<PlanServiceRequest['change']>,
     signal?: AbortSignal,
   ): Promise<PlanServiceResponse>;
-  /** Of the manager of this host, also without a leader. */
+  /** Returns the metrics of this host's manager. Works without a leader. */
   metrics(signal?: AbortSignal): Promise<readonly Metric[]>;
-  /** CPU and memory in use on each node, by id; nodes that do not report are left out. */
+  /** Returns the CPU and memory usage by node id. Nodes that do not report usage are omitted. */
   nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse['loads']>;
-  /** For a server of this host that people use, by these host names and IP addresses; with what it is signed by. */
+  /**
+   * Issues a certificate for a user-facing server on this host, valid for the given host names and IP addresses. The
+   * result includes the issuer's chain.
+   */
   issueServerCertificate(csrPem: string, names: readonly string[]): Promise<string>;
-  /** The node with the container of a task; an action there is written down. Throws ShoalError `not-found`. */
+  /**
+   * Finds the node that runs a task's container, and records the action in the audit log. Throws ShoalError
+   * `not-found`.
+   */
   findTaskContainer(
     request: FindTaskContainerRequest,
     signal?: AbortSignal,
   ): Promise<TaskContainer>;
-  /** Where a node serves its volumes; an action with one is written down. Throws ShoalError `not-found`. */
+  /**
+   * Finds the address at which a node serves its volumes, and records the action in the audit log. Throws ShoalError
+   * `not-found`.
+   */
   findVolumeHost(request: FindVolumeHostRequest, signal?: AbortSignal): Promise<TaskContainer>;
-  /** What opens managers that lock themselves; empty when they do not. */
+  /** Returns the key that unlocks managers. Empty if autolock is disabled. */
   unlockKey(signal: AbortSignal): Promise<Uint8Array>;
   /**
-   * Changes until the signal aborts; throws when the manager goes away, and `failed-precondition` when those
-   * after an index are no longer kept. A chunk without events tells how far all was told, and after those
-   * since a time where the present begins.
+   * Streams changes until the signal aborts. Throws if the manager becomes unavailable, and throws
+   * `failed-precondition` if the changes after the start index are no longer retained. A chunk without events reports
+   * the index up to which all changes were delivered. In a watch that starts at a past time, such a chunk also marks
+   * the end of the history.
    */
   watch(
     kinds: readonly WatchedKind[],
     start: WatchStart,
     signal: AbortSignal,
   ): AsyncIterable<WatchChunk>;
-  /** Lines as they come; ends after the last one unless it follows. Throws after it when some are missing. */
+  /**
+   * Streams log lines. Ends after the last line unless the subscription follows. If some logs are missing, throws after
+   * the last line.
+   */
   serviceLogs(
     subscription: LogSubscription,
     signal: AbortSignal,
   ): AsyncIterable<readonly LogMessage[]>;
 }
 
-/** What this host is, as `docker info` and `docker version` show it. Read once. */
+/** Static facts about this host for `docker info` and `docker version`. They are read once. */
 export type HostFacts = Readonly<{
   /** Identifies this daemon, in a cluster or not, for as long as its state directory exists. */
   id: string;
@@ -213,16 +240,16 @@ export type HostFacts = Readonly<{
   kernelVersion: string;
   operatingSystem: string;
   osVersion: string;
-  /** As `uname -m`: x86_64. */
+  /** Architecture as `uname -m` prints it, such as x86_64. */
   machine: string;
-  /** As Go: amd64. */
+  /** Architecture as Go names it, such as amd64. */
   architecture: string;
   cpus: number;
   memoryBytes: number;
   cgroupVersion: 1 | 2;
   limits: CgroupLimits;
   stateDirectory: string;
-  /** `KEY=VALUE`, as the host's administrator set them. */
+  /** Engine labels set by the host's administrator, as `KEY=VALUE`. */
   labels: readonly string[];
   genericResources: readonly GenericResource[];
   registries: Readonly<{
@@ -230,16 +257,16 @@ export type HostFacts = Readonly<{
     mirrors: readonly string[];
     proxies: ProxySettings;
   }>;
-  /** For tasks whose service names none. */
+  /** Default log driver for tasks whose service does not specify one. */
   logDriver: string;
-  /** Of all containers, beside seccomp. */
+  /** Security features that apply to all containers, in addition to seccomp. */
   confinement?: Readonly<{ apparmor: boolean; selinux: boolean; noNewPrivileges: boolean }>;
   containerdVersion: string;
-  /** The program that makes containers: `crun` or `runc`. */
+  /** The OCI runtime, `crun` or `runc`. */
   ociRuntime: Readonly<{ name: string; version: string }>;
   /** Shoal's own version. */
   shoalVersion: string;
-  /** Of how shoald was set up, for `docker info`. */
+  /** Warnings about shoald's configuration, for `docker info`. */
   warnings: readonly string[];
 }>;
 
@@ -256,12 +283,12 @@ export type ProcessRow = Readonly<{
   command: string;
 }>;
 
-/** The host's process table. Processes that have ended are left out. */
+/** The host's process table. Processes that have exited are omitted. */
 export interface ProcessTable {
   describe(pids: readonly number[]): Promise<readonly ProcessRow[]>;
   /**
-   * The output of the host's `ps` with these arguments, of these processes at least. Throws ShoalError `internal` with
-   * its complaint.
+   * Runs the host's `ps` with these arguments. The output covers at least the given processes. Throws ShoalError
+   * `internal` with the error message of `ps`.
    */
   print(psArgs: readonly string[], pids: readonly number[]): Promise<string>;
 }

@@ -1,4 +1,7 @@
-/** Frames of WebSockets (RFC 6455) as a server reads and writes them. Messages are streams of bytes here: their ends mean nothing. */
+/**
+ * Server-side encoding and decoding of WebSocket frames (RFC 6455). Payloads form a byte stream, so message boundaries
+ * are ignored.
+ */
 
 const TEXT = 1;
 const BINARY = 2;
@@ -7,7 +10,7 @@ const PING = 9;
 const PONG = 10;
 const LAST = 0x80;
 const MASKED = 0x80;
-/** Frames that are not data are this short. */
+/** Maximum payload size of a control frame. */
 const CONTROL_BYTES = 125;
 
 function frame(kind: number, data: Uint8Array): Uint8Array {
@@ -24,18 +27,21 @@ function frame(kind: number, data: Uint8Array): Uint8Array {
 }
 
 export const dataFrame = (data: Uint8Array): Uint8Array => frame(BINARY, data);
-/** The usual end. */
+/** Returns a close frame with status 1000 (normal closure). */
 export const closeFrame = (): Uint8Array => frame(CLOSE, Uint8Array.of(1_000 >> 8, 1_000 & 255));
 
 type Head = { kind: number; left: number; mask: Uint8Array; at: number };
 
-/** What a client sends, in whatever pieces it comes. */
+/** Incrementally decodes a client's frames, which can be split across chunks. */
 export class ClientFrames {
   #rest: Uint8Array = new Uint8Array();
   #head: Head | undefined;
   #control: number[] = [];
 
-  /** `answers` are to be sent back at once. After `isClosed` nothing more comes. Throws RangeError for what is no such frame. */
+  /**
+   * Decodes a chunk. The caller must send `answers` back immediately. No data follows once `isClosed` is true. Throws
+   * RangeError for an invalid frame.
+   */
   push(chunk: Uint8Array): { data: Uint8Array[]; answers: Uint8Array[]; isClosed: boolean } {
     const found = { data: [] as Uint8Array[], answers: [] as Uint8Array[], isClosed: false };
     let bytes = new Uint8Array(this.#rest.length + chunk.length);
@@ -66,7 +72,7 @@ export class ClientFrames {
   }
 }
 
-/** Undefined while it is not there whole. */
+/** Parses a frame header. Returns undefined if the header is incomplete. */
 function headOf(bytes: Uint8Array): { head: Head; length: number } | undefined {
   const [first = 0, second = 0] = bytes;
   if (bytes.length < 2) return undefined;

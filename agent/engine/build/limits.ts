@@ -14,10 +14,13 @@ const TEXTS = [
   'cgroupParent',
 ] as const satisfies readonly (keyof BuildLimits)[];
 
-/** Names of the limits in requests: the two doors of the API have names of their own. */
+/** Parameter name of each limit. `POST /build` and the BuildKit API use different names. */
 type Names = Readonly<Record<(typeof NUMBERS | typeof TEXTS)[number], string>>;
 
-/** Reads the limits of a build; 0 and an empty text set none. Throws what `refuse` makes of a wrong number. */
+/**
+ * Parses the resource limits of a build. 0 or an empty string means no limit. For an invalid number, throws the error
+ * that `refuse` returns.
+ */
 export function buildLimits(
   names: Names,
   read: (name: string) => string,

@@ -1,6 +1,9 @@
 const MOST_HELD_CHARACTERS = 16 * 1024 * 1024;
 
-/** Lines for a client that may read slowly. What commands print is dropped beyond a bound, all else is kept. */
+/**
+ * Buffers build output for a client that may read slowly. Command output is dropped when the buffer is full. Other
+ * lines are always kept.
+ */
 export class OutputLines implements AsyncIterable<string> {
   readonly #mostHeld: number;
   #lines: string[] = [];
@@ -13,7 +16,7 @@ export class OutputLines implements AsyncIterable<string> {
     this.#mostHeld = mostHeld;
   }
 
-  /** There are only so many instructions. */
+  /** Appends a line regardless of the limit. The number of such lines is bounded by the number of instructions. */
   write(line: string): void {
     if (this.#isOver) return;
     this.#lines.push(line);
@@ -21,7 +24,7 @@ export class OutputLines implements AsyncIterable<string> {
     this.#wake?.();
   }
 
-  /** False: it is lost. */
+  /** Appends a line of command output. Returns false if the line was dropped. */
   writeOutput(line: string): boolean {
     if (this.#held > this.#mostHeld) return false;
     this.write(line);
@@ -33,7 +36,7 @@ export class OutputLines implements AsyncIterable<string> {
     this.#wake?.();
   }
 
-  /** Ends it with an error, which comes after all that was written. */
+  /** Ends the stream with an error, which the reader receives after all buffered lines. */
   fail(error: unknown): void {
     this.#error = error;
     this.end();

@@ -6,8 +6,8 @@ import { parseTime } from '../times.ts';
 const FILTERS = ['id', 'parent', 'parents', 'type', 'description', 'inuse', 'shared', 'private'];
 
 /**
- * `POST /build/prune`; throws HttpError 400. `docker system prune` sends its filters here, too: a cache has no labels, so
- * one that is asked for leaves nothing to remove (undefined).
+ * Parses the query of `POST /build/prune`. `docker system prune` also sends its filters here. Cache entries have no
+ * labels, so a `label` filter matches nothing and the result is undefined. Throws HttpError 400.
  */
 export function parsePruneQuery(query: URLSearchParams, nowMs: number): PruneRequest | undefined {
   const given = parseFilters(query, [...FILTERS, 'until', 'unused-for', 'label', 'label!']);
@@ -19,7 +19,7 @@ export function parsePruneQuery(query: URLSearchParams, nowMs: number): PruneReq
   if (label.length > 0) return undefined;
   return {
     all: isTrue(query.get('all')),
-    // Older clients know one of them alone, by another name.
+    // Older clients send only this limit, and call it `keep-storage`.
     ...bytesIn(query, query.has('reserved-space') ? 'reserved-space' : 'keep-storage', 'keepBytes'),
     ...bytesIn(query, 'max-used-space', 'mostBytes'),
     ...bytesIn(query, 'min-free-space', 'freeBytes'),

@@ -5,17 +5,17 @@ import { familiarName, parseReference } from '../../image/reference.ts';
 import { HttpError, isTrue } from '../http.ts';
 import { buildLimits } from './limits.ts';
 
-/** What `POST /build` is asked for in its query. */
+/** Parsed query parameters of `POST /build`. */
 export type BuildQuery = Readonly<{
-  /** 1, or 2: for clients that speak BuildKit's stream. */
+  /** 1 for the classic output, or 2 for clients that read BuildKit's progress stream. */
   version: 1 | 2;
-  /** Empty: `Dockerfile`. */
+  /** Defaults to `Dockerfile` if empty. */
   dockerfile: string;
   names: readonly string[];
   remote: string;
   session: string;
   buildId: string;
-  /** Tells the image's id alone. */
+  /** If true, the output contains only the image id. */
   isQuiet: boolean;
 }> &
   Pick<
@@ -33,7 +33,7 @@ export type BuildQuery = Readonly<{
     | 'squash'
   >;
 
-/** Stands for this host's, of which nothing is asked here. */
+/** Placeholder for the host's platform. Parsing only validates the syntax, so the value does not matter. */
 const ANY_PLATFORM = { os: 'linux', architecture: 'amd64' };
 
 const LIMITS = {
@@ -48,7 +48,7 @@ const LIMITS = {
   cgroupParent: 'cgroupparent',
 } as const;
 
-/** Throws HttpError 400 with the parameter's name. */
+/** Parses the query. Throws HttpError 400, which names the invalid parameter. */
 export function parseBuildQuery(query: URLSearchParams): BuildQuery {
   const text = (name: string) => query.get(name) ?? '';
   const flag = (name: string) => isTrue(query.get(name));
@@ -83,7 +83,7 @@ export function parseBuildQuery(query: URLSearchParams): BuildQuery {
   };
 }
 
-/** Each once, with its tag. */
+/** Returns the distinct image names, each with a tag. */
 function imageNames(given: readonly string[]): readonly string[] {
   const names = given.filter(Boolean).map((name) => {
     const reference = parseReference(name);
@@ -106,7 +106,7 @@ function limits(query: URLSearchParams): BuildLimits {
   );
 }
 
-/** Clients differ in the case of the names. */
+/** Parses one ulimit. Field names are case-insensitive, because clients capitalize them differently. */
 function ulimit(value: unknown): { name: string; soft: number; hard: number } {
   const fields = isObject(value) ? Object.entries(value) : [];
   const field = (name: string) => fields.find(([key]) => key.toLowerCase() === name)?.[1];
@@ -117,7 +117,7 @@ function ulimit(value: unknown): { name: string; soft: number; hard: number } {
   return { name, soft, hard: typeof hard === 'number' ? hard : soft };
 }
 
-/** `name:address`; the address may have colons, too. */
+/** Parses `name:address`. An IPv6 address contains colons too. */
 function extraHost(text: string): { name: string; address: string } {
   const [, name = '', address = ''] = /^([^:=]+)[:=](.+)$/.exec(text) ?? [];
   if (name === '') throw new HttpError(400, `bad format for add-host: "${text}"`);

@@ -1,6 +1,6 @@
 import type { BuildEvent, Vertex } from '../../build/types.ts';
 
-/** One object of the stream that `POST /build` answers. */
+/** One JSON object in the response stream of `POST /build`. */
 export type BuildLine = Readonly<{
   stream?: string;
   aux?: object;
@@ -15,20 +15,20 @@ type Shown = {
   vertex: Vertex;
   isHeaderTold: boolean;
   isRunTold: boolean;
-  /** Of a step whose turn has not come yet. */
+  /** Output that is buffered until the step is displayed. */
   held: string[];
   heldCharacters: number;
 };
 
-/** Of each step; what goes beyond is dropped. */
+/** Maximum buffered output per step. Further output is dropped. */
 const MOST_HELD_CHARACTERS = 1024 * 1024;
 const CLIPPED = '[output clipped: it is printed while other steps are shown]\n';
 const RED = '\u001b[91m';
 const PLAIN = '\u001b[0m';
 
 /**
- * Tells a build as Docker's first builder did, for clients that read ids out of its text: one step after the other, though
- * they may run at the same time. What a later one prints waits for its turn.
+ * Formats build progress like Docker's classic builder, for clients that parse ids from the text. Steps are displayed
+ * in order even if they run concurrently, so the output of a later step is buffered until the earlier steps complete.
  */
 export class StepLines {
   readonly #steps = new Map<number, Shown>();
@@ -50,9 +50,9 @@ export class StepLines {
       }
       case 'transfer': {
         const { id, name, current, total } = event;
-        // Parts of an export, which this display never had.
+        // Skip export progress, which the classic builder never displayed.
         if (id === name) return [];
-        // Clients draw a bar for each layer, and know no others.
+        // Clients draw progress bars only for layers.
         if (!id.startsWith('sha256:')) return [];
         const progressDetail = total > 0 ? { current, total } : {};
         return [{ line: { status: name, progressDetail, id: shortId(id) }, isOutput: true }];
@@ -65,7 +65,7 @@ export class StepLines {
     }
   }
 
-  /** After the last event of a build that succeeded. */
+  /** Returns the final lines of a successful build. */
   end(imageId: string, names: readonly string[]): readonly StepLine[] {
     return [
       { line: { aux: { ID: imageId } }, isOutput: false },
@@ -75,7 +75,7 @@ export class StepLines {
     ];
   }
 
-  /** After the last event of one that failed: what led to it, as far as it was not told yet. */
+  /** Returns the final lines of a failed build, which are the undisplayed steps up to and including the failed one. */
   fail(): readonly StepLine[] {
     const failed = [...this.#steps.entries()].find(([, { vertex }]) => isFailed(vertex));
     const lines: StepLine[] = [];
@@ -99,7 +99,7 @@ export class StepLines {
     return this.#advance();
   }
 
-  /** Tells all whose turn it is. */
+  /** Returns the lines of all steps that can be displayed now, in order. */
   #advance(): readonly StepLine[] {
     const lines: StepLine[] = [];
     for (;;) {
@@ -131,7 +131,8 @@ export class StepLines {
     const lines: StepLine[] = [];
     const isFrom = /^from\s/i.test(text);
     if (!isFrom) {
-      // What only changes the configuration has no name of its own, and costs nothing.
+      // An instruction that only changes the image configuration has no name. It counts as cached if all earlier steps
+      // were.
       const fromCache = name === '' ? this.#allCached : isCached === true;
       this.#allCached &&= fromCache;
       if (fromCache) lines.push(told(' ---> Using cache\n'));
@@ -160,7 +161,7 @@ export class StepLines {
     return [];
   }
 
-  /** A character may come in two parts. */
+  /** Decodes output as a stream, because a UTF-8 character can be split across events. */
   #decode({ vertex, stream, data }: Extract<BuildEvent, { kind: 'log' }>): string {
     const key = `${vertex} ${stream}`;
     const decoder = this.#decoders.get(key) ?? new TextDecoder();

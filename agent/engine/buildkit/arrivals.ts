@@ -1,29 +1,29 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** A client's calls and connections belong together by an id, and come in any order. */
+/** Timeout for an entry to arrive. A client's related calls and connections share an id and can arrive in any order. */
 const WITHIN_MS = 15_000;
 
-/** Things by an id, and those who wait for one that has not come yet. */
+/** A map by id in which callers can wait for an entry that has not been added yet. */
 export class Arrivals<T> {
   readonly #clock: Clock;
   readonly #missing: (id: string) => string;
   readonly #present = new Map<string, T>();
   readonly #waiting = new Set<() => void>();
 
-  /** `missing` says why a wait has failed. */
+  /** `missing` returns the error message for a wait that timed out. */
   constructor(clock: Clock, missing: (id: string) => string) {
     this.#clock = clock;
     this.#missing = missing;
   }
 
-  /** A later one with the same id takes its place. */
+  /** Adds an entry, replacing any entry with the same id. */
   add(id: string, value: T): void {
     this.#present.set(id, value);
     for (const wake of [...this.#waiting]) wake();
   }
 
-  /** Unless another one has taken its place. */
+  /** Removes the entry unless another value has replaced it. */
   remove(id: string, value: T): void {
     if (this.#present.get(id) === value) this.#present.delete(id);
   }
@@ -32,7 +32,10 @@ export class Arrivals<T> {
     return this.#present.get(id);
   }
 
-  /** Waits for it a little. Throws `not-found` when it does not come, the signal's reason when that aborts. */
+  /**
+   * Returns the entry, waiting briefly if necessary. Throws `not-found` on timeout, or the signal's reason if it
+   * aborts.
+   */
   wait(id: string, signal: AbortSignal): Promise<T> {
     const present = this.#present.get(id);
     if (present !== undefined && !signal.aborted) return Promise.resolve(present);

@@ -35,10 +35,10 @@ const FRONTEND = 'dockerfile.v0';
 const GATEWAY_FRONTEND = 'gateway.v0';
 const CACHES: ReadonlySet<string> = new Set(['inline', 'registry', 'local']);
 const UNKNOWN = 2;
-/** A client may ask for the progress of a build that has just ended. */
+/** How long a finished build stays registered, because a client can request its progress just after it ends. */
 const REMEMBERED_MS = 15_000;
 
-/** An error whose status is settled, such as what a client said at the end of its part. */
+/** An error that carries its final gRPC status, such as the failure that a client reported in its `Return` call. */
 export class ClientFailure extends Error {
   readonly status: RpcStatus;
   constructor(status: RpcStatus) {
@@ -50,7 +50,7 @@ export class ClientFailure extends Error {
 export type InputsRequest = Readonly<{
   options: FrontendOptions;
   session: Session;
-  /** Results of other builds, by the names that the options have for them. */
+  /** Results of other builds, keyed by the input names that the options use. */
   results: ReadonlyMap<string, Built>;
   onEvent: (event: BuildEvent) => void;
   signal: AbortSignal;
@@ -63,20 +63,20 @@ export type ClientTarget = Readonly<{
 }>;
 
 export type BuildsDeps = Readonly<{
-  /** Undefined where nothing can be built. */
+  /** Undefined if this host cannot build. */
   builder: Builder | undefined;
   sessions: Sessions;
-  /** Gets the Dockerfile and all contexts. They stay until `close`. */
+  /** Fetches the Dockerfile and all contexts. They remain available until `close` is called. */
   inputs: (
     request: InputsRequest,
   ) => Promise<Readonly<{ request: BuildRequest; close: () => Promise<void> }>>;
-  /** Hands a result over in one form; answers what the client is told of it. */
+  /** Exports a result to one output. Returns the metadata for the client. */
   export: (
     built: Built,
     output: Output,
     target: ClientTarget,
   ) => Promise<Readonly<Record<string, string>>>;
-  /** The same for one `--cache-to`. */
+  /** Exports the cache to one `--cache-to` destination. Returns the metadata for the client. */
   exportCache: (
     built: Built,
     entry: CacheOptionsEntry,
@@ -84,7 +84,7 @@ export type BuildsDeps = Readonly<{
   ) => Promise<Readonly<Record<string, string>>>;
   history: BuildHistory;
   disk: Pick<DiskMonitor, 'explained'>;
-  /** `sha256:...` */
+  /** Returns the digest as `sha256:...`. */
   digest: (bytes: Uint8Array) => string;
   newId: () => string;
   clock: Clock;
@@ -95,14 +95,14 @@ type Build = Readonly<{
   request: SolveRequest;
   outputs: readonly Output[];
   progress: ProgressLog;
-  /** Aborts when the client gives up. */
+  /** Aborts when the client cancels the build. */
   signal: AbortSignal;
-  /** Ids of what was built in it. */
+  /** Ids of the results that this build produced. */
   results: Set<string>;
-  /** What it was asked for. */
+  /** Options of each frontend request in this build. */
   options: FrontendOptions[];
   returned: PromiseWithResolvers<Result | undefined>;
-  /** What it was given and nobody may find later. */
+  /** Secrets that the build received. They must be redacted from the history. */
   secrets: SecretTexts;
 }>;
 
@@ -110,17 +110,18 @@ type Exported = Readonly<{ told: Record<string, string>; origins: readonly Origi
 
 const NO_RESULT = resultOf({ id: '', definition: undefined });
 const NOTHING: Exported = { told: {}, origins: [] };
-/** What is read of a build that has ended comes to an end by itself. */
+/** A signal that never aborts. The progress stream of a finished build ends without cancellation. */
 const NEVER = new AbortController().signal;
 
 /**
- * The builds of BuildKit's clients. One is a call that stays open until its result is handed over. Beside it the client asks for the
- * progress, has the frontend build, and says which result counts: all these calls name the build, and come in any order.
+ * Runs the builds of BuildKit clients. A build is one call that stays open until its result is exported. In separate
+ * calls, the client watches the progress, runs the frontend and selects the final result. All of these calls identify
+ * the build by its ref and can arrive in any order.
  */
 export class Builds {
   readonly #deps: BuildsDeps;
   readonly #builds: Arrivals<Build>;
-  /** Of all builds, as one may use the result of another. */
+  /** Results of all builds, because one build can use the result of another. */
   readonly #results = new Map<string, Built>();
 
   constructor(deps: BuildsDeps) {
@@ -128,7 +129,7 @@ export class Builds {
     this.#builds = new Arrivals(deps.clock, (ref) => `no such build: ${ref}`);
   }
 
-  /** A whole build. Resolves with what clients are told of its result. */
+  /** Runs a build to completion. Resolves with the exporter response for the client. */
   async run(request: SolveRequest, signal: AbortSignal): Promise<Record<string, string>> {
     refuseUnsupported(request);
     const { exporters, exporter: type, exporterAttrs: attrs } = request;
@@ -148,7 +149,7 @@ export class Builds {
     this.#builds.add(request.ref, build);
     const cancel = () => build.returned.reject(signal.reason);
     signal.addEventListener('abort', cancel, { once: true });
-    build.returned.promise.catch(() => undefined); // an error before anybody waits for it
+    build.returned.promise.catch(() => undefined); // The promise can be rejected before it is awaited.
     const finish = this.#record(build);
     for (const message of requestWarnings(build)) {
       build.progress.add({ kind: 'warning', vertex: '', message });
@@ -187,17 +188,17 @@ export class Builds {
     yield* progress.watch(signal);
   }
 
-  /** Builds, within a build that is under way. */
+  /** Runs the frontend as part of a build that is in progress. */
   async solve(ref: string, request: FrontendRequest, signal: AbortSignal): Promise<Result> {
     const build = await this.#builds.wait(ref, signal);
     return this.#solve(build, request);
   }
 
-  /** Ends the client's part of a build. */
+  /** Completes the client's part of a build with its final result or error. */
   async return(ref: string, { result, error }: ReturnRequest, signal: AbortSignal): Promise<void> {
     const { returned } = await this.#builds.wait(ref, signal);
     if (error !== undefined && error.code !== 0) {
-      // Its message has the words of the code already.
+      // The client's message already includes the name of the code.
       returned.reject(new ClientFailure({ ...error, code: UNKNOWN }));
     } else returned.resolve(result);
   }
@@ -206,7 +207,7 @@ export class Builds {
     return (await this.#builds.wait(ref, signal)).request.frontendInputs;
   }
 
-  /** Throws `not-found`. */
+  /** Returns the result with this id. Throws `not-found`. */
   result(id: string): Built {
     const built = this.#results.get(id);
     if (built === undefined) throw new ShoalError('not-found', `no such result of a build: ${id}`);
@@ -275,7 +276,7 @@ export class Builds {
           throw error;
         }
       });
-      // The first failure ends the others; all are waited for.
+      // The first failure aborts the other platforms. Wait until all of them have finished.
       const settled = await Promise.allSettled(building);
       const parts = settled.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
       const refs = Object.fromEntries(parts.map((built) => [built.platform, keep(built)]));
@@ -287,7 +288,10 @@ export class Builds {
     }
   }
 
-  /** Clients also pass on what they have, or nothing, as a definition. */
+  /**
+   * Resolves a request without a frontend. Clients use such requests to pass an existing or empty result as a
+   * definition.
+   */
   #known(definition: Definition | undefined): Result {
     if (definition === undefined || definition.ops.length === 0) return NO_RESULT;
     const id = resultIdIn(definition);
@@ -296,7 +300,10 @@ export class Builds {
     return resultOf({ id, definition });
   }
 
-  /** In the history, but for builds by which clients find out what the server can do. Answers what to call at its end. */
+  /**
+   * Adds the build to the history, unless it is a client's internal capability probe. Returns the function to call when
+   * the build ends.
+   */
   #record({ request, progress, secrets }: Build) {
     if (request.internal) return undefined;
     const { history, clock } = this.#deps;
@@ -311,11 +318,11 @@ export class Builds {
     const { request, signal, progress } = build;
     // Pushes come last. Storing the image again would discard its registry digest, and the response must report that digest.
     const wanted = build.outputs.toSorted((a, b) => Number(a.push) - Number(b.push));
-    // The image itself is a cache, too.
+    // An inline cache needs no export, because the image itself serves as the cache.
     const caches = (request.cache?.exports ?? []).filter(({ type }) => type !== 'inline');
-    // A build without a result, by which clients find out what the server can do.
+    // Clients run builds without a result to probe the server's capabilities.
     if (ids.length === 0) return NOTHING;
-    // Clients give them back in any order; the first that was asked for comes first.
+    // Clients return the results in any order. Restore the order in which they were requested.
     const order = [...build.results];
     const parts = ids
       .toSorted((a, b) => order.indexOf(a) - order.indexOf(b))
@@ -353,7 +360,7 @@ export class Builds {
     }
   }
 
-  /** The client does not wait for it. */
+  /** Runs `close` in the background, so that the client does not wait for it. */
   #closeLater(close: () => Promise<void>): void {
     close().catch((error: unknown) => {
       if (isShoalError(error, 'cancelled')) return;

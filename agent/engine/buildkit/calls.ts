@@ -5,10 +5,10 @@ import type { Lines } from '../../build/language/source.ts';
 import type { Plan } from '../../build/plan-types.ts';
 import type { BuildRequest } from '../../build/types.ts';
 
-/** A question about a Dockerfile, in place of a build: `docker build --check`, `--call`. */
+/** A query that inspects a Dockerfile without building it (`docker build --check` or `--call`). */
 export type Call = 'check' | 'outline' | 'targets';
 
-/** Answers the metadata of the call's result. Clients draw tables and excerpts from its JSON. */
+/** Returns the result metadata for a call. Clients render tables and excerpts from the JSON in it. */
 export async function answerCall(
   call: Call,
   request: BuildRequest,
@@ -67,7 +67,7 @@ function outline(file: Dockerfile, target: string, plan: Plan): object {
   };
 }
 
-/** Each once; required when any step requires it. */
+/** Returns the distinct mounts of a kind. A mount is required if any step requires it. */
 function mounted({ steps }: Plan, kind: 'secret' | 'ssh'): readonly object[] {
   const found = new Map<string, object>();
   for (const step of steps) {

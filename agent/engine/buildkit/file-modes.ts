@@ -1,4 +1,4 @@
-/** Go's FileMode has the permissions of Unix in its lowest 9 bits and everything else elsewhere. */
+/** Bits of Go's FileMode. Only its lowest 9 bits, the permissions, match a Unix mode. */
 const FOLDER = 2 ** 31;
 const SYMLINK = 2 ** 27;
 const DEVICE = 2 ** 26;
@@ -26,7 +26,7 @@ export function kindOf(mode: number): FileKind {
   return isSpecial ? 'special' : 'file';
 }
 
-/** The 12 bits that chmod takes. */
+/** Returns the 12 permission bits that chmod accepts. */
 export function permissionsOf(mode: number): number {
   const extra =
     (has(mode, SETUID) ? 0o4000 : 0) +
@@ -35,7 +35,7 @@ export function permissionsOf(mode: number): number {
   return (mode & 0o777) + extra;
 }
 
-/** Of `st_mode`. Devices and pipes count as special files without more. */
+/** Converts `st_mode` to a Go FileMode. Devices and pipes are all marked as irregular files. */
 export function goMode(mode: number): number {
   const kind = mode & S_IFMT;
   const type = { [S_IFDIR]: FOLDER, [S_IFLNK]: SYMLINK, [S_IFREG]: 0 }[kind] ?? IRREGULAR;
@@ -44,7 +44,7 @@ export function goMode(mode: number): number {
   return type + extra + (mode & 0o777);
 }
 
-/** Bit 31 is beyond what JavaScript's operators on bits know as positive. */
+/** Tests a bit arithmetically, because JavaScript's bitwise operators treat bit 31 as the sign. */
 function has(mode: number, bit: number): boolean {
   return Math.floor(mode / bit) % 2 === 1;
 }

@@ -8,7 +8,7 @@ import { booleanOption } from './exporter-options.ts';
 
 type Options = Readonly<Record<string, string>>;
 
-/** What the options of BuildKit's Dockerfile frontend ask for, but for files. */
+/** Parsed options of BuildKit's Dockerfile frontend. They describe a build request without its files. */
 export type FrontendOptions = Pick<
   BuildRequest,
   | 'target'
@@ -25,28 +25,28 @@ export type FrontendOptions = Pick<
   | 'attest'
 > &
   Readonly<{
-    /** Undefined for a build. */
+    /** Undefined for a normal build. */
     call?: Call | undefined;
-    /** More than one: an image for each. */
+    /** Target platforms. The build creates one image for each. */
     platforms: readonly string[];
     /** Creates an index even for one platform (`BUILDKIT_MULTI_PLATFORM`). */
     forcesIndex?: boolean;
     /** Names of the options that have no effect here. The client receives a warning for each. */
     ignored?: readonly string[];
-    /** Path in its folder. */
+    /** Path of the Dockerfile within its directory. */
     filename: string;
-    /** Names of the client's folders. */
+    /** Names by which the client identifies its context directory and its Dockerfile directory. */
     contextName: string;
     dockerfileName: string;
-    /** The Dockerfile comes from the client's folder even when the context does not. */
+    /** If true, the Dockerfile comes from the client even if the context is remote. */
     isDockerfileLocal: boolean;
-    /** A URL; empty for the client's folder. */
+    /** URL of a remote context. Empty if the context is a directory on the client. */
     context: string;
-    /** By the name they stand for: `local:NAME`, `docker-image://...`, `input:NAME`, a URL. */
+    /** Source of each named context, which is `local:NAME`, `docker-image://...`, `input:NAME` or a URL. */
     namedContexts: ReadonlyMap<string, string>;
-    /** Caches in folders of the client: `digest` is what to begin with there. */
+    /** Caches in directories on the client. `digest` identifies the cache's root manifest. */
     localCaches: readonly Readonly<{ folder: string; digest: string }>[];
-    /** Those whose caches cannot be read here. */
+    /** Requested cache types that are not supported. */
     ignoredCaches: readonly string[];
   }>;
 
@@ -57,7 +57,10 @@ const CALLS: ReadonlyMap<string, Call> = new Map([
   ['frontend.outline', 'outline'],
   ['frontend.targets', 'targets'],
 ]);
-/** This one is built in. Others would be programs that the client brings. */
+/**
+ * Matches the standard Dockerfile frontend, which is built in. Other frontends are external programs and are not
+ * supported.
+ */
 const OWN_SYNTAX = /^(docker\.io\/)?docker\/dockerfile(-upstream)?([:@]|$)/;
 
 const LIMITS = {
@@ -84,7 +87,7 @@ const KNOWN_PREFIX =
 /** Build arguments that configure BuildKit features that the builder lacks. */
 const IGNORED_ARGUMENT = /^build-arg:BUILDKIT_(CONTEXT_KEEP_GIT_DIR|CACHE_MOUNT_NS|SBOM_SCAN_\w+)$/;
 
-/** Throws ShoalError `unimplemented` or `invalid-argument` with the flag that is to blame. */
+/** Parses the options. Throws ShoalError `unimplemented` or `invalid-argument`, which names the offending flag. */
 export function parseFrontendOptions(options: Options): FrontendOptions {
   if (Object.keys(options).some((name) => OTHER_ATTESTATION.test(name))) {
     throw notSupported('attestations other than --provenance and --sbom');
@@ -150,7 +153,7 @@ function attestations(options: Options): FrontendOptions['attest'] {
     const given = text === undefined ? undefined : Object.fromEntries(list(text).map(pair));
     return given?.disabled === 'true' ? undefined : given;
   });
-  // Clients ask for this one by themselves, and only where it makes no other image.
+  // Clients request inline-only provenance by default. It applies only if it would not change the image, so ignore it.
   const asked = provenance?.['inline-only'] === 'true' ? undefined : provenance;
   if (sbom?.generator !== undefined) {
     throw notSupported('another generator of --sbom: use --sbom=true, for that of this host');
@@ -192,14 +195,14 @@ function caches(
   return { cacheFrom: [...new Set(cacheFrom)], localCaches, ignoredCaches };
 }
 
-/** `name=address`. */
+/** Parses `name=address`. */
 function extraHost(text: string): { name: string; address: string } {
   const equals = text.indexOf('=');
   if (equals <= 0) throw invalid('add-host', text);
   return { name: text.slice(0, equals), address: text.slice(equals + 1) };
 }
 
-/** `nofile=1024:2048`, or one number for both. */
+/** Parses `nofile=1024:2048`. A single number sets both the soft and the hard limit. */
 function ulimit(text: string): { name: string; soft: number; hard: number } {
   const [, name = '', soft = '', hard = soft] = /^(\w+)=(-?\d+)(?::(-?\d+))?$/.exec(text) ?? [];
   if (name === '') throw invalid('ulimit', text);

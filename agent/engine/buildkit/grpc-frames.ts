@@ -1,8 +1,8 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** Before each message: whether it is compressed, and its length. */
+/** Size of the message prefix, which holds a compression flag and the length. */
 const HEAD_BYTES = 5;
-/** Clients send files in pieces of 32 KiB; the largest single answers are secrets. */
+/** Clients send files in 32 KiB chunks, so the largest messages are secrets. */
 const MESSAGE_MAX_BYTES = 4 * 1024 * 1024;
 
 export function grpcFrame(message: Uint8Array): Buffer {
@@ -13,14 +13,17 @@ export function grpcFrame(message: Uint8Array): Buffer {
   return frame;
 }
 
-/** Cuts a stream into messages. Throws ShoalError `internal` at one that is compressed, too large or incomplete. */
+/**
+ * Splits a byte stream into gRPC messages. Throws ShoalError `internal` for a compressed, oversized or truncated
+ * message.
+ */
 export class GrpcMessages {
   #held: Buffer[] = [];
   #heldBytes = 0;
-  /** Bytes that must be there before it is worth to look again. */
+  /** Number of buffered bytes that are needed before parsing can continue. */
   #wanted = HEAD_BYTES;
 
-  /** The messages that are complete with this chunk; they may share its memory. */
+  /** Yields the messages that this chunk completes. They can share memory with the chunk. */
   *push(chunk: Buffer): Generator<Buffer> {
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;

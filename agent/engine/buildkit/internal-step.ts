@@ -9,8 +9,8 @@ export type StepContext = Readonly<{
 }>;
 
 /**
- * Shows some work as a line of the client's display. `onBytes` is told how much of `what` was transferred, which stands below
- * it.
+ * Runs `work` and shows it as a step in the client's progress display. `work` calls `onBytes` with the number of bytes
+ * of `what` that it transferred, which is displayed below the step.
  */
 export async function internalStep<T>(
   { onEvent, digest, clock }: StepContext,

@@ -1,7 +1,7 @@
 import { isPrunable, pruneTargetBytes } from '../../build/engine/cache-table.ts';
 import type { Builder, CacheRecord } from '../../build/types.ts';
 
-/** Contexts of clients that wait for their next build. */
+/** Client contexts that are cached for the next build. */
 export interface KeptContexts {
   usage(): Promise<readonly CacheRecord[]>;
   remove(ids: readonly string[]): Promise<void>;
@@ -9,7 +9,7 @@ export interface KeptContexts {
   diskFreeBytes(): Promise<number>;
 }
 
-/** The same builder, whose cache has these contexts, too: they are shown and pruned with all else. */
+/** Wraps a builder so that its disk usage and prune operations include the cached contexts. */
 export function withKeptContexts(builder: Builder, contexts: KeptContexts): Builder {
   return {
     build: (request, onEvent, signal) => builder.build(request, onEvent, signal),

@@ -7,19 +7,19 @@ import type { Stat } from './packets.ts';
 const MOST_FILES = 100_000;
 
 export type ListedFile = Readonly<{
-  /** Its place in the list, by which the client knows it. */
+  /** Position in the listing, by which the client identifies the file. */
   id: number;
   kind: FileKind;
   size: number;
   linkname: string;
 }>;
 
-/** A client's list of a folder, in memory: for a few files that are read and not kept. */
+/** An in-memory copy of a client's directory listing, used to read a few files without caching them. */
 export class ListedFiles {
   readonly #check = new ListingCheck();
   readonly #files = new Map<string, ListedFile>();
 
-  /** Throws ShoalError. */
+  /** Adds an entry. Throws ShoalError if the listing is invalid or too long. */
   add(stat: Stat): void {
     this.#check.add(stat);
     const id = this.#files.size;
@@ -30,7 +30,7 @@ export class ListedFiles {
     this.#files.set(stat.path, { id, kind: kindOf(stat.mode), size, linkname });
   }
 
-  /** Links are followed as if the folder were `/`. Undefined where there is nothing. */
+  /** Finds a file, resolving symlinks as if the directory were `/`. Returns undefined if the path does not exist. */
   async find(path: string): Promise<ListedFile | undefined> {
     const found = await followLinks(path, async (place) => {
       const file = this.#files.get(place.join('/'));

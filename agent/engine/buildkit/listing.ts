@@ -6,16 +6,16 @@ const NAME_MAX_BYTES = 255;
 const PATH_MAX_CHARACTERS = 4_000;
 
 /**
- * Checks a list of files that a client sends: each path once, in the order of a walk, below folders that came before it.
- * Then a path goes through folders alone, and never through a link that leads out. Needs no memory but for the folders
- * that lead to the last path.
+ * Validates a client's file listing. Each path must appear once, in walk order, and below a directory that was listed
+ * earlier. This guarantees that no path traverses a symlink that could lead outside the context. Only the ancestors of
+ * the last path are kept in memory.
  */
 export class ListingCheck {
   #last = '';
-  /** Paths of the folders around the last entry, the outermost first. */
+  /** Paths of the directories that enclose the last entry, outermost first. */
   #folders: string[] = [];
 
-  /** Throws ShoalError `invalid-argument`. */
+  /** Validates the next entry. Throws ShoalError `invalid-argument`. */
   add({ path, mode }: Stat): void {
     const names = path.split('/');
     if (path.length > PATH_MAX_CHARACTERS || !names.every(isName)) {
@@ -35,7 +35,7 @@ export class ListingCheck {
   }
 }
 
-/** Order of a walk that takes each folder's names by their bytes: what a folder contains comes right after it. */
+/** Compares paths in depth-first walk order, with the names in each directory sorted bytewise. */
 export function comparePaths(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
@@ -46,7 +46,7 @@ export function comparePaths(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Of a UTF-16 unit, as the bytes of UTF-8 are ordered; `/` ends a name and so comes first. */
+/** Ranks a UTF-16 code unit in UTF-8 byte order. `/` ends a name, so it sorts first. */
 function rank(unit: number): number {
   if (unit === 0x2f) return -1;
   if (unit < 0xd800) return unit;

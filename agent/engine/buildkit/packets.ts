@@ -1,18 +1,18 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** Of the protocol by which files travel (`fsutil.types.Packet`). */
+/** Packet types of the file transfer protocol (`fsutil.types.Packet`). */
 export const PacketType = { STAT: 0, REQUEST: 1, DATA: 2, FINISHED: 3, ERROR: 4 } as const;
 
-/** A file, folder or link as its sender has it. */
+/** Metadata of a file, directory or symlink on the sending side. */
 export type Stat = Readonly<{
-  /** Relative, with `/`. */
+  /** Relative path with `/` separators. */
   path: string;
-  /** As Go's FileMode has it: see `file-modes.ts`. */
+  /** A Go FileMode. See `file-modes.ts`. */
   mode: number;
   uid: number;
   gid: number;
   size: number;
-  /** Nanoseconds since 1970, as exact as a number can be. */
+  /** Nanoseconds since 1970, rounded to the precision of a JavaScript number. */
   modTimeNs: number;
   linkname: string;
 }>;
@@ -31,8 +31,8 @@ const BYTES = 2;
 const FIXED32 = 5;
 
 /**
- * Written by hand for what is read some 100,000 times a build: `data` shares the memory of `bytes`. Throws ShoalError
- * `invalid-argument` for what is no such message.
+ * Decodes a packet. The decoder is hand-written because it runs about 100,000 times per build. `data` shares memory
+ * with `bytes`. Throws ShoalError `invalid-argument` for a malformed message.
  */
 export function readPacket(bytes: Uint8Array): Packet {
   const packet = { type: 0, stat: undefined as Stat | undefined, id: 0, data: NO_DATA };
@@ -62,7 +62,7 @@ export function readStat(bytes: Uint8Array): Stat {
 }
 
 export function statPacket(stat: Stat | undefined): Buffer {
-  if (stat === undefined) return Buffer.alloc(0); // type STAT is the default
+  if (stat === undefined) return Buffer.alloc(0); // STAT is the default type, so the message is empty.
   return Buffer.concat(bytesField(2, writeStat(stat)));
 }
 
@@ -82,7 +82,7 @@ export function requestPacket(id: number): Buffer {
   return Buffer.concat([...numberField(1, PacketType.REQUEST), ...numberField(3, id)]);
 }
 
-/** Without data it ends the file. */
+/** Encodes a chunk of a file. Empty data marks the end of the file. */
 export function dataPacket(id: number, data: Uint8Array): Buffer {
   return Buffer.concat([
     ...numberField(1, PacketType.DATA),
@@ -102,7 +102,7 @@ export function errorPacket(message: string): Buffer {
   ]);
 }
 
-/** The fields of a message, one after the other. */
+/** Iterates over the fields of a protobuf message. */
 class Fields {
   readonly #all: Uint8Array;
   #at = 0;
@@ -150,7 +150,7 @@ class Fields {
     return taken;
   }
 
-  /** Numbers of 64 bits with a sign lose some nanoseconds at most. */
+  /** Reads a signed 64-bit varint. Large values are rounded, which costs a timestamp only nanoseconds of precision. */
   #varint(): number {
     let value = 0;
     let factor = 1;
@@ -185,7 +185,7 @@ function varint(value: number): number[] {
   return bytes;
 }
 
-/** Two names that are not text could become the same one. */
+/** Decodes a file name. Rejects invalid UTF-8, because two different invalid names could decode to the same string. */
 function textOf(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
   if (text.includes('\ufffd') && !Buffer.from(text).equals(bytes)) {

@@ -1,9 +1,9 @@
 import type { BuildEvent } from '../../build/types.ts';
 
-/** In a result for several platforms: which there are, in their order. */
+/** Metadata key of a multi-platform result that lists the platforms in order. */
 export const PLATFORMS_KEY = 'refs.platforms';
 
-/** The value of that key, as BuildKit's clients read it. */
+/** Encodes the value of `PLATFORMS_KEY` in the format that BuildKit clients expect. */
 export function platformsValue(platforms: readonly string[]): Buffer {
   const list = platforms.map((id) => {
     const [os = '', architecture = '', variant = ''] = id.split('/');
@@ -12,7 +12,10 @@ export function platformsValue(platforms: readonly string[]): Buffer {
   return Buffer.from(JSON.stringify({ Platforms: list }));
 }
 
-/** Tells the steps of one platform's build apart from those of the others: `[linux/arm64 build 2/5] RUN make`. */
+/**
+ * Returns a function that gives one platform's steps distinct ids and names, such as `[linux/arm64 build 2/5] RUN
+ * make`.
+ */
 export function ofPlatform(
   platform: string,
   digest: (bytes: Uint8Array) => string,

@@ -3,21 +3,24 @@ import type { Timestamp } from '../../../shared/gen/buildkit/common.ts';
 import type { StatusResponse } from '../../../shared/gen/buildkit/control.ts';
 import type { BuildEvent, Vertex } from '../../build/types.ts';
 
-/** Output that waits for clients; past it the oldest is dropped. */
+/** Maximum output that is buffered for clients. Beyond this, the oldest output is dropped. */
 const MOST_OUTPUT_BYTES = 4 * 1024 * 1024;
-/** Clients refuse messages that are much larger. */
+/** Target size of one message. Clients reject messages that are much larger. */
 const MOST_MESSAGE_BYTES = 1024 * 1024;
-/** Of an entry without its text. */
+/** Estimated size of an entry, excluding its text. */
 const ENTRY_BYTES = 128;
-/** So long more may come for the same message. Clients draw no more often. */
+/** Time for which events are batched into one message. Clients do not redraw more often than this. */
 const GATHER_MS = 100;
 
 type Output = Extract<BuildEvent, { kind: 'log' | 'transfer' }>;
 
-/** All that a build tells. Each client gets it from the beginning, whenever it comes. */
+/**
+ * Records the progress events of a build. Every client receives them from the beginning, regardless of when it
+ * connects.
+ */
 export class ProgressLog {
   readonly #clock: Clock;
-  /** Steps and warnings: few, and a display is wrong without them. */
+  /** Step and warning events are never dropped, because there are few and the display would be wrong without them. */
   readonly #steps: Exclude<BuildEvent, Output>[] = [];
   #output: Output[] = [];
   #outputBytes = 0;
@@ -30,7 +33,7 @@ export class ProgressLog {
   }
 
   add(event: BuildEvent): void {
-    // Instructions that only change the configuration are no steps to these clients.
+    // BuildKit clients do not display instructions that only change the image configuration.
     if (event.kind === 'vertex' && event.vertex.name === '') return;
     if (event.kind === 'vertex' || event.kind === 'warning') this.#steps.push(event);
     else {
@@ -70,7 +73,7 @@ export class ProgressLog {
     }
   }
 
-  /** Half of it at once: the rest is then copied seldom. */
+  /** Drops half of the buffer at once, so that the remainder is rarely copied. */
   #dropOldest(): void {
     let count = 0;
     while (this.#outputBytes > MOST_OUTPUT_BYTES / 2 && count < this.#output.length - 1) {
@@ -110,7 +113,7 @@ function bytesOf(event: Output): number {
 
 function responseOf(events: readonly BuildEvent[], missed: number, nowMs: number): StatusResponse {
   const response: StatusResponse = { vertexes: [], statuses: [], logs: [], warnings: [] };
-  /** Positions of steps that have not ended: a later state replaces theirs. */
+  /** Position of each unfinished step in the response. A later state of the step overwrites that entry. */
   const open = new Map<string, number>();
   for (const event of events) {
     switch (event.kind) {

@@ -1,7 +1,7 @@
 import { HttpError } from '../http.ts';
 import type { Route } from '../router.ts';
 
-/** For clients that ask for these paths and do not speak HTTP/2 there: `io/door.ts` has the others. */
+/** Rejects requests to these paths that do not upgrade to HTTP/2. `io/door.ts` serves the requests that do. */
 export const buildkitRoutes: readonly Route[] = ['POST /session', 'POST /grpc'].map((pattern) => [
   pattern,
   () => {

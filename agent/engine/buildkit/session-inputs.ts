@@ -2,10 +2,10 @@ import type { ClientSecrets } from '../../build/types.ts';
 import type { BuildsDeps } from './builds.ts';
 import type { Session } from './sessions.ts';
 
-/** What clients give to a build by their session. */
+/** Provides the build inputs that a client supplies through its session. */
 export interface SessionInputs {
-  /** Gets the Dockerfile and all contexts. They stay until `close`. */
+  /** Fetches the Dockerfile and all contexts. They remain available until `close` is called. */
   readonly open: BuildsDeps['inputs'];
-  /** Secrets and credentials alone, until `close`. */
+  /** Provides only the client's secrets and credentials, until `close` is called. */
   client(session: Session): Readonly<{ secrets: ClientSecrets; close: () => Promise<void> }>;
 }

@@ -3,26 +3,26 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { Arrivals } from './arrivals.ts';
 
 export type SessionCallOptions = Readonly<{
-  /** Each value is sent as a header of its own. */
+  /** Each value is sent as a separate header. */
   metadata?: readonly (readonly [name: string, value: string])[];
   signal: AbortSignal;
 }>;
 
-/** One call of a service that a client offers. */
+/** One call to a gRPC service that the client offers. */
 export interface SessionCall {
-  /** What the client sends; throws ShoalError with the client's own words when it refuses. For one reader. */
+  /** Messages from the client, for a single reader. Throws ShoalError with the client's message if the call fails. */
   readonly messages: AsyncIterable<Uint8Array>;
-  /** Resolves when there is room for more. */
+  /** Sends a message. Resolves when the stream can accept more data. */
   send(message: Uint8Array): Promise<void>;
-  /** Nothing more will be sent. */
+  /** Closes the sending side of the call. */
   end(): void;
 }
 
-/** A connection that a client opened so that its build can ask it for files, secrets and credentials. */
+/** A connection that a client opened so that its build can request files, secrets and credentials from it. */
 export interface Session {
   readonly id: string;
   readonly name: string;
-  /** Builds of the same folder have the same; may be empty. */
+  /** Equal for builds of the same directory. Can be empty. */
   readonly sharedKey: string;
   /** Whether the client has this method, such as `/moby.filesync.v1.FileSync/DiffCopy`. */
   offers(method: string): boolean;
@@ -31,7 +31,7 @@ export interface Session {
   readonly closed: AbortSignal;
 }
 
-/** The sessions that are open. */
+/** Registry of open sessions. */
 export class Sessions {
   readonly #open: Arrivals<Session>;
 
@@ -42,7 +42,7 @@ export class Sessions {
     );
   }
 
-  /** Holds it until it closes. A later one with the same id takes its place. */
+  /** Registers a session until it closes. Replaces any session with the same id. */
   add(session: Session): void {
     if (session.closed.aborted) return;
     this.#open.add(session.id, session);
@@ -51,15 +51,15 @@ export class Sessions {
   }
 
   /**
-   * Clients ask for a build and open its session at the same time: waits a little. Throws `not-found` when it does not come, the
-   * signal's reason when that aborts.
+   * Returns the session, waiting briefly because clients start a build and open its session concurrently. Throws
+   * `not-found` on timeout, or the signal's reason if it aborts.
    */
   wait(id: string, signal: AbortSignal): Promise<Session> {
     return this.#open.wait(id, signal);
   }
 }
 
-/** A call with one message each way. Throws `internal` when the client ends it without an answer. */
+/** Makes a unary call to the client. Throws `internal` if the client ends the call without a response. */
 export async function askClient(
   session: Session,
   method: string,
@@ -70,7 +70,7 @@ export async function askClient(
   await call.send(request);
   call.end();
   let answer: Uint8Array | undefined;
-  // Read to the end: the status comes last.
+  // Read to the end, because the status comes last.
   for await (const message of call.messages) answer ??= message;
   if (answer === undefined) throw new ShoalError('internal', `the client did not answer ${method}`);
   return answer;

@@ -19,8 +19,8 @@ const FIELDS: Readonly<Record<string, (record: CacheRecord) => readonly string[]
 const FLAGS: ReadonlySet<string> = new Set(['inuse', 'shared', 'private', 'mutable', 'immutable']);
 
 /**
- * What `docker buildx du --filter` becomes: `type==regular,shared` for one filter, of which all parts must hold; of several
- * filters one must. Throws ShoalError `invalid-argument`.
+ * Parses the filters of `docker buildx du --filter`, such as `type==regular,shared`. A record matches if it satisfies
+ * all conditions of at least one filter. Throws ShoalError `invalid-argument`.
  */
 export function parseUsageFilters(filters: readonly string[]): (record: CacheRecord) => boolean {
   const all = filters.filter(Boolean).map(conditionsOf);

@@ -45,7 +45,10 @@ const sourceAuth = exact<SourceAuth>({
 
 type Source = Readonly<{ target: ExternalTarget | undefined; auth?: SourceAuth | undefined }>;
 
-/** A source outside the cluster: its own fields, then who asks and how much a replica is for, side by side. */
+/**
+ * Codec for an external metric source. The JSON flattens the source's own fields, its credentials and the per-replica
+ * target into one object.
+ */
 function source<T extends Source>(own: FieldTable<Omit<T, 'target' | 'auth'>>): Codec<T> {
   type Wire = Omit<T, 'target'> & ExternalTarget;
   const fields = {
@@ -190,8 +193,9 @@ const schedule = exact<AutoscaleSchedule>({
 });
 
 /**
- * How a service follows its load, in the manner of Docker's specs: durations are nanoseconds, shares 0.7 for 70 %,
- * sizes bytes. No Docker client sends fields of its own here, so that a name it does not know is a slip and refused.
+ * Codec for a service's autoscaling spec. As in Docker's specs, durations are in nanoseconds, sizes are in bytes, and
+ * ratios are fractions (0.7 for 70 %). Unknown fields are rejected as typos, because no Docker client adds fields to
+ * this object.
  */
 export const autoscaleSpec = exact<AutoscaleSpec>({
   mode: ['Mode', sparse(text)],

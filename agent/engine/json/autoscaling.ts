@@ -5,7 +5,7 @@ import { settingsOf } from '../../../shared/model/autoscale-settings-of.ts';
 import { autoscaleSpec } from './autoscale.ts';
 import { rfc3339 } from './meta.ts';
 
-/** How a service follows its load, as `GET /services/{id}/autoscale` shows it. */
+/** Returns a service's autoscaling state for `GET /services/{id}/autoscale`. */
 export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unknown> {
   const { spec, last } = shown;
   return {
@@ -16,7 +16,7 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
     SetByHand: shown.setByHand,
     ...(spec && {
       Autoscale: autoscaleSpec.encode(spec),
-      // The same in words, as declared, and with what is in force where it says nothing.
+      // The same spec as key-value settings, both as declared and with defaults filled in.
       Settings: settingsOf(spec),
       Effective: settingsOf(withAutoscaleDefaults(spec)),
     }),
@@ -36,7 +36,7 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
   };
 }
 
-/** The short form, beside a service's UpdateStatus. */
+/** Returns the short autoscaling status that appears next to a service's UpdateStatus. */
 export function autoscaleStatusJson({ last, records, replicas, setByHand }: ServiceAutoscaling) {
   const scaled = records.findLast(({ from, to, held }) => from !== to && !held);
   return {

@@ -45,7 +45,7 @@ type WireSpec = {
   encryption: { autolock: boolean };
 };
 
-/** Tasks kept per slot when nothing is said, as in Swarm. */
+/** Default number of tasks retained per slot, as in Swarm. */
 const DEFAULT_TASK_HISTORY = 5;
 
 type CertExpiry = Pick<ClusterSpec, 'nodeCertExpiryNs' | 'longCertExpiryMs'>;
@@ -141,7 +141,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
   }),
 );
 
-/** A root that a client gives the cluster: beside the spec, because its key is never shown again. */
+/** Codec for a root CA that a client supplies. It is separate from the spec because its key is never returned. */
 const givenRoot = struct<{ ca: { certificatePem: string; keyPem: string } }>({
   ca: [
     'CAConfig',
@@ -158,19 +158,19 @@ export function givenRootOf(json: unknown): { certificatePem: string; keyPem: st
   return textsOf(givenRoot.decode(json, '').ca);
 }
 
-/** Of an init, where the spec is a part of the body. */
+/** Returns the root CA from a swarm init request, whose body contains the spec in a `Spec` field. */
 export function givenRootOfInit(json: unknown): { certificatePem: string; keyPem: string } {
   return textsOf(givenRootOfInitSpec.decode(json, '').spec.ca);
 }
 
-/** Clients send the files of a root as they are: from Windows also in UTF-16. */
+/** Normalizes the encoding. Clients send the CA files unchanged, and files from Windows can be UTF-16. */
 function textsOf({ certificatePem, keyPem }: { certificatePem: string; keyPem: string }) {
   return { certificatePem: asciiText(certificatePem), keyPem: asciiText(keyPem) };
 }
 
 /**
- * What nodes trust and who issues their certificates. While a root is rotated the issuer is the next root, and the
- * trusted one still the old: a node is done when it shows the same as the cluster.
+ * Returns the cluster's trust root and certificate issuer. During a rotation, the issuer is the new root while the
+ * trust root is still the old one. A node has finished rotating when it shows the same values as the cluster.
  */
 export function clusterTls(cluster: Cluster | undefined): TlsInfo {
   const root = cluster?.rootCa;
@@ -179,7 +179,7 @@ export function clusterTls(cluster: Cluster | undefined): TlsInfo {
   return { ...tlsInfo(root.rotation.certificatePem), TrustRoot: info.TrustRoot };
 }
 
-/** The cluster as `GET /info` shows it; `GET /swarm` adds the join tokens. */
+/** Returns the cluster as `GET /info` shows it. `GET /swarm` adds the join tokens. */
 export function clusterJson(cluster: Cluster) {
   return {
     ...metaFields(cluster),

@@ -45,7 +45,7 @@ export function shownHostConfig(
   };
 }
 
-/** Returns the `Mounts` of inspect and of the list. As in Docker, those of `--tmpfs` are left out. */
+/** Returns the `Mounts` field for inspect and list responses. As in Docker, `--tmpfs` mounts are omitted. */
 export function mountPointsJson({ mounts, standalone }: ContainerConfig) {
   const request = standalone?.hostConfig;
   const key = (path: unknown) => String(path).split('/').filter(Boolean).join('/');

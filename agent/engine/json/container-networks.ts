@@ -15,7 +15,7 @@ type Subject = Readonly<{
   state: Pick<ContainerState, 'pid' | 'startedAtMs'>;
 }>;
 
-/** Docker's word for where a container's network comes from. */
+/** Returns the container's `NetworkMode` as Docker reports it. */
 export function networkMode({ network, standalone }: ContainerConfig): string {
   if (standalone !== undefined) return String(standalone.hostConfig.NetworkMode ?? 'default');
   if (network.mode !== 'netns') return network.mode;
@@ -106,7 +106,7 @@ type RequestedEndpoint = Readonly<{
   GwPriority?: number;
 }>;
 
-/** Returns the settings that the client chose for an endpoint, without those that it left open. */
+/** Returns the endpoint settings that the client specified. Unset fields are omitted. */
 function requestedJson(
   record: StandaloneRecord | undefined,
   name: string,

@@ -23,7 +23,7 @@ export type ShownContainer = Readonly<{
     Readonly<{ status: ContainerState['status'] | 'restarting' }>;
 }>;
 
-/** "Up 3 seconds (healthy)", "Exited (137) 2 minutes ago". */
+/** Returns the status column of `docker ps`, such as "Up 3 seconds (healthy)" or "Exited (137) 2 minutes ago". */
 export function statusText(
   state: ShownContainer['state'],
   nowMs: number,
@@ -85,7 +85,7 @@ export function containerSummaryJson(
   };
 }
 
-/** Ports that a container says it listens on, whether or not they are published. */
+/** Returns the ports that a container exposes, whether or not they are published. */
 function exposedBy({ standalone }: ContainerConfig, image: ImageConfig | undefined) {
   const own = standalone?.config.ExposedPorts;
   return own === undefined ? (image?.exposedPorts ?? []) : Object.keys(own ?? {});
@@ -97,19 +97,19 @@ function reachablePorts(config: ContainerConfig, image: ImageConfig | undefined)
   return isHidden ? [] : exposedBy(config, image);
 }
 
-/** What inspect shows beside what a container is and does. */
+/** Data that inspect needs in addition to the container's configuration and state. */
 export type ContainerFacts = Readonly<{
   health?: HealthView | undefined;
-  /** The folder of its log, hosts and other files. */
+  /** Directory that contains the container's log, hosts file and other files. */
   folder?: string;
   execIds?: readonly string[];
-  /** The program that makes this host's containers. */
+  /** Name of this host's OCI runtime. */
   ociRuntime?: string;
   cgroupVersion?: HostFacts['cgroupVersion'];
   version?: Pick<Call, 'api' | 'hasVersion'>;
 }>;
 
-/** `GET /containers/{id}/json`. */
+/** Returns the response of `GET /containers/{id}/json`. */
 export function containerJson(
   { config, state }: ShownContainer,
   image: ImageConfig | undefined,
@@ -134,7 +134,7 @@ export function containerJson(
     Args: args,
     State: {
       Status: state.status,
-      // One that waits to be started again counts as running.
+      // A container that is waiting to restart counts as running.
       Running: state.status === 'running' || state.status === 'paused' || isRestarting,
       Paused: state.status === 'paused',
       Restarting: isRestarting,
@@ -173,7 +173,7 @@ export function containerJson(
   };
 }
 
-/** What the container of a task was asked to run. */
+/** Returns the `Config` field for a task's container. */
 function taskConfigJson(
   config: ContainerConfig,
   image: ImageConfig | undefined,

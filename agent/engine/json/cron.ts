@@ -1,5 +1,6 @@
-// The field `Cron` of a job. It is stored as the labels `cron.*`: clients and managers that do not know the field keep those.
-// So a spec that is read has labels only, and no client sends back two schedules of which it changed one.
+// The `Cron` field of a job. It is stored as `cron.*` labels, which clients and managers that do not support the field
+// preserve. A returned spec contains only the labels, so a client cannot send back two copies of the schedule that
+// disagree.
 import { type Codec, exact, flag, maybe, text, uint32, uint64 } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -7,7 +8,7 @@ import { CRON_PREFIX, cronOf, parseCronLabels } from '../../../shared/model/cron
 import { isJob } from '../../../shared/model/jobs.ts';
 import { msToNs } from '../../../shared/model/units.ts';
 
-/** By the keys of their labels. */
+/** JSON fields, keyed by label name without the `cron.` prefix. */
 const FIELDS = {
   schedule: ['Schedule', text],
   'time-zone': ['TimeZone', text],
@@ -21,7 +22,7 @@ const FIELDS = {
 type Cron = { [K in keyof typeof FIELDS]: ReturnType<(typeof FIELDS)[K][1]['decode']> };
 const settings = exact<Cron>(FIELDS);
 
-/** Null: no schedule. Undefined: the labels decide. */
+/** Null removes the schedule. Undefined leaves the schedule to the labels. */
 export type CronField = Cron | null | undefined;
 
 export const cronField: Codec<CronField> = {
@@ -29,7 +30,10 @@ export const cronField: Codec<CronField> = {
   encode: () => undefined,
 };
 
-/** Replaces all labels `cron.*`. Throws ShoalError `invalid-argument` with the name of the field. */
+/**
+ * Replaces all `cron.*` labels with the given settings. Throws ShoalError `invalid-argument`, which names the invalid
+ * field.
+ */
 export function withCron(spec: ServiceSpec, cron: CronField): ServiceSpec {
   if (cron === undefined || (cron === null && !isJob(spec))) return spec;
   if (!isJob(spec)) {
@@ -42,7 +46,10 @@ export function withCron(spec: ServiceSpec, cron: CronField): ServiceSpec {
   return { ...spec, labels: { ...Object.fromEntries(others), ...(cron && labelsOf(cron)) } };
 }
 
-/** The settings in force, with defaults, in the form that `Cron` accepts; undefined: there is no schedule. */
+/**
+ * Returns the effective settings, including defaults, in the format of the `Cron` field. Returns undefined if there is
+ * no schedule.
+ */
 export function cronJson(spec: ServiceSpec): unknown {
   const cron = cronOf(spec);
   if (cron === undefined) return undefined;
@@ -61,7 +68,7 @@ function labelsOf({ schedule, 'catch-up': catchUpNs, ...rest }: Cron): Record<st
   const labels: Record<string, string> = { [`${CRON_PREFIX}schedule`]: schedule };
   const catchUp = catchUpNs % 1e9 === 0 ? `${catchUpNs / 1e9}s` : `${catchUpNs}ns`;
   for (const [key, value] of Object.entries({ ...rest, 'catch-up': catchUpNs > 0 && catchUp })) {
-    // Clients in Go send "" and false for what they leave out.
+    // Go clients send "" and false for unset fields.
     if (value || value === 0) labels[`${CRON_PREFIX}${key}`] = String(value);
   }
   const result = parseCronLabels(labels);

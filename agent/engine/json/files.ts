@@ -8,7 +8,7 @@ import type {
 import { driverConfig } from '../../container/docker-json.ts';
 import { metaFields } from './meta.ts';
 
-/** Secrets and configs: named bytes. The same shape in both, but a secret's bytes are never shown. */
+/** Secrets and configs have the same JSON format, except that a secret's data is never returned. */
 const templating: Codec<string> = via(
   maybe(struct<{ name: string }>({ name: ['Name', text] }, ['Options'])),
   (driver) => driver?.name ?? '',

@@ -15,7 +15,7 @@ export const hostPoolSpec = struct<HostPoolSpec>({
   pack: ['Pack', flag],
 });
 
-/** The settings, and what became of each host. */
+/** Returns the host pool's settings and the state of each host. */
 export function hostPoolJson({ spec, hostPool }: Cluster): Record<string, unknown> {
   return {
     ...(hostPoolSpec.encode(spec?.hostPool ?? DEFAULT_HOST_POOL) as object),

@@ -1,10 +1,13 @@
-/** Durations and sizes as `docker ps` and progress bars word them. */
+/** Formats durations and sizes like `docker ps` and Docker's progress bars. */
 
 const MINUTE = 60;
 const HOUR = 60 * MINUTE;
 const DAY = 24;
 
-/** "3 seconds", "About a minute", "2 weeks": one unit, rounded down (hours: to the nearest). */
+/**
+ * Formats a duration in one unit, such as "3 seconds", "About a minute" or "2 weeks". Rounds hours to the nearest and
+ * other units down.
+ */
 export function humanDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds < 1) return 'Less than a second';
@@ -24,7 +27,7 @@ export function humanDuration(ms: number): string {
 
 const SIZES = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-/** "1.5MB": three significant digits, powers of 1000. */
+/** Formats a size such as "1.5MB", with up to four significant digits and powers of 1000. */
 export function humanSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
@@ -35,7 +38,7 @@ export function humanSize(bytes: number): string {
   return `${Number.parseFloat(value.toPrecision(4))}${SIZES[unit]}`;
 }
 
-/** `[=====>     ]  1.5MB/3MB`, 50 marks wide. */
+/** Formats a progress bar that is 50 characters wide, such as `[=====>     ]  1.5MB/3MB`. */
 export function progressBar(current: number, total: number): string {
   if (total <= 0) return humanSize(current).padStart(8);
   const marks = Math.min(50, Math.floor((current / total) * 50));

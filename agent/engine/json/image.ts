@@ -18,7 +18,7 @@ export function imageSummaryJson(image: Image, containers: number) {
   };
 }
 
-/** `GET /images/{name}/json`. */
+/** Returns the response of `GET /images/{name}/json`. */
 export function imageJson(image: Image, call: Pick<Call, 'api' | 'hasVersion'>) {
   const config = imageConfigJson(image.config);
   return {
@@ -28,7 +28,7 @@ export function imageJson(image: Image, call: Pick<Call, 'api' | 'hasVersion'>) 
     Parent: image.parent ?? '',
     Comment: image.history.at(-1)?.comment ?? '',
     Created: image.createdAt,
-    // Docker gives it up to API 1.44 only. docker-compose 1.29 speaks the newest, and fails without it.
+    // Docker returns this field only up to API 1.44. docker-compose 1.29 uses the newest version and fails without it.
     ContainerConfig: config,
     DockerVersion: '',
     Author: image.author,
@@ -110,7 +110,10 @@ export function manifestsJson(
   });
 }
 
-/** `GET /images/{name}/history`, newest first; only the top has an id, as with pulled images. */
+/**
+ * Returns the response of `GET /images/{name}/history`, newest first. As for pulled images in Docker, only the top
+ * entry has an id.
+ */
 export function historyJson(image: Image) {
   let layer = 0;
   return image.history
@@ -128,7 +131,7 @@ export function historyJson(image: Image) {
     .reverse();
 }
 
-/** Unix seconds of an RFC 3339 time; 0 for none. */
+/** Converts an RFC 3339 time to Unix seconds. Returns 0 for an empty or invalid time. */
 export function unixSeconds(at: string): number {
   const ms = Date.parse(at);
   return Number.isNaN(ms) ? 0 : Math.floor(ms / 1000);
@@ -138,7 +141,7 @@ function keys(names: readonly string[]): Record<string, object> {
   return Object.fromEntries(names.map((name) => [name, {}]));
 }
 
-/** As images and containers show it; nanoseconds. */
+/** Returns a health check in the format of image and container configs. Durations are in nanoseconds. */
 export function healthcheckJson(check: Healthcheck) {
   return {
     Test: check.test,

@@ -2,14 +2,14 @@ import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.t
 import { withoutPrefix } from '../../../shared/model/cidr.ts';
 import { taskName } from '../../../shared/model/task-name.ts';
 
-/** Everything that is needed to show who is on a network, whichever host asks. */
+/** The cluster objects needed to list the members of a network, independent of which host serves the request. */
 export type NetworkUsers = Readonly<{
   services: readonly Service[];
   tasks: readonly Task[];
   nodes: readonly Node[];
 }>;
 
-/** What `docker network inspect --verbose` shows of a cluster's network beside the containers of this host. */
+/** Returns the peers and services that `docker network inspect --verbose` shows in addition to the local containers. */
 export function networkServicesJson(networkId: string, { services, tasks, nodes }: NetworkUsers) {
   const addressOf = new Map(nodes.map((node) => [node.id, node.status?.address ?? '']));
   const shown = services.map((service) => {

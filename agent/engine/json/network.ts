@@ -30,7 +30,7 @@ type WireIpam = {
   options: Record<string, string> | undefined;
 };
 
-/** The body of `POST /networks/create`, for a network of the cluster or of this host. */
+/** The body of `POST /networks/create`, for a cluster network or a host-local network. */
 export type NetworkRequest = Omit<NetworkSpec, 'ipam' | 'configFrom'> & {
   configOnly: boolean;
   configFrom: { network: string } | undefined;
@@ -64,14 +64,14 @@ export const networkRequest: Codec<NetworkRequest> = struct<NetworkRequest>({
   ],
 });
 
-/** Of a network of the cluster. Throws ShoalError `unimplemented` for what it cannot have. */
+/** Returns the spec of a cluster network. Throws ShoalError `unimplemented` for unsupported settings. */
 export function clusterNetworkSpec(request: NetworkRequest): NetworkSpec {
   const { scope, ipv4: _, ipam: _ipam, configOnly: _only, configFrom: _from, ...spec } = request;
   if (scope !== '' && scope !== 'swarm') throw fieldNotSupported(`networks of scope "${scope}"`);
   return { ...spec, ipam: addressesOf(request), ...configOf(request) };
 }
 
-/** Of a network of this host alone. */
+/** Returns the spec of a host-local network. */
 export function hostNetworkSpec(
   request: NetworkRequest,
   driver: LocalDriver | 'null',
@@ -93,7 +93,10 @@ export function hostNetworkSpec(
   };
 }
 
-/** Of `--config-only`: addresses and options of this host for networks that name it. */
+/**
+ * Returns the spec of a `--config-only` network, which holds this host's addresses and options for networks that
+ * reference it.
+ */
 export function configOnlySpec(request: NetworkRequest): HostNetworkSpec {
   const { internal, attachable, ingress, scope, configFrom } = request;
   if (internal || attachable || ingress || scope === 'swarm' || configFrom?.network) {
@@ -127,7 +130,7 @@ function addressesOf({ ipv4, ipam }: NetworkRequest): IpamConfig[] {
   return ipam?.config ?? [];
 }
 
-/** One container's end on a network, as inspect shows it. */
+/** A container's endpoint on a network, as inspect shows it. */
 export type NetworkMember = Readonly<{
   containerId: string;
   name: string;
@@ -137,10 +140,10 @@ export type NetworkMember = Readonly<{
   address6?: string;
 }>;
 
-/** A network of the cluster as `GET /networks/{id}` shows it, with the members on this host. */
+/** Returns a cluster network as `GET /networks/{id}` shows it, with the members on this host. */
 export function networkJson(network: Network, members: readonly NetworkMember[]) {
   const spec = network.spec;
-  // What was allocated; before that, what was asked for.
+  // Show the allocated pools, or the requested ones until allocation has happened.
   const ipam = network.ipam.length > 0 ? network.ipam : (spec?.ipam ?? []);
   return {
     Name: spec?.name ?? '',
@@ -175,7 +178,7 @@ function memberJson(member: NetworkMember) {
   };
 }
 
-/** The spec inside a task's attachments, in the form of the swarm part of the API. */
+/** Returns the network spec inside a task's attachments, which uses the Swarm API's format. */
 export function swarmNetworkSpecJson(network: Network) {
   const spec = network.spec;
   return {
@@ -200,7 +203,7 @@ export function driverStateJson(network: Network) {
   return driverJson(network.spec, allocatedOptions(network));
 }
 
-/** Returns address pools as a task shows them, with other field names than a network has. */
+/** Returns address pools as a task shows them. The field names differ from those of a network. */
 export function swarmIpamConfigs(pools: readonly IpamConfig[]) {
   const Configs = pools.map(({ subnet, range, gateway }) => ({
     ...(subnet !== '' && { Subnet: subnet }),
@@ -219,7 +222,10 @@ function allocatedOptions({ spec, vni }: Network): Record<string, string> {
   return { ...spec?.driverOptions, ...(vni > 0 && { [VXLAN_OPTION]: String(vni) }) };
 }
 
-/** A network of this host alone. `scope` swarm is what services refer to: there the name is the id, the same on every host. */
+/**
+ * Returns a host-local network. With the `swarm` scope, which services reference, the id is the name and is thus the
+ * same on every host.
+ */
 export function hostNetworkJson(
   network: HostNetwork,
   members: readonly NetworkMember[],

@@ -42,18 +42,18 @@ export const nodeSpec: Codec<NodeSpec> = struct<NodeSpec>({
   labels: ['Labels', textMap],
   role: ['Role', role],
   availability: ['Availability', availability],
-  // Not in Docker's API: milliseconds since 1970, by which a drained node's tasks have stopped.
+  // Not in Docker's API. Deadline for stopping a drained node's tasks, in milliseconds since 1970.
   drainUntilMs: ['DrainUntil', maybe(uint64)],
 });
 
-/** What `docker node ls` compares between the cluster and each node to say "Ready". */
+/** TLS information that `docker node ls` compares between the cluster and each node to display "Ready". */
 export type TlsInfo = Readonly<{
   TrustRoot: string;
   CertIssuerSubject: string;
   CertIssuerPublicKey: string;
 }>;
 
-/** The cluster's: what it shows, and digests of the root that is trusted and of the one that signs. */
+/** The cluster's TLS information, with the digests of the trusted root and of the root that issues certificates. */
 export type ClusterTls = Readonly<{ info: TlsInfo; rootDigest: string; issuerDigest: string }>;
 
 /** A node as `GET /nodes/{id}` shows it. */
@@ -93,10 +93,12 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
 }
 
 /**
- * The node's own material as it reports it, in the cluster's terms where it is the cluster's: the CLI compares the
- * two to say "Ready" or "Needs Rotation", and counts the nodes that follow a rotation. Empty when it reported none.
- * Of a node that is down, once a rotation is over: the cluster's, by which it comes back. `docker swarm ca --rotate`
- * waits until all nodes show it, and would wait for one that no rotation waits for.
+ * Returns a node's TLS information, which is empty if the node has not reported any. Values that match the cluster's
+ * are copied from the cluster's, because the CLI compares the two to display "Ready" or "Needs Rotation" and to count
+ * rotated nodes.
+ *
+ * After a rotation, a node that is down shows the cluster's values, which it receives when it returns. Rotation does
+ * not wait for such a node, but `docker swarm ca --rotate` waits until every node shows these values.
  */
 function tlsOf(node: Node, { info, rootDigest, issuerDigest }: ClusterTls): TlsInfo {
   if (node.status?.state === NodeState.DOWN && rootDigest === issuerDigest) return info;

@@ -5,7 +5,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/control.ts';
 import { taskState } from './task.ts';
 
-/** Where a service's tasks are and why, as `GET /services/{id}/explain` shows it. */
+/** Returns the response of `GET /services/{id}/explain`, which explains the placement of a service's tasks. */
 export function explanationJson(explained: ExplainServiceResponse) {
   return {
     ServiceID: explained.serviceId,
@@ -30,7 +30,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
   };
 }
 
-/** What a change of a service would do, as `POST /services/plan` and `/services/{id}/plan` answer. */
+/** Returns the dry-run result of `POST /services/plan` and `POST /services/{id}/plan`. */
 export function planJson(plan: PlanServiceResponse) {
   return {
     ServiceName: plan.serviceName,

@@ -2,14 +2,14 @@ import type { ContainerConfig, ContainerPort } from '../../runtime/types.ts';
 import { type Filters, valuesIn } from '../filters.ts';
 import { HttpError } from '../http.ts';
 
-/** All addresses of the host: published ports answer on each. */
+/** The wildcard address. By default, published ports listen on all addresses of the host. */
 const ANY_ADDRESS = '0.0.0.0';
 
 type PortJson = { IP?: string; PrivatePort: number; PublicPort?: number; Type: string };
 
 const keyOf = ({ target, protocol }: ContainerPort) => `${target}/${protocol}`;
 
-/** Ports of a container that clients may know: published ones of the host, then what its image exposes. */
+/** Returns a container's published ports, followed by the ports that are only exposed. */
 export function portsJson({ ports = [] }: ContainerConfig, exposed: readonly string[]): PortJson[] {
   const published = new Set(ports.map(keyOf));
   return [
@@ -29,7 +29,10 @@ export function portsJson({ ports = [] }: ContainerConfig, exposed: readonly str
   ];
 }
 
-/** Where each port is found, by `80/tcp`; null for one that is only exposed. `docker port` reads it. */
+/**
+ * Returns the host bindings keyed by port, such as `80/tcp`, for `docker port`. A port that is only exposed maps to
+ * null.
+ */
 export function portMapJson(
   { ports = [] }: ContainerConfig,
   exposed: readonly string[],
@@ -46,8 +49,8 @@ export function portMapJson(
 }
 
 /**
- * Whether a container's ports are among those that the filters `publish` or `expose` name: `80`, `80/udp`, `8000-8010`.
- * Throws HttpError 400 in Docker's words.
+ * Returns a predicate for the `publish` and `expose` filters, which accept values such as `80`, `80/udp` and
+ * `8000-8010`. Throws HttpError 400 with Docker's message for an invalid value.
  */
 export function portMatcher(filters: Filters): (ports: readonly PortJson[]) => boolean {
   const published = valuesIn(filters, 'publish').map((value) => portFilter('publish', value));

@@ -46,7 +46,7 @@ const endpointSpec = struct<EndpointSpec>({
   ports: ['Ports', sparse(list(portConfig))],
 });
 
-/** Docker's Monitor has no "not given": 0 stands for it. */
+/** Docker's Monitor field is not nullable, so 0 means unset. */
 const monitor: Codec<number | undefined> = via(
   sparse(int64),
   (value) => (value === 0 ? undefined : value),
@@ -126,7 +126,10 @@ type WireService = Omit<ServiceSpec, 'task' | 'update' | 'rollback' | 'endpoint'
   cron: CronField;
 };
 
-/** The whole spec. Networks on the service itself are the form before API 1.44; they move to the task. */
+/**
+ * Codec for a service spec. Before API 1.44, networks could be set on the service itself. Decoding moves them to the
+ * task template.
+ */
 export const serviceSpec: Codec<ServiceSpec> = via(
   struct<WireService>({
     name: ['Name', text],
@@ -182,7 +185,7 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
         ...(hasSchedule && { Cron: cronJson(spec) }),
       },
     }),
-    // Not an object of its own in Docker's API, so that clients that know it can say why.
+    // Not in Docker's API. Clients that support this field can show why allocation failed.
     ...(service.allocationError !== '' && { AllocationError: service.allocationError }),
   };
 }

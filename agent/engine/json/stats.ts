@@ -2,7 +2,10 @@ import { exactInteger } from '../../../shared/json-integers.ts';
 import type { ContainerConfig, ContainerStats } from '../../runtime/types.ts';
 import { ZERO_TIME } from './meta.ts';
 
-/** One object of `GET /containers/{id}/stats`; without samples (it does not run) all is zero. */
+/**
+ * Returns one object of `GET /containers/{id}/stats`. A container that is not running has no samples, so all values are
+ * zero.
+ */
 export function statsJson(
   config: Pick<ContainerConfig, 'id' | 'name'>,
   now: ContainerStats | undefined,
@@ -126,7 +129,9 @@ function memoryJson(stats: ContainerStats | undefined) {
   };
 }
 
-/** Docker returns a list without counters as empty with cgroup v1, and as null otherwise. */
+/**
+ * Returns the block I/O counters. Docker encodes a list without counters as [] with cgroup v1, and as null otherwise.
+ */
 function blockJson(stats: ContainerStats | undefined) {
   const none = stats?.cgroupVersion === 1 ? [] : null;
   return {

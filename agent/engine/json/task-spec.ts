@@ -38,7 +38,7 @@ import type {
 import { withLargeIntegers } from '../../../shared/large-integers.ts';
 import { driverConfig, healthcheck, ulimit } from '../../container/docker-json.ts';
 
-/** What a task is made from, as Docker's `TaskTemplate`. Judging values is the managers' work. */
+/** Codecs for Docker's `TaskTemplate`. The managers validate the values. */
 
 /** An enum value, which Docker accepts in any case. */
 export const anyCase: Codec<string> = via(
@@ -79,7 +79,7 @@ const volumeOptions: Codec<VolumeOptions> = via(
   }),
 );
 
-/** `["uid", "1000"]` is `uid=1000`. */
+/** Converts between `["uid", "1000"]` and `uid=1000`. */
 const tmpfsOption: Codec<string> = via(
   texts,
   (words) => words.join('='),
@@ -227,7 +227,7 @@ const shownContainerSpec = struct<Omit<ContainerSpec, 'registryAuth'>>({
   privileges: ['Privileges', maybe(privileges)],
 });
 
-/** A registry's credentials come in a header and are never shown: no JSON field is theirs. */
+/** Registry credentials have no JSON field, because they arrive in a header and are never returned. */
 const containerSpec: Codec<ContainerSpec> = via(
   shownContainerSpec,
   (shown) => ({ ...shown, registryAuth: '' }),
@@ -274,7 +274,10 @@ export const genericResource: Codec<GenericResource> = via(
   }),
 );
 
-/** Limits and reservations have the same fields here; Docker's differ in pids and generic ones. */
+/**
+ * Limits and reservations share one codec. In Docker, only limits have pids and only reservations have generic
+ * resources.
+ */
 export const resources = struct<Resources>({
   nanoCpus: ['NanoCPUs', sparse(int64)],
   memoryBytes: ['MemoryBytes', sparse(int64)],
@@ -329,7 +332,7 @@ export const networkAttachmentConfig = struct<NetworkAttachmentConfig>({
 export const taskSpec: Codec<TaskSpec> = withLargeIntegers(
   struct<Omit<TaskSpec, 'largeIntegers'>>(
     {
-      // Both always there: the CLI follows these pointers without looking.
+      // ContainerSpec and Resources must be present, because the CLI dereferences them without a nil check.
       container: ['ContainerSpec', containerSpec as Codec<ContainerSpec | undefined>],
       resources: ['Resources', maybe(resourceRequirements)],
       restart: ['RestartPolicy', maybe(restartPolicy)],

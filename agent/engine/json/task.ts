@@ -31,7 +31,7 @@ export const taskState: Codec<TaskState> = words<TaskState>({
   orphaned: TaskState.ORPHANED,
 });
 
-/** A task as `GET /tasks/{id}` shows it; `networkOf` finds the networks it is attached to. */
+/** Returns a task as `GET /tasks/{id}` shows it. `networkOf` looks up the networks that it is attached to. */
 export function taskJson(task: Task, networkOf: (id: string) => Network | undefined) {
   const spec = taskSpec.encode(shownTaskSpec(task.spec ?? taskSpec.decode(undefined, '')));
   return {

@@ -3,8 +3,8 @@ import type { TlsInfo } from './node.ts';
 const NONE: TlsInfo = { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' };
 
 /**
- * The root certificate as the API shows it: the PEM text, and its subject and public key as base64
- * of their DER. Text that is no certificate gives empty fields: it is for display only.
+ * Returns a root certificate as the API shows it, with the PEM text and the base64-encoded DER of its subject and
+ * public key. The result is only for display, so invalid input yields empty fields instead of an error.
  */
 export function tlsInfo(certificatePem: string): TlsInfo {
   const body = /-----BEGIN CERTIFICATE-----([\s\S]+?)-----END CERTIFICATE-----/.exec(
@@ -16,8 +16,8 @@ export function tlsInfo(certificatePem: string): TlsInfo {
     certificate,
     childrenOf(certificate, { start: 0, from: 0, end: certificate.length })[0],
   )[0];
-  // [0] version, serial, algorithm, issuer, validity, subject, public key (RFC 5280, 4.1); the
-  // version is left out in version 1.
+  // The fields are [0] version, serial, algorithm, issuer, validity, subject and public key (RFC 5280, 4.1). Version 1
+  // certificates omit the version.
   const parts = childrenOf(certificate, tbs);
   const first = parts[0];
   const offset = first !== undefined && certificate[first.start] === 0xa0 ? 1 : 0;
@@ -30,7 +30,7 @@ export function tlsInfo(certificatePem: string): TlsInfo {
   };
 }
 
-/** Where an element is: its first byte, the first of its content, and the byte behind it. */
+/** Offsets of a DER element: its first byte, the first byte of its content, and the first byte after it. */
 type Span = Readonly<{ start: number; from: number; end: number }>;
 
 function childrenOf(der: Uint8Array, parent: Span | undefined): Span[] {

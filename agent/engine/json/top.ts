@@ -1,12 +1,15 @@
 import { HttpError } from '../http.ts';
 import type { ProcessRow } from '../types.ts';
 
-/** Arguments whose columns need no `ps` on the host. */
+/** Reports whether Shoal can produce the output for these arguments without running the host's `ps`. */
 export function hasOwnColumns(psArgs: string): boolean {
   return /^(-ef|-?aux?)$/.test(psArgs.trim());
 }
 
-/** Refuses another column under the title PID, by which processes of others would be shown. Throws HttpError 400. */
+/**
+ * Throws HttpError 400 if the arguments give another column the title PID, which could reveal processes outside the
+ * container.
+ */
 export function checkPsArgs(psArgs: string): void {
   for (const [, column = '', title = ''] of psArgs.matchAll(/(?:^|[\s,])([^\s,]*)=\s*(PID\S*)/g)) {
     if (!/^(-?-?o)?pid$/.test(column)) {
@@ -15,7 +18,10 @@ export function checkPsArgs(psArgs: string): void {
   }
 }
 
-/** What `ps` printed, of these processes only. The last column may have blanks. Throws HttpError 500 without a PID column. */
+/**
+ * Parses `ps` output and keeps only the rows of `pids`. The last column can contain spaces. Throws HttpError 500 if
+ * there is no PID column.
+ */
 export function psJson(printed: string, pids: readonly number[]) {
   const [head = [], ...lines] = printed
     .split('\n')
@@ -26,7 +32,7 @@ export function psJson(printed: string, pids: readonly number[]) {
   const wanted = new Set(pids.map(String));
   let isShown = false;
   const shown = lines.filter((fields) => {
-    // A thread has a dash for its process, whose line is above.
+    // A thread's row has a dash as its PID and belongs to the process above it.
     if (fields[pidAt] !== '-') isShown = wanted.has(fields[pidAt] ?? '');
     return isShown;
   });
@@ -37,7 +43,7 @@ export function psJson(printed: string, pids: readonly number[]) {
   };
 }
 
-/** `docker top`: the columns of `ps -ef`, or of `ps aux` when `psArgs` asks in that style. */
+/** Returns the `docker top` table with the columns of `ps -ef`, or of `ps aux` if `psArgs` uses the BSD style. */
 export function topJson(rows: readonly ProcessRow[], psArgs: string, nowMs: number) {
   const isBsd = /\baux?\b|\bu\b/.test(psArgs.replace(/^-/, ''));
   return isBsd
@@ -70,7 +76,7 @@ export function topJson(rows: readonly ProcessRow[], psArgs: string, nowMs: numb
 
 const DAY_MS = 86_400_000;
 
-/** `14:05` today, `Nov21` before, as ps writes it. UTC. */
+/** Formats a start time in UTC like ps, as `14:05` within the last day and as `Nov21` before that. */
 function started(startedAt: number, nowMs: number): string {
   const at = new Date(startedAt * 1000);
   if (nowMs - at.getTime() < DAY_MS) return at.toISOString().slice(11, 16);

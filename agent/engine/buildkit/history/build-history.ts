@@ -29,15 +29,15 @@ const ERROR = 'application/vnd.googeapis.google.rpc.status+proto';
 const STATEMENT = 'application/vnd.in-toto+json';
 const PREDICATE = 'in-toto.io/predicate-type';
 const FAILED_STEP = 'github.com/moby/buildkit/errdefs.Vertex+json';
-/** For a client that does not read them. */
+/** Maximum number of events that are queued for a slow client. */
 const MOST_EVENTS = 1_000;
 
 export type Blob = Readonly<{ descriptor: Descriptor; bytes: Uint8Array }>;
 
-/** Where the history survives a restart. */
+/** Persistent storage for the build history. */
 export interface HistoryFiles {
   load(): Promise<readonly BuildHistoryRecord[]>;
-  /** All or nothing. */
+  /** Stores a record and its blobs atomically. */
   add(record: BuildHistoryRecord, blobs: readonly Blob[]): Promise<void>;
   replace(record: BuildHistoryRecord): Promise<void>;
   remove(ref: string): Promise<void>;
@@ -47,7 +47,7 @@ export interface HistoryFiles {
 export type FinishedBuild = Readonly<{
   record: BuildHistoryRecord;
   secrets: SecretTexts;
-  /** Ends with the build. */
+  /** Progress stream, which ends when the build ends. */
   progress: AsyncIterable<StatusResponse>;
   error: RpcStatus | undefined;
   response: Readonly<Record<string, string>>;
@@ -56,19 +56,19 @@ export type FinishedBuild = Readonly<{
 
 type Deps = Readonly<{
   files: HistoryFiles;
-  /** `sha256:...` */
+  /** Returns the digest as `sha256:...`. */
   digest: (bytes: Uint8Array) => string;
   clock: Clock;
   log: Log;
 }>;
 
-/** Builds that are under way, and the last ones that have ended: `docker buildx history`. */
+/** Tracks running and recently finished builds for `docker buildx history`. */
 export class BuildHistory {
   readonly #deps: Deps;
   readonly #active = new Map<string, BuildHistoryRecord>();
   #records: Map<string, BuildHistoryRecord> | undefined;
   readonly #listeners = new Set<Channel<BuildHistoryEvent>>();
-  /** One change after the other; whoever asks waits for those before. */
+  /** Serializes operations. Each operation waits for the earlier ones. */
   #last: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -76,7 +76,7 @@ export class BuildHistory {
     this.#deps = deps;
   }
 
-  /** Resolves when nothing is written any more: builds that end later are not kept. */
+  /** Resolves when pending writes are done. Builds that finish afterwards are not recorded. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
@@ -87,7 +87,7 @@ export class BuildHistory {
     this.#tell(BuildHistoryEventType.STARTED, record);
   }
 
-  /** Kept behind the client's back: an error is logged, and does not change what became of the build. */
+  /** Stores a finished build in the background. A failure is logged and does not affect the build's result. */
   finish(build: FinishedBuild): void {
     const completedMs = this.#deps.clock.now();
     const { ref } = build.record;
@@ -139,7 +139,7 @@ export class BuildHistory {
     }
   }
 
-  /** Throws `not-found`. */
+  /** Pins, unpins or deletes a record. Throws `not-found`. */
   async update({
     ref,
     pinned,
@@ -153,7 +153,7 @@ export class BuildHistory {
         throw new ShoalError('not-found', `the history has no build ${ref}: ${why}`);
       }
       if (isRemoved) return this.#remove(records, ref);
-      // All of a build is kept at once: there is nothing more to come.
+      // A record is complete when it is stored, so there is nothing to finalize.
       if (finalize || record.pinned === pinned) return;
       const changed = { ...record, pinned, generation: record.generation + 1 };
       await this.#deps.files.replace(changed);
@@ -162,13 +162,13 @@ export class BuildHistory {
     });
   }
 
-  /** What a build has told; undefined for one that is not in the history. */
+  /** Returns a build's stored progress messages, or undefined if the build is not in the history. */
   async progress(ref: string): Promise<Iterable<StatusResponse> | undefined> {
     const record = await this.#change(async (records) => records.get(ref));
     return record?.logs && readLog(await this.#deps.files.read(record, record.logs.digest));
   }
 
-  /** By the digest that a record names. Throws `not-found`. */
+  /** Returns the blob with a digest that a record references. Throws `not-found`. */
   async blob(digest: string): Promise<Blob> {
     const records = await this.#change(async (all) => [...all.values()]);
     for (const record of records) {
@@ -186,7 +186,7 @@ export class BuildHistory {
       );
       return change(this.#records);
     });
-    this.#last = done.catch(() => undefined); // whoever asked is told
+    this.#last = done.catch(() => undefined); // The caller receives the error through `done`.
     return done;
   }
 
@@ -248,7 +248,7 @@ export class BuildHistory {
   }
 }
 
-/** Also names the step that failed, whose output clients then show. */
+/** Returns the error with a reference to the failed step, so that clients can show that step's output. */
 function detailedError(error: RpcStatus, { steps }: KeptLog, secrets: SecretTexts): RpcStatus {
   const failed = [...steps.values()].find((step) => step.error !== '');
   const step = failed && {

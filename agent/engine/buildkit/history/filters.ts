@@ -5,7 +5,7 @@ import { parseDuration } from '../../../../shared/model/duration.ts';
 
 type Condition = (record: BuildHistoryRecord) => boolean;
 
-/** A part of a filter is put in quotes when it has a comma. */
+/** Matches one comma-separated condition. A condition that contains a comma is quoted. */
 const PART = /"((?:[^"]|"")*)"|[^,]+/g;
 const CONDITION = /^(\w+)(==|!=|~=|>=|<=|>|<)(.*)$/s;
 
@@ -23,8 +23,8 @@ const TIMES: Readonly<Record<string, (record: BuildHistoryRecord) => number>> = 
 };
 
 /**
- * `docker buildx history ls --filter`: `status==error,startedAt>=1h` is one filter, of which all parts must hold; of several
- * filters one must. Throws ShoalError `invalid-argument`.
+ * Parses the filters of `docker buildx history ls --filter`, such as `status==error,startedAt>=1h`. A record matches if
+ * it satisfies all conditions of at least one filter. Throws ShoalError `invalid-argument`.
  */
 export function parseHistoryFilters(filters: readonly string[], nowMs: number): Condition {
   const all = filters.filter(Boolean).map((filter) => {
@@ -61,7 +61,7 @@ function conditionOf(text: string, nowMs: number): Condition {
   );
 }
 
-/** A time is given as one, or as how long ago it was. */
+/** Parses the bound of a comparison. A time can be a timestamp or a duration before now. */
 function boundOf(field: string, value: string, nowMs: number): number | undefined {
   const ms = parseDuration(value);
   if (field === 'duration') return ms;

@@ -4,16 +4,16 @@ import type { SecretTexts } from './secret-texts.ts';
 
 type Vertex = StatusResponse['vertexes'][number];
 
-/** All that a build has told, ready to be kept. */
+/** A build's complete progress log, prepared for storage. */
 export type KeptLog = Readonly<{
-  /** Each message after its length. */
+  /** Length-prefixed progress messages. */
   bytes: Buffer;
-  /** Steps as they were at the end, by their digest. */
+  /** Final state of each step, keyed by digest. */
   steps: ReadonlyMap<string, Vertex>;
   warnings: number;
 }>;
 
-/** Hides secrets in what it is given, in place. */
+/** Prepares a log for storage. Redacts secrets by modifying `responses` in place. */
 export function keptLog(responses: readonly StatusResponse[], secrets: SecretTexts): KeptLog {
   const output = new Map<string, Uint8Array[]>();
   const steps = new Map<string, Vertex>();
@@ -38,7 +38,7 @@ export function keptLog(responses: readonly StatusResponse[], secrets: SecretTex
   return { bytes: joinParts(parts), steps, warnings };
 }
 
-/** The messages of such a log. */
+/** Decodes the messages of a stored log. */
 export function* readLog(bytes: Buffer): Generator<StatusResponse> {
   for (const part of splitParts(bytes)) yield StatusResponse.decode(part);
 }

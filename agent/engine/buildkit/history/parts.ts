@@ -1,6 +1,6 @@
 const LENGTH_BYTES = 4;
 
-/** Each part after its length. */
+/** Concatenates the parts, prefixing each with its length. */
 export function joinParts(parts: readonly Uint8Array[]): Buffer {
   const all = Buffer.alloc(parts.reduce((sum, { length }) => sum + LENGTH_BYTES + length, 0));
   let at = 0;
@@ -12,7 +12,7 @@ export function joinParts(parts: readonly Uint8Array[]): Buffer {
   return all;
 }
 
-/** Leaves out a last part that is cut off. */
+/** Splits length-prefixed parts. Omits the last part if it is truncated. */
 export function* splitParts(bytes: Buffer): Generator<Buffer> {
   for (let at = 0; at + LENGTH_BYTES <= bytes.length; ) {
     const begin = at + LENGTH_BYTES;

@@ -7,11 +7,13 @@ import type { SecretTexts } from './secret-texts.ts';
 
 const ARGUMENT = 'build-arg:';
 const CACHES = 'cache-imports';
-/** Of a cache: others may be keys to its store. */
+/** Cache attributes that are safe to store. Other attributes can contain credentials for the cache backend. */
 const CACHE_ATTRIBUTES: ReadonlySet<string> = new Set(['ref', 'src', 'scope']);
 const CANCELLED = 1;
 
-/** Notes what of a build's options must be hidden, then and later. */
+/**
+ * Adds the sensitive values in a build's options to `secrets`, so that they are redacted from the record and the log.
+ */
 export function secretsIn({ frontendAttrs }: SolveRequest, secrets: SecretTexts): void {
   for (const [name, value] of Object.entries(frontendAttrs)) {
     secrets.addFrom(value);
@@ -19,7 +21,7 @@ export function secretsIn({ frontendAttrs }: SolveRequest, secrets: SecretTexts)
   }
 }
 
-/** A build that has begun, as clients list it. */
+/** Returns the history record of a build that has just started. */
 export function recordOf(
   request: SolveRequest,
   secrets: SecretTexts,
@@ -41,9 +43,9 @@ export function recordOf(
   });
 }
 
-/** The same without what is kept beside it. */
+/** Returns a redacted error without its details, which are stored in a separate blob. */
 export function errorOf({ code, message }: RpcStatus, secrets: SecretTexts): RpcStatus {
-  // By these words clients know builds that were cancelled.
+  // Clients recognize a cancelled build by this exact message.
   const text = code === CANCELLED ? 'context canceled' : secrets.hide(message);
   return { code, message: text, details: [] };
 }
@@ -53,7 +55,7 @@ function plainCaches(text: string): string {
   try {
     entries = JSON.parse(text);
   } catch {
-    return ''; // a build with such a value has failed
+    return ''; // A build with an invalid value has failed anyway.
   }
   if (!Array.isArray(entries)) return '';
   const plain = entries.filter(isObject).map(({ Type, Attrs }) => ({

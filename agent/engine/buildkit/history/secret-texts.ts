@@ -1,20 +1,20 @@
 import type { ClientSecrets } from '../../../build/types.ts';
 
-/** Shorter ones stand in any text, and protect nothing. */
+/** Minimum length to redact. Shorter strings occur in unrelated text and are useless as secrets. */
 const LEAST_LENGTH = 4;
 const LEAST_LINE_LENGTH = 8;
-/** Of one secret: far more than any key has. */
+/** Maximum number of lines of one secret that are redacted individually. Real keys have far fewer. */
 const MOST_LINES = 100;
 const STAR = 0x2a;
 const HIDDEN = '***';
-/** `https://user:password@host`. */
+/** Matches the credentials in a URL such as `https://user:password@host`. */
 const IN_ADDRESS = /(\w:\/\/)([^/\s@"']+)@/g;
 
-/** Texts of one build that must not stay on the disk. */
+/** The secret values of one build, which must be redacted before anything is written to disk. */
 export class SecretTexts {
   readonly #texts = new Set<string>();
 
-  /** Each line by itself, too: output often has something before each. */
+  /** Adds a secret. Also adds each of its lines, because build output often has a prefix on every line. */
   add(value: Uint8Array | string): void {
     const text = Buffer.from(value).toString('latin1').trim();
     if (text.length >= LEAST_LENGTH) this.#texts.add(text);
@@ -23,7 +23,7 @@ export class SecretTexts {
     }
   }
 
-  /** What addresses have before their host. */
+  /** Adds the passwords or tokens of any URLs in `address`. */
   addFrom(address: string): void {
     for (const [, , user = ''] of address.matchAll(IN_ADDRESS)) {
       this.add(user.slice(user.indexOf(':') + 1));
@@ -36,10 +36,10 @@ export class SecretTexts {
     return shown;
   }
 
-  /** In place, also where one begins in a piece and ends in another. */
+  /** Overwrites secrets with asterisks in place, including secrets that span several pieces. */
   blot(pieces: readonly Uint8Array[]): void {
     if (this.#texts.size === 0) return;
-    // One character for each byte.
+    // Latin-1 decodes each byte to one character, so string offsets equal byte offsets.
     const all = Buffer.concat(pieces).toString('latin1');
     for (const text of this.#texts) {
       for (let at = all.indexOf(text); at >= 0; at = all.indexOf(text, at + text.length)) {
@@ -48,13 +48,13 @@ export class SecretTexts {
     }
   }
 
-  /** The longest first: it may contain others. */
+  /** Returns the secrets from longest to shortest, because a longer one can contain a shorter one. */
   #ordered(): readonly string[] {
     return [...this.#texts].sort((a, b) => b.length - a.length);
   }
 }
 
-/** Notes what a build is given. */
+/** Wraps `client` so that every secret and credential that it returns is added to `texts`. */
 export function notedSecrets(client: ClientSecrets, texts: SecretTexts): ClientSecrets {
   return {
     secret: async (id, signal) => {

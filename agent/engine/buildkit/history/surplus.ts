@@ -5,7 +5,10 @@ const MOST_BUILDS = 100;
 const MOST_AGE_MS = 30 * 24 * 3_600_000;
 const MOST_BYTES = 128 * 1024 * 1024;
 
-/** Builds that are forgotten: the oldest first. Those that a client has pinned do not age, and go last. */
+/**
+ * Returns the records that exceed the retention limits. The oldest records are evicted first. Pinned records never
+ * expire by age and are evicted last.
+ */
 export function surplus(
   records: readonly BuildHistoryRecord[],
   nowMs: number,
@@ -21,7 +24,7 @@ export function surplus(
   });
 }
 
-/** What is kept beside a record. */
+/** Returns the descriptors of the blobs that are stored with a record. */
 export function blobsOf(record: BuildHistoryRecord): readonly Descriptor[] {
   const results = [record.result, ...Object.values(record.results)];
   const attestations = results.flatMap((result) => result?.attestations ?? []);

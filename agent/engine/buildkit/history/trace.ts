@@ -6,7 +6,7 @@ const SPAN_DIGITS = 16;
 const INTERNAL = 1;
 const [OK, FAILED] = ['Ok', 'Error'];
 
-/** The steps of a build as spans, one JSON object each: `docker buildx history trace` draws them. */
+/** Encodes the steps of a build as trace spans, one JSON object per line, for `docker buildx history trace`. */
 export function traceOf(
   build: Readonly<{ name: string; createdMs: number; completedMs: number }>,
   steps: KeptLog['steps'],

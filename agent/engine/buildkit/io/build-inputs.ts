@@ -18,7 +18,7 @@ import { readSmallFiles } from './small-files.ts';
 import type { TreeThread } from './tree-thread.ts';
 
 const UPLOAD = '/moby.upload.v1.Upload/Pull';
-/** A context that the client has on its stdin. */
+/** Matches the URL of a context that the client reads from its stdin. */
 const UPLOAD_URL = /^https?:\/\/buildkit-session\//;
 const IGNORE = '.dockerignore';
 
@@ -26,7 +26,7 @@ export type BuildInputsDeps = Readonly<{
   contexts: Contexts;
   folders: KeptFolders;
   thread: TreeThread;
-  /** For sockets. */
+  /** Directory for SSH agent sockets. */
   runDir: string;
   clock: Clock;
   log: Log;
@@ -35,7 +35,7 @@ export type BuildInputsDeps = Readonly<{
 type Dockerfile = BuildRequest['dockerfile'];
 type Texts = ReadonlyMap<string, Uint8Array>;
 
-/** Everything that a build takes from its client, or from where its client says. */
+/** Opens all inputs of a build, which come from the client or from remote locations that it specifies. */
 export async function openInputs(
   deps: BuildInputsDeps,
   { options, session, results, onEvent, signal }: InputsRequest,
@@ -162,7 +162,7 @@ export async function openInputs(
   }
 }
 
-/** A folder of the client, shown as a step when files of it are fetched. */
+/** A context directory on the client. Each transfer of its files is displayed as a build step. */
 class ClientFolder implements ContextFiles {
   readonly #files: SessionFiles;
   readonly #steps: StepContext;
@@ -202,7 +202,7 @@ class ClientFolder implements ContextFiles {
   }
 }
 
-/** The address of a lone Dockerfile has no name that would say more. */
+/** Wraps a Dockerfile that was fetched from a URL. The URL provides no better name than the default. */
 function lone(content: Uint8Array): Dockerfile {
   return { name: 'Dockerfile', content };
 }

@@ -10,10 +10,10 @@ import { internalStep } from '../internal-step.ts';
 import type { SessionInputs } from '../session-inputs.ts';
 import { SessionBlobs } from './session-blobs.ts';
 
-/** By this the client names the cache in its folder. */
+/** Response key of the manifest descriptor, which the client records in its cache directory. */
 const MANIFEST = 'cache.manifest';
 
-/** `--cache-to`: what the steps of a build left, for builds of other hosts. */
+/** Implements `--cache-to` by exporting the results of a build's steps for use by builds on other hosts. */
 export async function exportCache(
   deps: Readonly<{ inputs: SessionInputs; clock: Clock }>,
   built: Built,

@@ -8,13 +8,16 @@ import { type Route, serverStream, unary } from './grpc-service.ts';
 const PIECE_BYTES = 1024 * 1024;
 const NOT_FOUND = 5;
 
-/** Logs, errors and documents of the history, as clients read them. Nothing else is served, and nothing is written. */
+/**
+ * Read-only content service through which clients fetch logs, errors and attestations of the build history. It serves
+ * no other content.
+ */
 export function contentService(history: BuildHistory): readonly Route[] {
   const find = async (digest: string): Promise<Blob> => {
     try {
       return await history.blob(digest);
     } catch (error) {
-      // These calls are those of containerd, whose clients go by the code.
+      // This is containerd's content API, whose clients check the status code.
       if (!isShoalError(error, 'not-found')) throw error;
       throw new ClientFailure({ code: NOT_FOUND, message: messageOf(error), details: [] });
     }

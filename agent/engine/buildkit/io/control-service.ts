@@ -13,7 +13,7 @@ export type ControlServiceDeps = Readonly<{
   history: BuildHistory;
   builder: Builder | undefined;
   worker: WorkerRecord;
-  /** A session whose connection goes through a call. */
+  /** Accepts a session whose connection is tunneled through a gRPC call. */
   acceptSession: (headers: Readonly<Record<string, readonly string[]>>, connection: Duplex) => void;
   now: () => number;
 }>;
@@ -40,7 +40,7 @@ export function controlService(deps: ControlServiceDeps): readonly Route[] {
       yield* removed.map(usageOf);
     }),
     serverStream(ControlService.listenBuildHistory, (request, { signal, tell }) => {
-      // By it clients know for how long a build has been running.
+      // Clients use the server's time to calculate how long a build has been running.
       tell(TIME_HEADER, new Date(deps.now()).toISOString());
       return history.listen(request, signal);
     }),
@@ -50,7 +50,7 @@ export function controlService(deps: ControlServiceDeps): readonly Route[] {
     }),
     tunnel(ControlService.session, (all, connection) => {
       const own = Object.entries(all).filter(([name]) => name.startsWith(SESSION_HEADER));
-      // Repeated headers come joined; no value of these has a comma.
+      // Repeated headers arrive joined by commas. The values of these headers never contain a comma.
       const headers = own.map(([name, value]) => [name, String(value).split(/, */)]);
       deps.acceptSession(Object.fromEntries(headers), connection);
     }),

@@ -36,13 +36,13 @@ export type BuildkitDoorOptions = Readonly<{
     | 'log'
   >;
   tool: FileTool;
-  /** For the last builds that have ended; its own. */
+  /** Dedicated directory for the build history. */
   historyDir: string;
-  /** What `--add-host NAME:host-gateway` stands for; empty when that is not set. */
+  /** Address that `--add-host NAME:host-gateway` resolves to. Empty if it is not configured. */
   hostGateway: string;
 }>;
 
-/** Where clients of BuildKit come in: buildx, compose, bake. */
+/** Endpoint for BuildKit clients such as buildx, compose and bake. */
 export class BuildkitDoor implements Http2Door {
   readonly #options: BuildkitDoorOptions;
   #calls: ((socket: Socket) => void) | undefined;
@@ -63,7 +63,7 @@ export class BuildkitDoor implements Http2Door {
     const { log } = this.#options.deps;
 
     socket.on('error', (error) => log.debug('a build connection broke', { error: error.message }));
-    // Clients ask for HTTP/2 by words of HTTP/1.1, when TLS has settled on that already.
+    // Clients upgrade to HTTP/2 with an HTTP/1.1 request, after TLS has already negotiated HTTP/1.1.
     if (socket instanceof TLSSocket) socket.alpnProtocol = 'h2';
     if (path === SESSION) this.#acceptSession(headers, socket);
     else this.#acceptCalls(socket);
@@ -73,7 +73,7 @@ export class BuildkitDoor implements Http2Door {
     return this.#history.close();
   }
 
-  /** HTTP/2 begins with the client's first bytes: buildx closes most of its connections unused. */
+  /** Starts HTTP/2 only when the first bytes arrive, because buildx closes most of its connections unused. */
   #acceptCalls(socket: Socket): void {
     socket.once('data', (first: Buffer) => {
       socket.pause().unshift(first);
@@ -87,7 +87,7 @@ export class BuildkitDoor implements Http2Door {
     this.#options.deps.sessions.add(new SessionConnection(headers, connection));
   }
 
-  /** Made for the first client: most hosts never build. */
+  /** Creates the gRPC server. This is deferred until the first client connects, because most hosts never build. */
   #serve(): (socket: Socket) => void {
     const { deps, tool, hostGateway } = this.#options;
     const { builder, events, sessionInputs, images, sessions, host, clock, random, log } = deps;
@@ -112,7 +112,7 @@ export class BuildkitDoor implements Http2Door {
       labels: {
         'org.mobyproject.buildkit.worker.executor': 'oci',
         'org.mobyproject.buildkit.worker.hostname': host.hostname,
-        // By this clients know that images can be sent to them.
+        // This label signals to clients that images can be exported to them.
         'org.mobyproject.buildkit.worker.snapshotter': 'overlayfs',
         ...(hostGateway !== '' && {
           'org.mobyproject.buildkit.worker.moby.host-gateway-ip': hostGateway,

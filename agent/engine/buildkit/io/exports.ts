@@ -18,7 +18,7 @@ import type { Session } from '../sessions.ts';
 import { sendTree } from './send-tree.ts';
 
 const FILE_SEND = '/moby.filesync.v1.FileSend/DiffCopy';
-/** Of a message with a piece of an archive. */
+/** Maximum size of one archive chunk in a message. */
 const PIECE_BYTES = 1024 * 1024;
 
 export type ExportsDeps = Readonly<{
@@ -175,6 +175,6 @@ async function sendBytes(
     onBytes(chunk.length);
   }
   call.end();
-  // The client answers when it has written all.
+  // The client ends the call when it has written everything.
   for await (const _ of call.messages);
 }

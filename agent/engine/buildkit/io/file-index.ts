@@ -2,12 +2,18 @@ import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { readStat, type Stat, writeStat } from '../packets.ts';
 
 const BLOCK_BYTES = 256 * 1024;
-/** Length of the rest, and whether the content of a file is still to be asked for. */
+/**
+ * Size of an entry's header, which holds the entry's length and a flag for whether the file's content must be
+ * requested.
+ */
 const HEAD_BYTES = 5;
 
 export type IndexEntry = Readonly<{ id: number; stat: Stat; isWanted: boolean }>;
 
-/** Writes down what a folder has, in the order of a walk: the next build compares with it, without a look at the disk. */
+/**
+ * Writes an index of a directory's entries in walk order. The next build compares against the index instead of scanning
+ * the disk.
+ */
 export class IndexWriter {
   readonly path: string;
   readonly #file: number;
@@ -20,7 +26,7 @@ export class IndexWriter {
     this.#file = openSync(path, 'wx', 0o600);
   }
 
-  /** Where the next entry will begin. */
+  /** Offset at which the next entry will start. */
   get position(): number {
     return this.#written + this.#used;
   }
@@ -46,7 +52,10 @@ export class IndexWriter {
   }
 }
 
-/** Reads such a file from an entry on; `firstId` is that entry's position in the list. */
+/**
+ * Reads an index file starting at the byte offset `position`. `firstId` is the sequence number of the entry at that
+ * offset.
+ */
 export class IndexReader {
   readonly #file: number;
   #block = Buffer.alloc(0);
@@ -61,7 +70,7 @@ export class IndexReader {
     this.#id = firstId;
   }
 
-  /** The next entry, which stays the next one until it is taken. */
+  /** Returns the next entry without consuming it. */
   peek(): IndexEntry | undefined {
     if (this.#next === undefined && !this.#hasEnded) {
       this.#next = this.#read();
@@ -90,7 +99,7 @@ export class IndexReader {
     return { id: this.#id++, stat, isWanted };
   }
 
-  /** Whether so many bytes are left; they are then in the block. */
+  /** Buffers at least `length` bytes. Returns false if the file has fewer left. */
   #has(length: number): boolean {
     while (this.#block.length < length) {
       const more = Buffer.allocUnsafe(BLOCK_BYTES);

@@ -16,12 +16,12 @@ import { goMode } from '../file-modes.ts';
 import { writeStat } from '../packets.ts';
 import { type CallContext, type Route, unary } from './grpc-service.ts';
 
-/** Each call names its build here. */
+/** Metadata key that identifies the build that a call belongs to. */
 const BUILD_ID = 'buildkit-controlapi-buildid';
 const MOST_READ_BYTES = 4 * 1024 * 1024;
 const MOST_ENTRIES = 10_000;
 
-/** What a client does within its build. */
+/** Returns the routes of BuildKit's gateway API, which a client calls during its build. */
 export function gatewayService(builds: Builds, worker: WorkerRecord): readonly Route[] {
   const refOf = ({ metadata }: CallContext) => {
     const ref = metadata(BUILD_ID);
@@ -29,7 +29,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
     throw new ShoalError('invalid-argument', `the call names no build: ${BUILD_ID} is missing`);
   };
   return [
-    // Clients wait for it 15 s, however busy the host is.
+    // Clients time out this call after 15 s, however busy the host is.
     unary(LLBBridgeService.ping, async () => ({
       frontendCaps: GATEWAY_CAPABILITIES.map((id) => ({ id, enabled: true })),
       llbCaps: BUILDER_CAPABILITIES.map((id) => ({ id, enabled: true })),
@@ -42,7 +42,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
       await builds.return(refOf(context), request, context.signal);
       return {};
     }),
-    // All is built when a result is given.
+    // Results are fully built before they are returned, so there is nothing left to evaluate.
     unary(LLBBridgeService.evaluate, async ({ ref }) => {
       if (ref !== '') builds.result(ref);
       return {};
@@ -67,7 +67,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
     ),
     unary(LLBBridgeService.statFile, async ({ ref, path }) =>
       builds.result(ref).withRoot(async (root) => {
-        // The last name is not followed, as lstat does not.
+        // Like lstat, do not follow a symlink in the last path component.
         const folder = await pathIn(root, dirname(join('/', path)));
         const name = join('/', path).split('/').at(-1) ?? '';
         return { stat: await statOf(join(folder, name), name || '/') };
@@ -76,7 +76,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
   ];
 }
 
-/** Each client gets the form that it knows. */
+/** Returns the result in the format that the client supports. */
 function responseOf(request: SolveRequest, result: Result): SolveResponse {
   const id = result.result?.$case === 'ref' ? result.result.value.id : '';
   if (!request.allowResultReturn) return { ref: id, result: undefined };

@@ -14,14 +14,14 @@ import { ClientFailure } from '../builds.ts';
 import { GrpcMessages, grpcFrame } from '../grpc-frames.ts';
 
 export type CallContext = Readonly<{
-  /** Aborts when the client gives up or goes away. */
+  /** Aborts when the client cancels the call or disconnects. */
   signal: AbortSignal;
   metadata: (name: string) => string | undefined;
-  /** Sends a header, before the first message. */
+  /** Sends a response header. Must be called before the first message. */
   tell: (name: string, value: string) => void;
 }>;
 
-/** As ts-proto generates it. */
+/** A method definition as ts-proto generates it. */
 type Method<Req, Res> = Readonly<{
   path: string;
   requestDeserialize: (bytes: Buffer) => Req;
@@ -30,22 +30,25 @@ type Method<Req, Res> = Readonly<{
 type Serve = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 export type Route = readonly [path: string, serve: Serve];
 
-/** Header lists are limited, and percent encoding can triple a text. */
+/** Limits the error message, because headers have a size limit and percent-encoding can triple a string's length. */
 const MOST_MESSAGE_CHARACTERS = 4_000;
-/** With the message twice, and an excerpt of the Dockerfile. */
+/** Large enough for a status that contains the message twice and a Dockerfile excerpt. */
 const MOST_STATUS_BYTES = 1024 * 1024;
 const MOST_CALLS = 100;
-/** In MB: each call may have a message on its way. Node's default of 10 refuses further calls then. */
+/**
+ * Memory limit of an HTTP/2 session in MB. Every call can have a message in flight, which would exceed Node's default
+ * of 10 and cause new calls to be rejected.
+ */
 const MOST_SESSION_MEMORY = 512;
 const UNIMPLEMENTED = 12;
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' } as const;
 const SUCCESS = { 'grpc-status': 0 } as const;
-/** Made once: an error takes long to make. */
+/** Shared instance, because creating an error is expensive. */
 const CANCELLED = new ShoalError('cancelled', 'the client cancelled the build');
 
 /**
- * Serves gRPC on the connections that it is given. Without grpc-js: the calls of a cached build do next to nothing, and its layers
- * were the largest part of such a build's CPU.
+ * Returns a function that serves gRPC on a connection. It does not use grpc-js, because the calls of a cached build do
+ * very little work and that library's overhead would dominate the CPU time.
  */
 export function serveCalls(routes: readonly Route[]): (socket: Socket) => void {
   const byPath = new Map(routes);
@@ -55,7 +58,7 @@ export function serveCalls(routes: readonly Route[]): (socket: Socket) => void {
     settings: { maxConcurrentStreams: MOST_CALLS },
   });
   server.on('stream', (stream: ServerHttp2Stream, headers) => {
-    stream.on('error', () => undefined); // it closes, too, and that ends its call
+    stream.on('error', () => undefined); // The stream also emits `close`, which ends the call.
     const path = headers[':path'] ?? '';
     const serve = byPath.get(path);
     if (serve !== undefined) serve(stream, headers);
@@ -86,7 +89,7 @@ export function serverStream<Req, Res>(
   });
 }
 
-/** A connection that goes through a call, as messages of bytes in both directions. */
+/** Returns a route that tunnels a connection through a bidirectional stream of byte messages. */
 export function tunnel(
   { path }: Method<BytesMessage, BytesMessage>,
   accept: (headers: IncomingHttpHeaders, connection: Duplex) => void,
@@ -139,7 +142,7 @@ function withRequest<Req, Res>(
   return [method.path, serve];
 }
 
-/** The first message that cannot be read fails the call. */
+/** Calls `take` for each message. A malformed message fails the call. */
 function eachMessage(
   stream: ServerHttp2Stream,
   answer: Answer,
@@ -156,7 +159,7 @@ function eachMessage(
   });
 }
 
-/** The sending half of a call. Does nothing once the client is gone. */
+/** The response side of a call. Its methods do nothing after the client has disconnected. */
 class Answer {
   readonly #stream: ServerHttp2Stream;
   #isGiven = false;
@@ -178,7 +181,7 @@ class Answer {
     this.#stream.respond({ ...HEADERS, ...headers }, { waitForTrailers: true });
   }
 
-  /** Resolves when there is room for more. */
+  /** Sends a message. Resolves when the stream can accept more data. */
   async send(message: Uint8Array): Promise<void> {
     this.begin();
     if (!this.isOver && !this.#stream.write(grpcFrame(message))) await drained(this.#stream);

@@ -6,12 +6,12 @@ import type { Clock } from '../../../../shared/clock.ts';
 import type { CacheRecord } from '../../../build/types.ts';
 import { hasIndex } from './received-tree.ts';
 
-/** Of the disk, for contexts that wait for their next build. */
+/** Maximum fraction of the disk that idle contexts can use. */
 const MOST_SHARE = 0.1;
 const MOST_FOLDERS = 32;
 
 type Kept = Readonly<{
-  /** `KEY.BYTES.NUMBER`. */
+  /** Directory name, in the format `KEY.BYTES.NUMBER`. */
   name: string;
   key: string;
   bytes: number;
@@ -19,8 +19,9 @@ type Kept = Readonly<{
 }>;
 
 /**
- * Contexts of earlier builds, so that the next build of the same folder fetches only what has changed. A folder belongs to one build
- * at a time. The names say all, and a folder that a crash left half done has no index: both survive a restart.
+ * Caches the contexts of earlier builds, so that the next build of the same directory fetches only what changed. One
+ * build at a time owns a cached directory. The cache survives a restart, because its metadata is in the directory names
+ * and a directory that a crash left incomplete has no index.
  */
 export class KeptFolders {
   readonly #root: string;
@@ -30,8 +31,9 @@ export class KeptFolders {
   #number = 0;
 
   /**
-   * Nothing else may lie in `root`. `bootMarker` is a path on a tmpfs. Contexts are not synced, so after a power loss their files can
-   * be empty although the index lists them. If the marker is missing, the host has rebooted, and all contexts are discarded.
+   * `root` must contain nothing else. `bootMarker` is a path on a tmpfs. Contexts are not synced, so after a power loss
+   * their files can be empty although the index lists them. If the marker is missing, the host has rebooted, and all
+   * contexts are discarded.
    */
   constructor(root: string, clock: Clock, bootMarker?: string) {
     this.#bootMarker = bootMarker;
@@ -39,12 +41,12 @@ export class KeptFolders {
     this.#clock = clock;
   }
 
-  /** Removes the contexts of builds that a crash ended. */
+  /** Removes the contexts of builds that a crash interrupted. */
   async sweep(): Promise<void> {
     await this.#open();
   }
 
-  /** The folder that had this key last, or an empty one. */
+  /** Takes ownership of the cached directory for this key, or creates an empty one. Returns its path. */
   async take(key: string): Promise<string> {
     const idle = await this.#open();
     const hash = createHash('sha256').update(key).digest('hex').slice(0, 32);
@@ -53,13 +55,13 @@ export class KeptFolders {
     if (kept === undefined) await mkdir(path, { mode: 0o700 });
     else {
       idle.delete(kept.name);
-      // Of a build that a crash ends nothing may look complete.
+      // Rename it to a size of 0, so that it does not look complete if the daemon crashes during the build.
       await rename(join(this.#root, kept.name), path);
     }
     return path;
   }
 
-  /** Back for the next build; `bytes` is what its files take. One that is not whole is removed. */
+  /** Returns a directory to the cache, or removes it if it is incomplete. `bytes` is the total size of its files. */
   async giveBack(path: string, bytes: number, isWhole: boolean): Promise<void> {
     const idle = await this.#open();
     const [hash = ''] = (path.split('/').at(-1) ?? '').split('.');
@@ -130,7 +132,7 @@ export class KeptFolders {
       const path = join(this.#root, name);
       const [key = '', bytes = ''] = name.split('.');
       const { mtimeMs } = await stat(path);
-      // Those that a build had when the daemon ended say 0 bytes.
+      // A size of 0 in the name means that a build was using the directory when the daemon stopped.
       if (!hasRebooted && Number(bytes) > 0 && hasIndex(path)) {
         found.set(name, { name, key, bytes: Number(bytes), lastUsedMs: mtimeMs });
       } else await removeTree(path);

@@ -4,7 +4,7 @@ import { SessionClient } from './session-client.ts';
 import { TreeThread } from './tree-thread.ts';
 
 export function openSessionInputs(deps: Omit<BuildInputsDeps, 'thread'>): SessionInputs {
-  // Started by the first folder that a client sends.
+  // The worker thread starts when a client first sends a directory.
   const thread = new TreeThread();
   return {
     open: (request) => openInputs({ ...deps, thread }, request),

@@ -21,11 +21,14 @@ import { comparePaths, ListingCheck } from '../listing.ts';
 import { PacketType, readPacket, type Stat } from '../packets.ts';
 import { IndexReader, IndexWriter } from './file-index.ts';
 
-/** Asked for at a time: the client reads a few at once. */
+/** Maximum number of outstanding file requests. The client reads several files in parallel. */
 const MOST_UNDER_WAY = 128;
-/** Further ones are found again in the index, so that memory does not grow with the number of files. */
+/**
+ * Maximum number of pending files held in memory. Others are re-read from the index, so memory does not grow with the
+ * file count.
+ */
 const MOST_REMEMBERED = 4_096;
-/** So much of the disk is left to all else; looked at each time that so much was written. */
+/** Fraction of the disk that must stay free. Free space is checked after every `CHECK_ROOM_BYTES` written. */
 const LEFT_SHARE = 0.02;
 const CHECK_ROOM_BYTES = 64 * 1024 * 1024;
 
@@ -38,35 +41,35 @@ export const hasIndex = (folder: string) => existsSync(join(folder, INDEX));
 type Wanted = Readonly<{ id: number; stat: Stat }>;
 
 /**
- * A folder that becomes what a client lists, while only the files that are new or changed are asked for. All is synchronous: it
- * runs in a thread of its own, where that costs a fourth of the CPU. A folder without an index is one that was left half done.
+ * Synchronizes a directory with a client's file listing, requesting only new or changed files. All I/O is synchronous,
+ * which takes a quarter of the CPU time, so this runs in a worker thread. A directory without an index is incomplete.
  */
 export class ReceivedTree {
   readonly #root: string;
   readonly #index: string;
-  /** Nothing that is there may change: the build has begun to use it. */
+  /** If true, existing entries must not change, because the build is already using them. */
   readonly #onlyAdds: boolean;
   readonly #request: (id: number) => void;
   readonly #check = new ListingCheck();
   readonly #old: IndexReader | undefined;
   readonly #new: IndexWriter;
-  /** Removed with all that it contained. */
+  /** Path of the entry that was last removed, together with its contents. */
   #removed: string | undefined;
   #count = 0;
   readonly #wanted: Wanted[] = [];
-  /** The first one that is not remembered. */
+  /** Position in the index of the first pending file that did not fit in `#wanted`. */
   #further: { position: number; id: number } | undefined;
   #rest: IndexReader | undefined;
   readonly #underWay = new Map<number, { stat: Stat; file: number | undefined }>();
   #isListed = false;
   #uncheckedBytes = CHECK_ROOM_BYTES;
   isDone = false;
-  /** Received now. */
+  /** Files and bytes received in this transfer. */
   files = 0;
   bytes = 0;
-  /** Of all that the folder has. */
+  /** Total size of all files in the directory. */
   allBytes = 0;
-  /** Something is new, other than it was, or gone. */
+  /** Whether any entry was added, changed or removed. */
   hasChanged = false;
 
   constructor(
@@ -80,12 +83,12 @@ export class ReceivedTree {
     mkdirSync(this.#root, { recursive: true, mode: 0o755 });
     if (existsSync(this.#index)) {
       this.#old = new IndexReader(this.#index);
-      rmSync(this.#index); // still readable, and missing after a crash
+      rmSync(this.#index); // The open reader still works, and a crash leaves the directory without an index.
     }
     this.#new = new IndexWriter(`${this.#index}.new`);
   }
 
-  /** One packet of the client. Throws ShoalError for what it must not send. */
+  /** Processes one packet from the client. Throws ShoalError for a protocol violation. */
   take(message: Uint8Array): void {
     const { type, stat, id, data } = readPacket(message);
     if (type === PacketType.STAT) {
@@ -98,7 +101,7 @@ export class ReceivedTree {
     this.#ask();
   }
 
-  /** Closes what is open, whatever came. */
+  /** Closes all open files, whether or not the transfer succeeded. */
   close(): void {
     for (const { file } of this.#underWay.values()) if (file !== undefined) closeSync(file);
     this.#underWay.clear();
@@ -114,7 +117,7 @@ export class ReceivedTree {
     if (kind === 'file') this.allBytes += stat.size;
     const before = this.#before(stat.path);
     if (kind === 'special') {
-      // Pipes and sockets are no part of an image. The place in the list counts all the same.
+      // Images do not include pipes and sockets. Add a placeholder, because ids are positions in the listing.
       if (before !== undefined) this.#gone(before);
       this.#new.add({ ...stat, path: '' }, false);
       return;
@@ -140,7 +143,7 @@ export class ReceivedTree {
     this.#new.add(stat, kind === 'file');
   }
 
-  /** What was at this path; all before it that the client does not list any more goes. */
+  /** Returns the previous entry at this path. Removes earlier entries that the client no longer lists. */
   #before(path: string): Stat | undefined {
     for (;;) {
       const stat = this.#old?.peek()?.stat;
@@ -184,7 +187,10 @@ export class ReceivedTree {
     } else this.#further ??= { position: this.#new.position, id: wanted.id };
   }
 
-  /** Those that are not remembered wait until the list is complete, and so is the index. */
+  /**
+   * Returns the next file to request. Files that did not fit in memory wait until the listing, and thus the index, is
+   * complete.
+   */
   #nextWanted(): Wanted | undefined {
     if (this.#wanted.length > 0 || this.#further === undefined || !this.#isListed) {
       return this.#wanted.shift();
@@ -206,7 +212,7 @@ export class ReceivedTree {
     if (this.#isListed && this.#underWay.size === 0 && !this.isDone) this.#finish();
   }
 
-  /** Nothing in it ends the file. */
+  /** Writes a chunk of a file. An empty chunk marks the end of the file. */
   #data(id: number, data: Uint8Array): void {
     const receiving = this.#underWay.get(id);
     if (receiving === undefined) {
@@ -214,7 +220,7 @@ export class ReceivedTree {
     }
     const { stat } = receiving;
     const permissions = permissionsOf(stat.mode);
-    // Never through a link, and never into a file that is there.
+    // Exclusive creation never follows a symlink or overwrites an existing file.
     receiving.file ??= openSync(join(this.#root, stat.path), 'wx', permissions);
     const { file } = receiving;
     if (data.length > 0) {
@@ -222,7 +228,7 @@ export class ReceivedTree {
       for (let at = 0; at < data.length; ) at += writeSync(file, data, at);
       return;
     }
-    // The rest may be masked when a file is made.
+    // The umask may have cleared bits outside 0755 at creation.
     if ((permissions & ~0o755) !== 0) fchmodSync(file, permissions);
     const seconds = stat.modTimeNs / 1e9;
     futimesSync(file, seconds, seconds);
@@ -245,7 +251,7 @@ export class ReceivedTree {
   }
 
   #finish(): void {
-    // What was put into folders has changed their times.
+    // Restore the modification times of directories, which changed when entries were added.
     if (this.hasChanged) {
       const entries = new IndexReader(this.#new.path);
       for (let entry = entries.take(); entry !== undefined; entry = entries.take()) {
@@ -260,7 +266,7 @@ export class ReceivedTree {
   }
 }
 
-/** Owners do not count: all belongs to root here. */
+/** Reports whether a file is unchanged. Ignores ownership, because all received files belong to root. */
 function isSame(a: Stat, b: Stat): boolean {
   return (
     a.mode === b.mode &&

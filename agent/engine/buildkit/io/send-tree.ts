@@ -15,7 +15,10 @@ import type { SessionCall } from '../sessions.ts';
 const PIECE_BYTES = 256 * 1024;
 const NO_DATA = new Uint8Array(0);
 
-/** Lists a folder, sends what the other side asks for, and resolves when that has all. Nobody may change the folder meanwhile. */
+/**
+ * Sends a directory listing and then the files that the client requests. Resolves when the client has received
+ * everything. The directory must not change during the transfer.
+ */
 export async function sendTree(
   call: Pick<SessionCall, 'messages' | 'send' | 'end'>,
   root: string,

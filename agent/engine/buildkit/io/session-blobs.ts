@@ -21,17 +21,17 @@ import type {
 } from '../../../image/source.ts';
 import type { Session } from '../sessions.ts';
 
-/** A client has several stores, and knows them by this. */
+/** Metadata key that selects one of the client's content stores. */
 const STORE = 'buildkit-attachable-store-id';
 const PIECE_BYTES = 1024 * 1024;
 
-/** Blobs in a folder of a client, which it serves as containerd does. */
+/** Accesses blobs in a directory on the client, which the client serves through containerd's content API. */
 export class SessionBlobs implements ImageSource, BlobTarget {
   readonly #session: Session;
   readonly #folder: string;
   readonly #digest: string;
 
-  /** `digest`: of the manifest to begin with, for reading. */
+  /** `digest` identifies the root manifest. It is needed only for reading. */
   constructor(session: Session, folder: string, digest = '') {
     this.#session = session;
     this.#folder = folder;
@@ -76,7 +76,7 @@ export class SessionBlobs implements ImageSource, BlobTarget {
     const call = this.#call(ContentService.write.path, signal);
     const answers = call.messages[Symbol.asyncIterator]();
     const base = { ref: `shoal-${expected}`, total, expected, labels: {} };
-    /** The client answers each message: so no more than one is under way. */
+    /** Sends a message and waits for the client's response, so at most one message is in flight. */
     const send = async (action: WriteAction, offset: number, data: Uint8Array) => {
       const request = { ...base, action, offset, data: Buffer.from(data) };
       await call.send(WriteRequest.encode(request).finish());
@@ -99,7 +99,7 @@ export class SessionBlobs implements ImageSource, BlobTarget {
     return false;
   }
 
-  /** The client itself names it, in the index of its folder. */
+  /** Uploads a manifest. The name is unused, because the client records the manifest in its own index. */
   async putManifest(
     _name: string,
     mediaType: string,

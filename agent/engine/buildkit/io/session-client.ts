@@ -24,13 +24,13 @@ const FETCH_TOKEN = '/moby.filesync.v1.Auth/FetchToken';
 const CHECK_AGENT = '/moby.sshforward.v1.SSH/CheckAgent';
 const FORWARD_AGENT = '/moby.sshforward.v1.SSH/ForwardAgent';
 const DEFAULT_AGENT = 'default';
-/** Of one build: ssh opens one for each command. */
+/** Connection limit per build. ssh opens one connection for each command. */
 const MOST_AGENT_CONNECTIONS = 32;
-/** Under these names Docker Hub's credentials are kept. */
+/** Names of Docker Hub. Clients look up its credentials under `DOCKER_HUB_HOST`. */
 const DOCKER_HUB = ['docker.io', 'index.docker.io'];
 const DOCKER_HUB_HOST = 'registry-1.docker.io';
 
-/** Secrets, agents and credentials of the client whose session it is. */
+/** Fetches secrets and credentials from a session's client, and forwards its SSH agents. */
 export class SessionClient implements ClientSecrets {
   readonly #session: Session;
   readonly #folder: string;
@@ -38,7 +38,7 @@ export class SessionClient implements ClientSecrets {
   readonly #agents = new Map<string, Promise<string | undefined>>();
   readonly #closing: (() => Promise<void>)[] = [];
 
-  /** Sockets are made in `folder`, which must have a short path. */
+  /** Creates agent sockets in `folder`, whose path must be short enough for a Unix socket address. */
   constructor(session: Session, options: Readonly<{ folder: string; log: Log }>) {
     this.#session = session;
     this.#folder = options.folder;
@@ -58,7 +58,7 @@ export class SessionClient implements ClientSecrets {
     if (answer === undefined) return undefined;
     const { username, secret } = CredentialsResponse.decode(answer);
     if (secret === '') return this.#registryToken(host, signal);
-    // A token of `docker login` has no user.
+    // An identity token from `docker login` has no username.
     return username === ''
       ? { username, password: '', identityToken: secret }
       : { username, password: secret, identityToken: '' };
@@ -91,7 +91,7 @@ export class SessionClient implements ClientSecrets {
       : undefined;
   }
 
-  /** Undefined when the client has no such thing. */
+  /** Calls a method on the client. Returns undefined if the client lacks the method or the requested item. */
   async #ask(
     method: string,
     request: Uint8Array,
@@ -110,7 +110,7 @@ export class SessionClient implements ClientSecrets {
   async #openAgent(id: string, signal: AbortSignal): Promise<string | undefined> {
     const request = CheckAgentRequest.encode({ id }).finish();
     const answer = await this.#ask(CHECK_AGENT, request, signal).catch((error: unknown) => {
-      // buildx refuses an unknown agent with no code of its own.
+      // buildx rejects an unknown agent without a specific status code.
       if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
       return undefined;
     });
@@ -118,7 +118,7 @@ export class SessionClient implements ClientSecrets {
     await mkdir(this.#folder, { recursive: true, mode: 0o711 });
     const folder = await mkdtemp(join(this.#folder, 'ssh-'));
     const path = join(folder, 'agent');
-    // A client may end its half and wait for the answer.
+    // A client can half-close the connection and wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => this.#forward(id, socket));
     server.maxConnections = MOST_AGENT_CONNECTIONS;
     this.#closing.push(() => closeAgent(server, folder));

@@ -13,20 +13,20 @@ import { fromStatus } from '../../../../shared/rpc/status.ts';
 import { GrpcMessages, grpcFrame } from '../grpc-frames.ts';
 import type { Session, SessionCall, SessionCallOptions } from '../sessions.ts';
 
-/** Of one call: some pieces of files under way, so that the client need not wait for each. */
+/** Flow control window of one call. It fits several file chunks, so that the client does not wait after each. */
 const WINDOW_BYTES = 1024 * 1024;
-/** Clients hang up after 10 s without a greeting. */
+/** Latest time to start the HTTP/2 handshake. Clients disconnect after 10 s without one. */
 const GREET_WITHIN_MS = 2_000;
-/** A client sends its settings before it is greeted, and nothing else. */
+/** Maximum bytes buffered before the handshake. A client sends only its HTTP/2 settings that early. */
 const MOST_EARLY_BYTES = 1024;
 const CLOSED = new ShoalError('cancelled', 'the client closed its session');
 
-/** Headers by lower-case name, repeated ones as they came. */
+/** Header values by lowercase name. A repeated header keeps all of its values. */
 export type SessionHeaders = Readonly<Record<string, readonly string[] | undefined>>;
 
 /**
- * The client listens on the connection that it opened: here it is the other way round, and we call. HTTP/2 begins with the first
- * call, as buildx closes two of the three sessions of a build unused.
+ * A session connection, on which the roles are reversed. The BuildKit client opens it and then acts as the gRPC server.
+ * HTTP/2 starts with the first call, because buildx closes two of a build's three sessions unused.
  */
 export class SessionConnection implements Session {
   readonly id: string;
@@ -50,11 +50,14 @@ export class SessionConnection implements Session {
     this.closed = this.#closed.signal;
     this.#connection = connection;
     connection.on('error', this.#onClose).once('close', this.#onClose);
-    // Only a connection that is read reports its end.
+    // A connection emits `end` only while it is being read.
     connection.on('data', this.#onEarlyData).once('end', this.#onEarlyEnd).resume();
   }
 
-  /** Some clients list no methods: then only a call can tell. */
+  /**
+   * Reports whether the client offers a method. Returns true if it lists no methods, since only a call can then find
+   * out.
+   */
   offers(method: string): boolean {
     return this.#methods?.has(method) ?? true;
   }
@@ -122,7 +125,7 @@ class Call implements SessionCall {
     };
     stream.on('response', take);
     stream.on('trailers', take);
-    stream.on('error', () => undefined); // the reader gets it
+    stream.on('error', () => undefined); // The reader of `messages` receives the error.
     this.messages = this.#read(signal);
   }
 
@@ -140,7 +143,7 @@ class Call implements SessionCall {
     const messages = new GrpcMessages();
     try {
       for await (const chunk of this.#stream) {
-        // Not `yield*`: that wraps each message in two more promises.
+        // Avoid `yield*`, which wraps each message in two more promises.
         for (const message of messages.push(chunk as Buffer)) yield message;
       }
     } catch (error) {
@@ -153,7 +156,7 @@ class Call implements SessionCall {
     messages.end();
   }
 
-  /** Throws what the client answered, unless it was success. */
+  /** Throws if the client returned an error status. */
   #check(): void {
     const code = Number(this.#status['grpc-status'] ?? '0');
     if (code === 0) return;
@@ -166,6 +169,6 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    return text; // as it is, rather than nothing
+    return text; // An undecoded message is better than none.
   }
 }

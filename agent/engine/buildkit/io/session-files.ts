@@ -12,39 +12,39 @@ import { filesIn } from './received-tree.ts';
 import type { Received, TreeThread } from './tree-thread.ts';
 
 const DIFF_COPY = '/moby.filesync.v1.FileSync/DiffCopy';
-/** Far more than any Dockerfile or list of ignored files has. */
+/** Far larger than any real Dockerfile or .dockerignore file. */
 const MOST_TEXT_BYTES = 8 * 1024 * 1024;
 const EVERYTHING = '.';
-/** Beside the files: what the last build asked for. */
+/** Metadata file that lists the paths that the last build requested. */
 const ASKED = 'asked.json';
-/** Beside them, too: another one after each change. */
+/** Metadata file with an id that is regenerated whenever the files change. */
 const VERSION = 'version';
 
 export type SessionFilesOptions = Readonly<{
   session: Session;
-  /** By which the client knows the folder. */
+  /** Name by which the client identifies the directory. */
   name: string;
-  /** Patterns of files that stay with the client. */
+  /** Patterns of files that are not transferred. */
   exclude: readonly string[];
-  /** Builds with the same key find each other's files; without one nothing is kept. */
+  /** Builds with the same key share cached files. Without a key, nothing is cached. */
   key: string | undefined;
   folders: KeptFolders;
   thread: TreeThread;
   onReceived?: (received: Received) => void;
 }>;
 
-/** A folder of the client, of which only what a build needs is fetched, and only what has changed since the last one. */
+/** A directory on the client. Only the files that a build needs and that changed since the last build are fetched. */
 export class SessionFiles implements FetchedContext {
   readonly #options: SessionFilesOptions;
-  /** Fetched, with all below them. */
+  /** Paths that have been fetched, including their descendants. */
   readonly #paths = new Set<string>();
-  /** By this build. */
+  /** Paths that this build has requested. */
   readonly #asked = new Set<string>();
   #folder: string | undefined;
   #version: string | undefined;
   #bytes = 0;
   #isWhole = true;
-  /** One transfer at a time. */
+  /** Serializes transfers. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: SessionFilesOptions) {
@@ -53,11 +53,11 @@ export class SessionFiles implements FetchedContext {
 
   folder(paths: readonly string[], signal: AbortSignal): Promise<string> {
     const fetched = this.#last.then(() => this.#fetch(paths, signal));
-    this.#last = fetched.catch(() => undefined); // whoever asked is told
+    this.#last = fetched.catch(() => undefined); // The caller receives the error through `fetched`.
     return fetched;
   }
 
-  /** The same for folders with the same files. */
+  /** Identifies the directory's content. Equal versions mean equal files. */
   get version(): string | undefined {
     return this.#version;
   }
@@ -94,7 +94,8 @@ export class SessionFiles implements FetchedContext {
     this.#folder ??= await folders.take(key ?? `once ${session.id}`);
     for (const path of paths) this.#asked.add(relative(path));
     const missing = [...this.#asked].filter((path) => !this.#has(path));
-    // A build asks for one COPY after the other: what the next ones will want must not be taken for removed.
+    // A build requests paths one COPY at a time. Include the previous build's paths, so that the files that later COPY
+    // steps need are not treated as deleted.
     if (isFirst) missing.push(...(await askedBefore(this.#folder)));
     if (missing.length === 0) return filesIn(this.#folder);
     for (const path of missing) this.#paths.add(path);
@@ -130,7 +131,7 @@ export class SessionFiles implements FetchedContext {
   }
 }
 
-/** Has the client list what it has at these paths, in its folder `name`; without paths all of it. */
+/** Starts a transfer of `paths` from the client's directory `name`. An empty list selects the whole directory. */
 export function callForFiles(
   session: Session,
   name: string,
@@ -152,7 +153,7 @@ async function askedBefore(folder: string): Promise<readonly string[]> {
   return arrayOf(isString)(asked) ? (asked as string[]) : [];
 }
 
-/** Undefined in a new folder. */
+/** Reads a text file. Returns undefined if it does not exist, as in a new directory. */
 async function textOr(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8');
@@ -162,7 +163,9 @@ async function textOr(path: string): Promise<string | undefined> {
   }
 }
 
-/** Header values are ASCII: for others all values of the name are encoded, which a second header says. */
+/**
+ * Header values must be ASCII. If any value is not, all values are percent-encoded and an extra header signals this.
+ */
 function headers(name: string, values: readonly string[]): [string, string][] {
   if (values.every((value) => /^[\x20-\x7e]*$/.test(value))) {
     return values.map((value) => [name, value]);

@@ -4,12 +4,13 @@ import { finishedPacket, PacketType, readPacket, requestPacket } from '../packet
 import type { Session } from '../sessions.ts';
 import { callForFiles } from './session-files.ts';
 
-/** Far more than any Dockerfile or list of ignored files has. */
+/** Far larger than any real Dockerfile or .dockerignore file. */
 const MOST_TEXT_BYTES = 8 * 1024 * 1024;
 
 /**
- * The small files of a client that say how to build: always fetched anew, as they may be made for this build alone, and never
- * written to the disk, as each build needs them. What the client does not have is missing in the answer.
+ * Reads small client files, such as the Dockerfile and .dockerignore, into memory. They are never cached on disk,
+ * because every build needs them and they may have been generated for this build only. Files that the client does not
+ * have are absent from the result.
  */
 export async function readSmallFiles(
   { session, name }: Readonly<{ session: Session; name: string }>,

@@ -5,9 +5,9 @@ import type { SessionCall } from '../sessions.ts';
 
 export type ToTreeThread =
   | Readonly<{ kind: 'open'; job: number; folder: string; onlyAdds: boolean }>
-  /** Packets, each after its length. */
+  /** A batch of length-prefixed packets. */
   | Readonly<{ kind: 'packets'; job: number; packets: Uint8Array<ArrayBuffer> }>
-  /** The client sends no more. */
+  /** The client has stopped sending. */
   | Readonly<{ kind: 'end'; job: number }>
   | Readonly<{ kind: 'close'; job: number }>;
 
@@ -17,19 +17,21 @@ export type FromTreeThread =
       job: number;
       bytes: number;
       requests: readonly number[];
-      /** Of the packets, to be used again: new ones would wait for the collector by the hundred. */
+      /**
+       * The batch's buffer, returned for reuse. Otherwise hundreds of buffers would pile up until garbage collection.
+       */
       buffer: ArrayBuffer;
     }>
   | (Readonly<{ kind: 'done'; job: number }> & Received)
   | Readonly<{ kind: 'failed'; job: number; code: ErrorCode; message: string }>;
 
 export type Received = Readonly<{
-  /** That came now. */
+  /** Files and bytes received in this transfer. */
   files: number;
   bytes: number;
-  /** Of all that the folder has. */
+  /** Total size of all files in the directory. */
   allBytes: number;
-  /** Something in the folder is other than before. */
+  /** Whether the transfer changed the directory. */
   hasChanged: boolean;
 }>;
 
@@ -41,23 +43,25 @@ type Job = {
   fail: (error: unknown) => void;
 };
 
-/** Packets come one by one and are handed over together. */
+/** Size of the batches in which packets are passed to the worker. */
 const BATCH_BYTES = 256 * 1024;
-/** On their way to the disk; then the client has to wait. */
+/** Maximum bytes waiting to be written to disk. Beyond this, the client is slowed by backpressure. */
 const MOST_WAITING_BYTES = 4 * 1024 * 1024;
-/** A build syncs several folders within seconds. */
+/** Idle time after which the worker stops. A build syncs several directories within seconds. */
 const IDLE_MS = 20_000;
 
-/** Writes the files that clients send. The disk, however slow it is, holds up nothing but builds. */
+/** Writes the files that clients send in a worker thread, so that a slow disk delays only builds. */
 export class TreeThread {
   #worker: Worker | undefined;
   #idle: NodeJS.Timeout | undefined;
   readonly #jobs = new Map<number, Job>();
-  /** Came back from the thread; they go with it. */
+  /** Reusable buffers that the worker returned. They are released when the worker stops. */
   readonly #buffers: ArrayBuffer[] = [];
   #lastJob = 0;
 
-  /** Makes a folder what the client lists on the call that `open` begins (`received-tree.ts`). */
+  /**
+   * Synchronizes `folder` with the files that the client lists on the call that `open` starts. See `received-tree.ts`.
+   */
   async receive(
     open: (signal: AbortSignal) => SessionCall,
     folder: string,
@@ -70,7 +74,7 @@ export class TreeThread {
     const post = (message: ToTreeThread, transfer: ArrayBuffer[] = []) =>
       worker.postMessage(message, transfer);
     const { promise: received, resolve: done, reject: fail } = Promise.withResolvers<Received>();
-    // Requests go out beside the reading: both sides could wait for each other otherwise.
+    // Send requests concurrently with reading. Otherwise the two sides could deadlock.
     const request = (ids: readonly number[]) => {
       for (const id of ids) call.send(requestPacket(id)).catch(fail);
     };
@@ -96,7 +100,7 @@ export class TreeThread {
     }
   }
 
-  /** Hands over what the client sends until the call ends. */
+  /** Forwards the client's packets to the worker until the call ends. */
   async #pass(
     call: SessionCall,
     job: number,
@@ -147,7 +151,7 @@ export class TreeThread {
       resourceLimits: { maxYoungGenerationSizeMb: 8 },
     });
     worker.on('message', (message: FromTreeThread) => this.#on(message));
-    // After the listener, which would undo it.
+    // This must come after adding the listener, which would ref the worker again.
     worker.unref();
     const end = (cause: unknown) => {
       if (this.#worker === worker) this.#worker = undefined;

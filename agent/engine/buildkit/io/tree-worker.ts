@@ -3,7 +3,7 @@ import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.t
 import { ReceivedTree } from './received-tree.ts';
 import type { FromTreeThread, ToTreeThread } from './tree-thread.ts';
 
-/** The thread of `tree-thread.ts`: all its work on files is synchronous. */
+/** Entry point of the worker thread of `tree-thread.ts`. All of its file I/O is synchronous. */
 const port = parentPort;
 if (port === null) throw new Error('this file runs as a worker only');
 
@@ -34,7 +34,7 @@ port.on('message', (message: ToTreeThread) => {
 
 function take(job: number, packets: Uint8Array<ArrayBuffer>): void {
   const found = open.get(job);
-  if (found === undefined) return; // it has failed before
+  if (found === undefined) return; // The job has already failed.
   const { tree, requests } = found;
   const lengths = new DataView(packets.buffer, packets.byteOffset, packets.length);
   for (let at = 0; at < packets.length; ) {

@@ -9,7 +9,10 @@ import type { Blob, HistoryFiles } from '../build-history.ts';
 import { joinParts, splitParts } from '../parts.ts';
 import { blobsOf } from '../surplus.ts';
 
-/** One file for each build: its record, then the blobs in the order in which the record names them. For root alone. */
+/**
+ * Stores each build in one file that only root can read. The file contains the record, followed by its blobs in the
+ * order in which the record references them.
+ */
 export class HistoryFolder implements HistoryFiles {
   readonly #path: string;
 
@@ -53,7 +56,7 @@ export class HistoryFolder implements HistoryFiles {
     return blob;
   }
 
-  /** Clients choose the names of their builds. */
+  /** Hashes the ref, because clients choose it and it may not be a safe file name. */
   #file(ref: string): string {
     return join(this.#path, hash('sha256', ref));
   }
@@ -68,7 +71,7 @@ function write(
   return replaceFile(file, bytes);
 }
 
-/** Undefined for a file that a loss of power has damaged. */
+/** Decodes the record in a file. Returns undefined if the file is damaged, for example by a power loss. */
 function wholeRecord(bytes: Buffer): BuildHistoryRecord | undefined {
   const [first = Buffer.alloc(0)] = splitParts(bytes);
   try {
