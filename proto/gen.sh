@@ -1,6 +1,6 @@
 #!/bin/sh
-# Generates shared/gen from proto/. Made beside and then swapped, so that a failed run leaves the old text.
-# With --check: only says whether shared/gen is what proto/ gives.
+# Generates shared/gen from proto/. Writes to a temporary directory first, so that a failed run keeps the old files.
+# With --check, only verifies that shared/gen is up to date.
 set -eu
 cd "$(dirname "$0")/.."
 PATH="$PWD/node_modules/.bin:$PATH"

@@ -18,7 +18,7 @@ import {
 import { AccessLimit, Credential, User, UserSpec } from "./objects.ts";
 
 export interface IdentifyRequest {
-  /** token, session. */
+  /** token or session. */
   kind: string;
   secret: string;
 }
@@ -26,21 +26,21 @@ export interface IdentifyRequest {
 export interface Identity {
   name: string;
   role: string;
-  /** The object must be within each of them. */
+  /** An object is in scope if it matches every limit. */
   scope: AccessLimit[];
   mayUseHosts: boolean;
   credentialId: string;
 }
 
 export interface BeginProviderRequest {
-  /** Page that the provider sends the browser back to. */
+  /** URL to which the identity provider redirects the browser. */
   redirectUrl: string;
 }
 
 export interface ProviderRequest {
-  /** Empty: the cluster has no provider. */
+  /** Empty if the cluster has no identity provider. */
   url: string;
-  /** To be kept by the browser, and given back with the provider's answer. */
+  /** The browser stores this value and sends it back with the provider's response. */
   state: string;
 }
 
@@ -48,10 +48,10 @@ export interface SignInRequest {
   proof:
     | { $case: "password"; value: Password }
     | //
-    /** Secret of a link. */
+    /** Secret of a sign-in link. */
     { $case: "link"; value: string }
     | //
-    /** Answer of the provider of identities. */
+    /** Response of the identity provider. */
     { $case: "provider"; value: ProviderAnswer }
     | undefined;
   /** Address of the client. */
@@ -71,9 +71,9 @@ export interface ChangePasswordRequest {
 }
 
 export interface ProviderAnswer {
-  /** Whole address that the provider sent the browser back to. */
+  /** The full URL to which the provider redirected the browser. */
   url: string;
-  /** From the beginning of the sign-in. */
+  /** The value of `ProviderRequest.state`. */
   state: string;
 }
 
@@ -88,9 +88,9 @@ export interface ListUsersRequest {
 }
 
 export interface ListUsersResponse {
-  /** Without their passwords' hashes. */
+  /** Password hashes are omitted. */
   users: User[];
-  /** Tokens without their digests. */
+  /** Token digests are omitted. */
   tokens: Credential[];
 }
 
@@ -98,18 +98,18 @@ export interface CreateUserRequest {
   spec:
     | UserSpec
     | undefined;
-  /** Empty: the user signs in by other ways. */
+  /** If empty, the user cannot sign in with a password. */
   password: string;
 }
 
 export interface UpdateUserRequest {
   /** Name or id. */
   user: string;
-  /** Its name is that of the user; absent: as before. */
+  /** The name in the spec must be the user's name. If absent, the spec is unchanged. */
   spec?:
     | UserSpec
     | undefined;
-  /** Absent: as before; empty: none any more. */
+  /** If absent, the password is unchanged. An empty string removes it. */
   password?:
     | string
     | undefined;
@@ -126,16 +126,16 @@ export interface RemoveUserResponse {
 
 export interface CreateCredentialRequest {
   user: string;
-  /** token, link. */
+  /** token or link. */
   kind: string;
   name: string;
-  /** 0: never for tokens, ten minutes for links. */
+  /** Lifetime. With 0, a token never expires and a link expires after ten minutes. */
   lifeMs: number;
   role: string;
   limit: AccessLimit | undefined;
 }
 
-/** The only time that a secret is told. */
+/** A newly created credential. This is the only time that its secret is returned. */
 export interface NewCredential {
   id: string;
   secret: string;
@@ -144,7 +144,7 @@ export interface NewCredential {
 }
 
 export interface RemoveCredentialRequest {
-  /** Id, or name where only one token has it. */
+  /** The id, or the name if exactly one token has it. */
   credential: string;
 }
 
@@ -153,37 +153,37 @@ export interface RemoveCredentialResponse {
 
 export interface AuditQuery {
   sinceMs: number;
-  /** Name of a user; empty: all. */
+  /** User name to filter by. Empty matches all users. */
   who: string;
-  /** The newest so many; 0: 100. */
+  /** Maximum number of entries, counted from the newest. 0 means 100. */
   limit: number;
 }
 
 export interface AuditLines {
   /** Oldest first. */
   lines: AuditLine[];
-  /** Managers that did not answer: their lines are missing. */
+  /** Managers that did not respond, and whose entries are therefore missing. */
   missing: string[];
 }
 
-/** One change, or one that was refused. */
+/** An audit log entry for one change, whether it succeeded or was denied. */
 export interface AuditLine {
   atMs: number;
   who: string;
-  /** socket, certificate, token, session. */
+  /** How the caller authenticated: socket, certificate, token or session. */
   way: string;
-  /** Address of the client; empty on a socket of a host. */
+  /** Address of the client. Empty for a node's local socket. */
   from: string;
-  /** Host whose API was asked. */
+  /** The node whose API received the request. */
   host: string;
-  /** create, update, remove, sign-in, ... */
+  /** For example create, update, remove or sign-in. */
   action: string;
   kind: string;
   name: string;
   id: string;
-  /** done, or the code of the refusal. */
+  /** "done", or the error code. */
   result: string;
-  /** Run in a container of the task, or a path or port there. */
+  /** The command that was run in the task's container, or the path or port that was accessed. */
   command: string;
 }
 
@@ -1911,7 +1911,7 @@ export const AuditLine: MessageFns<AuditLine> = {
 
 export type AccessService = typeof AccessService;
 export const AccessService = {
-  /** The user behind a credential, with the rights of now. */
+  /** Returns the user that a credential belongs to, with the user's current permissions. */
   identify: {
     path: "/shoal.v1.Access/Identify" as const,
     requestStream: false as const,
@@ -1921,7 +1921,7 @@ export const AccessService = {
     responseSerialize: (value: Identity): Buffer => Buffer.from(Identity.encode(value).finish()),
     responseDeserialize: (value: Buffer): Identity => Identity.decode(value),
   },
-  /** Where a browser proves its identity to the cluster's provider of identities. */
+  /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn: {
     path: "/shoal.v1.Access/BeginProviderSignIn" as const,
     requestStream: false as const,
@@ -1931,7 +1931,7 @@ export const AccessService = {
     responseSerialize: (value: ProviderRequest): Buffer => Buffer.from(ProviderRequest.encode(value).finish()),
     responseDeserialize: (value: Buffer): ProviderRequest => ProviderRequest.decode(value),
   },
-  /** Begins a session. */
+  /** Starts a session. */
   signIn: {
     path: "/shoal.v1.Access/SignIn" as const,
     requestStream: false as const,
@@ -1941,7 +1941,7 @@ export const AccessService = {
     responseSerialize: (value: NewCredential): Buffer => Buffer.from(NewCredential.encode(value).finish()),
     responseDeserialize: (value: Buffer): NewCredential => NewCredential.decode(value),
   },
-  /** Of a user who knows the old one. Ends all sessions, and begins one. */
+  /** Changes a password, given the current one. Ends all sessions of the user and starts a new one. */
   changePassword: {
     path: "/shoal.v1.Access/ChangePassword" as const,
     requestStream: false as const,
@@ -1998,7 +1998,7 @@ export const AccessService = {
     responseSerialize: (value: RemoveUserResponse): Buffer => Buffer.from(RemoveUserResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveUserResponse => RemoveUserResponse.decode(value),
   },
-  /** A token, or a link that signs its user in once. */
+  /** Creates an API token or a single-use sign-in link. */
   createCredential: {
     path: "/shoal.v1.Access/CreateCredential" as const,
     requestStream: false as const,
@@ -2020,7 +2020,7 @@ export const AccessService = {
       Buffer.from(RemoveCredentialResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveCredentialResponse => RemoveCredentialResponse.decode(value),
   },
-  /** The last changes, by all managers that answer. */
+  /** Returns the latest audit log entries from all managers that respond. */
   readAudit: {
     path: "/shoal.v1.Access/ReadAudit" as const,
     requestStream: false as const,
@@ -2033,13 +2033,13 @@ export const AccessService = {
 } as const;
 
 export interface AccessServer extends UntypedServiceImplementation {
-  /** The user behind a credential, with the rights of now. */
+  /** Returns the user that a credential belongs to, with the user's current permissions. */
   identify: handleUnaryCall<IdentifyRequest, Identity>;
-  /** Where a browser proves its identity to the cluster's provider of identities. */
+  /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn: handleUnaryCall<BeginProviderRequest, ProviderRequest>;
-  /** Begins a session. */
+  /** Starts a session. */
   signIn: handleUnaryCall<SignInRequest, NewCredential>;
-  /** Of a user who knows the old one. Ends all sessions, and begins one. */
+  /** Changes a password, given the current one. Ends all sessions of the user and starts a new one. */
   changePassword: handleUnaryCall<ChangePasswordRequest, NewCredential>;
   /** Ends a session. */
   signOut: handleUnaryCall<SignOutRequest, SignOutResponse>;
@@ -2047,15 +2047,15 @@ export interface AccessServer extends UntypedServiceImplementation {
   createUser: handleUnaryCall<CreateUserRequest, User>;
   updateUser: handleUnaryCall<UpdateUserRequest, User>;
   removeUser: handleUnaryCall<RemoveUserRequest, RemoveUserResponse>;
-  /** A token, or a link that signs its user in once. */
+  /** Creates an API token or a single-use sign-in link. */
   createCredential: handleUnaryCall<CreateCredentialRequest, NewCredential>;
   removeCredential: handleUnaryCall<RemoveCredentialRequest, RemoveCredentialResponse>;
-  /** The last changes, by all managers that answer. */
+  /** Returns the latest audit log entries from all managers that respond. */
   readAudit: handleUnaryCall<AuditQuery, AuditLines>;
 }
 
 export interface AccessClient extends Client {
-  /** The user behind a credential, with the rights of now. */
+  /** Returns the user that a credential belongs to, with the user's current permissions. */
   identify(
     request: IdentifyRequest,
     callback: (error: ServiceError | null, response: Identity) => void,
@@ -2071,7 +2071,7 @@ export interface AccessClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Identity) => void,
   ): ClientUnaryCall;
-  /** Where a browser proves its identity to the cluster's provider of identities. */
+  /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn(
     request: BeginProviderRequest,
     callback: (error: ServiceError | null, response: ProviderRequest) => void,
@@ -2087,7 +2087,7 @@ export interface AccessClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ProviderRequest) => void,
   ): ClientUnaryCall;
-  /** Begins a session. */
+  /** Starts a session. */
   signIn(
     request: SignInRequest,
     callback: (error: ServiceError | null, response: NewCredential) => void,
@@ -2103,7 +2103,7 @@ export interface AccessClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: NewCredential) => void,
   ): ClientUnaryCall;
-  /** Of a user who knows the old one. Ends all sessions, and begins one. */
+  /** Changes a password, given the current one. Ends all sessions of the user and starts a new one. */
   changePassword(
     request: ChangePasswordRequest,
     callback: (error: ServiceError | null, response: NewCredential) => void,
@@ -2195,7 +2195,7 @@ export interface AccessClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveUserResponse) => void,
   ): ClientUnaryCall;
-  /** A token, or a link that signs its user in once. */
+  /** Creates an API token or a single-use sign-in link. */
   createCredential(
     request: CreateCredentialRequest,
     callback: (error: ServiceError | null, response: NewCredential) => void,
@@ -2226,7 +2226,7 @@ export interface AccessClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveCredentialResponse) => void,
   ): ClientUnaryCall;
-  /** The last changes, by all managers that answer. */
+  /** Returns the latest audit log entries from all managers that respond. */
   readAudit(request: AuditQuery, callback: (error: ServiceError | null, response: AuditLines) => void): ClientUnaryCall;
   readAudit(
     request: AuditQuery,

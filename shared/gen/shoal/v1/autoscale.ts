@@ -4,16 +4,16 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** Absent optional fields have the defaults of shared/model/autoscale.ts. */
+/** The autoscaling settings of a service. Defaults for absent fields are in shared/model/autoscale.ts. */
 export interface AutoscaleSpec {
-  /** active, recommend (decides and records, changes nothing), off (empty means active). */
+  /** active (the default), recommend (records decisions without applying them) or off. */
   mode: string;
-  /** 0 where a metric exists that can be read at zero. */
+  /** Minimum replica count. 0 requires a metric that can be read without running tasks. */
   min?: number | undefined;
   max: number;
-  /** The largest proposal wins. Empty: cpu at its default utilization. */
+  /** The metric that proposes the most replicas decides. If empty, CPU is used with its default utilization target. */
   metrics: AutoscaleMetric[];
-  /** No change while the ratio of load and target is within 1 - down and 1 + up. */
+  /** The count does not change while load / target is between 1 - tolerance_down and 1 + tolerance_up. */
   toleranceUp?: number | undefined;
   toleranceDown?: number | undefined;
   up?: ScalingRules | undefined;
@@ -21,44 +21,47 @@ export interface AutoscaleSpec {
     | ScalingRules
     | undefined;
   /**
-   * A short second window: load above `threshold` times the target in it raises the count at once, and while it
-   * lasts nothing is taken away.
+   * A second, shorter window for bursts. If its load exceeds `threshold` times the target, the service scales up
+   * immediately, and does not scale down until the burst ends.
    */
   fast?:
     | FastWindow
     | undefined;
-  /** CPU of a task is not believed for so long after it began to run. */
+  /** A task's CPU usage is ignored for this long after it starts. */
   warmupNs?: number | undefined;
   onError?:
     | ErrorPolicy
     | undefined;
-  /** From the last sign of load to the step from one to none. */
+  /** Time without load before the service scales from one replica to zero. */
   cooldownToZeroNs?:
     | number
     | undefined;
-  /** While one is in force its `min` (and `max`, when given) stands for the spec's; of several the largest min. */
+  /**
+   * While a schedule is active, its `min` (and `max`, if set) replaces the spec's. If several are active, the largest
+   * `min` applies.
+   */
   schedules: AutoscaleSchedule[];
 }
 
 export interface AutoscaleMetric {
-  /** Names it in records; unique in the service. Empty: its kind, with the key where it has one. */
+  /** Name in decision records, unique within the service. Defaults to the kind, plus the key if the kind has one. */
   name: string;
   kind:
     | //
-    /** cores */
+    /** In cores. */
     { $case: "cpu"; value: ResourceTarget }
     | //
-    /** bytes, the working set */
+    /** Working set in bytes. */
     { $case: "memory"; value: ResourceTarget }
     | //
-    /** bytes per second, both ways */
+    /** Bytes per second, sent plus received. */
     { $case: "network"; value: TaskTarget }
     | { $case: "pids"; value: TaskTarget }
     | //
-    /** per second, counted as writes of the client */
+    /** Requests per second, counted as writes by the client. */
     { $case: "requests"; value: TaskTarget }
     | //
-    /** new ones per second */
+    /** New connections per second. */
     { $case: "connections"; value: TaskTarget }
     | { $case: "redisList"; value: RedisListMetric }
     | { $case: "redisStream"; value: RedisStreamMetric }
@@ -68,9 +71,9 @@ export interface AutoscaleMetric {
     | undefined;
 }
 
-/** One of the two. */
+/** Exactly one of the two fields must be set. */
 export interface ResourceTarget {
-  /** Share of what a task reserves, else of its limit. */
+  /** Fraction of the task's reservation, or of its limit if it has no reservation. */
   utilization?:
     | number
     | undefined;
@@ -83,30 +86,33 @@ export interface TaskTarget {
   perReplica: number;
 }
 
-/** Of a value outside the cluster: how much of it one replica is for, and above how much the service is active. */
+/**
+ * Target for an external metric. `per_replica` is the amount that one replica handles. The service counts as active
+ * while the value is above `activation`.
+ */
 export interface ExternalTarget {
   perReplica: number;
   activation: number;
 }
 
-/** Names of the cluster's secrets, never their values. */
+/** Credentials for a metric source. The `*_secret` fields are names of cluster secrets, not their values. */
 export interface SourceAuth {
   username: string;
   passwordSecret: string;
-  /** HTTP: sent as a bearer token; NATS: as the token. */
+  /** Sent as a bearer token over HTTP, or as the authentication token to NATS. */
   tokenSecret: string;
-  /** Root certificates, PEM, that the source's certificate is checked by; empty: the system's. */
+  /** PEM root certificates for verifying the source. If empty, the system's roots are used. */
   caSecret: string;
-  /** NATS: a credentials file (JWT and seed), or the seed of an nkey alone. */
+  /** For NATS, a credentials file (JWT and seed) or just an nkey seed. */
   credentialsSecret: string;
-  /** What this side shows in TLS: a certificate, those that it is signed by, and its private key, PEM, in one secret. */
+  /** The TLS client certificate, its chain and its private key, in PEM format in one secret. */
   certificateSecret: string;
 }
 
 export interface RedisListMetric {
   /**
-   * host:port or rediss://host:port, several separated by commas; a service of the cluster that publishes the port is named
-   * by its service name.
+   * A comma-separated list of host:port or rediss://host:port. The host can be the name of a service that publishes the
+   * port.
    */
   address: string;
   key: string;
@@ -116,14 +122,17 @@ export interface RedisListMetric {
   target:
     | ExternalTarget
     | undefined;
-  /** The name of a master: the addresses are those of Sentinels that know it. */
+  /** Name of a Sentinel master. If set, `address` lists the Sentinels. */
   sentinel: string;
 }
 
 export interface RedisStreamMetric {
   address: string;
   stream: string;
-  /** Empty: the stream's length; else what the group did not acknowledge: its lag and its pending entries. */
+  /**
+   * Consumer group. The value is the group's lag plus its pending entries. If empty, the value is the length of the
+   * stream.
+   */
   group: string;
   database: number;
   tls: boolean;
@@ -133,10 +142,10 @@ export interface RedisStreamMetric {
 }
 
 export interface NatsMetric {
-  /** nats://host:4222 or tls://host:4222; several separated by commas. */
+  /** A comma-separated list of nats://host:4222 or tls://host:4222. */
   url: string;
   stream: string;
-  /** What its consumer has not acknowledged: pending and ack-pending messages. */
+  /** The value is the number of pending and ack-pending messages of this consumer. */
   consumer: string;
   auth?: SourceAuth | undefined;
   target: ExternalTarget | undefined;
@@ -144,7 +153,7 @@ export interface NatsMetric {
 
 export interface PrometheusMetric {
   url: string;
-  /** Of one value: a scalar, or a vector of one element. An empty vector is 0. */
+  /** A query that returns a scalar or a vector with one element. An empty vector counts as 0. */
   query: string;
   auth?: SourceAuth | undefined;
   target: ExternalTarget | undefined;
@@ -152,25 +161,25 @@ export interface PrometheusMetric {
 
 export interface HttpMetric {
   url: string;
-  /** Dots and indexes into the JSON answer: queue.depth, items[0].count. */
+  /** Path to the value in the JSON response, such as queue.depth or items[0].count. */
   path: string;
   auth?: SourceAuth | undefined;
   target: ExternalTarget | undefined;
 }
 
 export interface ScalingRules {
-  /** Up: the least of what was recommended in this time; down: the most. */
+  /** Stabilization window. Scaling up uses the lowest recommendation in the window, and scaling down uses the highest. */
   stabilizeNs?:
     | number
     | undefined;
-  /** max (the policy that allows the most change), min, disabled (empty means max). */
+  /** Which policy applies: max (the default, which allows the largest change), min or disabled. */
   select: string;
   policies: ScalingPolicy[];
 }
 
 export interface ScalingPolicy {
   change: { $case: "tasks"; value: number } | //
-  /** Of the count at the beginning of the period: 1 for 100 %. */
+  /** Fraction of the replica count at the start of the period. 1 means 100 %. */
   { $case: "share"; value: number } | undefined;
   periodNs: number;
 }
@@ -182,31 +191,31 @@ export interface FastWindow {
 }
 
 export interface ErrorPolicy {
-  /** Failed readings in a row before the fallback; 0 never. */
+  /** Number of consecutive failed readings before `replicas` is used as a fallback. 0 disables the fallback. */
   after: number;
   replicas: number;
 }
 
 export interface AutoscaleSchedule {
-  /** minute hour day-of-month month day-of-week. */
+  /** Cron expression: minute hour day-of-month month day-of-week. */
   cron: string;
   forNs: number;
   min: number;
   max?:
     | number
     | undefined;
-  /** IANA name; empty: UTC. */
+  /** IANA time zone name. Defaults to UTC. */
   timezone: string;
 }
 
-/** From an agent, about once a second, of the tasks it was asked to watch. */
+/** Sent by an agent about once per second for the tasks that it was asked to sample. */
 export interface TaskSamples {
   samples: TaskSample[];
-  /** Of services that have no back-end on their networks here: who tried. */
+  /** Connection attempts to services that have no backend on this node's networks. */
   knocks: Knock[];
 }
 
-/** Rates are means over the window that ends with the sample. What could not be read is absent. */
+/** Rates are averages over the window that ends with the sample. A value that could not be read is absent. */
 export interface TaskSample {
   taskId: string;
   serviceId: string;
@@ -219,74 +228,77 @@ export interface TaskSample {
   connections?: number | undefined;
 }
 
-/** Connections that were tried and held because the service has no task. */
+/** Connections that a node is holding because the service has no running task. */
 export interface Knock {
   serviceId: string;
   connections: number;
 }
 
-/** One metric in one decision. */
+/** The reading of one metric in one decision. */
 export interface MetricReading {
   name: string;
-  /** Of the stable window; absent when it could not be read. */
+  /** Value over the stable window. Absent if the metric could not be read. */
   value?:
     | number
     | undefined;
-  /** What `value` is to be. */
+  /** The target for `value`. */
   target: number;
-  /** value / target as it was used, missing tasks filled in. */
+  /** The ratio value / target that the decision used, after substituting values for missing tasks. */
   ratio?:
     | number
     | undefined;
-  /** Tasks (of a metric by task). */
+  /** Task counts, for metrics that are measured per task. */
   counted: number;
   missing: number;
   notReady: number;
-  /** What this metric alone asks for. */
+  /** The replica count that this metric proposes. */
   proposal?: number | undefined;
   error: string;
-  /** Also in the fast window, when there is one. */
+  /** Value over the fast window, if it is enabled. */
   fastValue?: number | undefined;
 }
 
-/** One per change, and one whenever the reason for no change is another one. */
+/**
+ * A decision log entry. One is written for each change of the count, and whenever the reason for not changing it
+ * changes.
+ */
 export interface ScaleRecord {
   atMs: number;
   from: number;
   to: number;
-  /** A code of manager/autoscaler/reasons.ts, e.g. above-target, within-tolerance, stabilized-down. */
+  /** A code from manager/autoscaler/reasons.ts, such as above-target, within-tolerance or stabilized-down. */
   reason: string;
-  /** For people: one sentence with the numbers. */
+  /** A human-readable sentence that includes the numbers. */
   message: string;
   metrics: MetricReading[];
-  /** The count after each step: the largest proposal, then stabilized, then by rate, then by limits. */
+  /** The count after each step: the largest proposal, then after stabilization, then after the rate policies and limits. */
   proposed: number;
   stabilized: number;
   limited: number;
-  /** In `recommend` and while it holds: nothing was written. */
+  /** True if the decision was not applied, because of `recommend` mode or because the count is being held. */
   held: boolean;
   /**
-   * What the decision was made from, so that it can be made again: JSON of {spec, memory, input}, what
-   * decide is asked at that time. Empty where that is too long, and of records whose place newer ones took.
+   * The inputs of `decide` as JSON of {spec, memory, input}, so that the decision can be replayed. Empty if the JSON is
+   * too long, and cleared in older records.
    */
   inputJson: string;
 }
 
-/** What decisions remember of decisions before them. */
+/** State that the autoscaler carries from one decision to the next. */
 export interface ScaleMemory {
   recommendations: Recommendation[];
-  /** Changes made in the last rate periods. */
+  /** Changes of the count within the current rate policy periods. */
   events: ScaleEvent[];
-  /** When a metric was last above its activation. */
+  /** When a metric was last above its activation threshold. */
   activeAtMs: number;
-  /** When the fast window was last above its threshold; 0: it does not hold the count. */
+  /** When the fast window was last above its threshold. 0 if it is not preventing a scale-down. */
   fastSinceMs: number;
-  /** Since when another count than the autoscaler's is set by hand, and which; 0: none is. */
+  /** When the count was manually overridden, and to which value. 0 if there is no override. */
   handSinceMs: number;
   handReplicas: number;
   /**
-   * Only where it is stored: nothing above it was recommended since, or this would have been written again. Absent:
-   * nobody knows what was.
+   * Set only in the stored copy. No recommendation since the write has exceeded this value, because that would have
+   * caused another write. If absent, the later recommendations are unknown.
    */
   ceiling?: number | undefined;
 }
@@ -299,7 +311,7 @@ export interface Recommendation {
 export interface ScaleEvent {
   atMs: number;
   change: number;
-  /** Of several that were made one: when the first of them was; at_ms is the last's. */
+  /** If several events were merged, the time of the first. `at_ms` is the time of the last. */
   firstMs?: number | undefined;
 }
 

@@ -23,7 +23,7 @@ export interface GetRootCertificateRequest {
 
 export interface RootCertificate {
   certificatePem: string;
-  /** The manager's clock, for nodes that compare theirs. */
+  /** The manager's current time, which lets the node detect clock skew. */
   atMs?: number | undefined;
 }
 
@@ -39,11 +39,11 @@ export interface RenewNodeCertificateRequest {
 
 export interface RecoverNodeCertificateRequest {
   csrPem: string;
-  /** The certificate that is taken no more. */
+  /** The certificate that is no longer accepted. */
   certificatePem: string;
   /**
-   * By its key, over the request: see shared/pki/recovery.ts. A replay gains nothing, since the
-   * answer is a certificate for the key in the request.
+   * Signature of the request by the old certificate's key. See shared/pki/recovery.ts. A replay is harmless, because
+   * the response is a certificate for the key in the request.
    */
   signature: Buffer;
 }
@@ -517,7 +517,7 @@ export const CertificateAuthorityService = {
     responseSerialize: (value: NodeCertificate): Buffer => Buffer.from(NodeCertificate.encode(value).finish()),
     responseDeserialize: (value: Buffer): NodeCertificate => NodeCertificate.decode(value),
   },
-  /** With the node's present certificate: a new one, of the role the cluster holds for it now. */
+  /** Authenticates with the node's current certificate, and returns a new one for the node's current role. */
   renewNodeCertificate: {
     path: "/shoal.v1.CertificateAuthority/RenewNodeCertificate" as const,
     requestStream: false as const,
@@ -529,8 +529,8 @@ export const CertificateAuthorityService = {
     responseDeserialize: (value: Buffer): NodeCertificate => NodeCertificate.decode(value),
   },
   /**
-   * For a node whose certificate TLS takes no more (expired, or of a former root): the key of that
-   * certificate authorises, when it is the one that the cluster knows the node by.
+   * For a node whose certificate TLS rejects because it has expired or is from a former root. The node authenticates
+   * with that certificate's key, which must be the key that the cluster has recorded for it.
    */
   recoverNodeCertificate: {
     path: "/shoal.v1.CertificateAuthority/RecoverNodeCertificate" as const,
@@ -547,11 +547,11 @@ export const CertificateAuthorityService = {
 export interface CertificateAuthorityServer extends UntypedServiceImplementation {
   getRootCertificate: handleUnaryCall<GetRootCertificateRequest, RootCertificate>;
   issueNodeCertificate: handleUnaryCall<IssueNodeCertificateRequest, NodeCertificate>;
-  /** With the node's present certificate: a new one, of the role the cluster holds for it now. */
+  /** Authenticates with the node's current certificate, and returns a new one for the node's current role. */
   renewNodeCertificate: handleUnaryCall<RenewNodeCertificateRequest, NodeCertificate>;
   /**
-   * For a node whose certificate TLS takes no more (expired, or of a former root): the key of that
-   * certificate authorises, when it is the one that the cluster knows the node by.
+   * For a node whose certificate TLS rejects because it has expired or is from a former root. The node authenticates
+   * with that certificate's key, which must be the key that the cluster has recorded for it.
    */
   recoverNodeCertificate: handleUnaryCall<RecoverNodeCertificateRequest, NodeCertificate>;
 }
@@ -587,7 +587,7 @@ export interface CertificateAuthorityClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: NodeCertificate) => void,
   ): ClientUnaryCall;
-  /** With the node's present certificate: a new one, of the role the cluster holds for it now. */
+  /** Authenticates with the node's current certificate, and returns a new one for the node's current role. */
   renewNodeCertificate(
     request: RenewNodeCertificateRequest,
     callback: (error: ServiceError | null, response: NodeCertificate) => void,
@@ -604,8 +604,8 @@ export interface CertificateAuthorityClient extends Client {
     callback: (error: ServiceError | null, response: NodeCertificate) => void,
   ): ClientUnaryCall;
   /**
-   * For a node whose certificate TLS takes no more (expired, or of a former root): the key of that
-   * certificate authorises, when it is the one that the cluster knows the node by.
+   * For a node whose certificate TLS rejects because it has expired or is from a former root. The node authenticates
+   * with that certificate's key, which must be the key that the cluster has recorded for it.
    */
   recoverNodeCertificate(
     request: RecoverNodeCertificateRequest,

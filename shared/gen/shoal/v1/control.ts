@@ -30,30 +30,30 @@ export interface ExplainServiceRequest {
 export interface ExplainServiceResponse {
   serviceId: string;
   serviceName: string;
-  /** How each node would take one more task of the service, by hostname. */
+  /** Whether each node could accept another task of the service, sorted by hostname. */
   nodes: NodeVerdict[];
-  /** Those that wait come first; at most 200. */
+  /** At most 200 tasks, with pending ones first. */
   tasks: TaskPlacement[];
-  /** Tasks beyond those. */
+  /** Number of tasks that were omitted. */
   moreTasks: number;
-  /** Which tasks would move by themselves, or why none does; empty: the service does not ask for it. */
+  /** Describes what automatic rebalancing would move, or why it would not. Empty if the service has not enabled it. */
   rebalancing: string;
 }
 
 export interface NodeVerdict {
   nodeId: string;
   hostname: string;
-  /** The first rule that the node fails; empty: it has room. */
+  /** The reason from the first filter that the node fails. Empty if the task fits. */
   refusal: string;
   tasksOfService: number;
   tasks: number;
-  /** The next task goes there. */
+  /** True if this node would receive the next task. */
   next: boolean;
 }
 
 export interface TaskPlacement {
   taskId: string;
-  /** As `docker service ps` has it. */
+  /** The name that `docker service ps` shows. */
   name: string;
   state: TaskState;
   nodeId: string;
@@ -67,33 +67,33 @@ export interface PlanServiceRequest {
 
 export interface PlanServiceResponse {
   serviceName: string;
-  /** In the order of their slots; at most 1000. */
+  /** At most 1000 changed tasks, sorted by slot. */
   tasks: PlannedTask[];
-  /** Changes beyond those. */
+  /** Number of changed tasks that were omitted. */
   moreTasks: number;
-  /** Tasks that stay as they are. */
+  /** Number of unchanged tasks. */
   kept: number;
-  /** What the update waits for in the end; empty: it completes. */
+  /** Why the update would not finish. Empty if it would complete. */
   note: string;
-  /** Tasks of other services that would stop to make room: where they are, and why. */
+  /** Tasks of other services that would be preempted, with their node and the reason. */
   displaced: PlannedTask[];
 }
 
 export interface PlannedTask {
   name: string;
-  /** Hostnames; `from` is empty for a task that is added, `to` for one that goes, or waits. */
+  /** Hostnames. `from` is empty for an added task. `to` is empty for a removed or pending task. */
   from: string;
   to: string;
-  /** Why it waits. */
+  /** Why the task would stay pending. */
   reason: string;
 }
 
 export interface FindTaskContainerRequest {
-  /** Its id, twelve digits or more of it, or its name. */
+  /** The container's name, its id, or an id prefix of at least 12 digits. */
   container: string;
-  /** exec, attach, copy-from, copy-to, port-forward; empty for reads, which are not written down. */
+  /** exec, attach, copy-from, copy-to or port-forward. Empty for reads, which are not audited. */
   action: string;
-  /** Of an exec; otherwise what else tells the action from others, as a path or a port. */
+  /** The command of an exec, or the path or port of another action. */
   command: string;
 }
 
@@ -101,16 +101,16 @@ export interface FindVolumeHostRequest {
   /** Id or name. */
   node: string;
   volume: string;
-  /** copy-from, copy-to, remove; empty for reads, which are not written down. */
+  /** copy-from, copy-to or remove. Empty for reads, which are not audited. */
   action: string;
 }
 
 export interface TaskContainer {
-  /** Empty in answers about volumes. */
+  /** Empty in the response of FindVolumeHost. */
   containerId: string;
   nodeId: string;
   nodeName: string;
-  /** host:port for managers; empty while the node is down or does not listen. */
+  /** The host:port at which managers reach the node. Empty if the node is down or is not listening. */
   address: string;
 }
 
@@ -118,7 +118,7 @@ export interface GetNodeLoadsRequest {
 }
 
 export interface GetNodeLoadsResponse {
-  /** By node id; those that said nothing are left out. */
+  /** By node id. Nodes that have not reported their usage are omitted. */
   loads: { [key: string]: NodeLoad };
 }
 
@@ -129,12 +129,12 @@ export interface GetNodeLoadsResponse_LoadsEntry {
 
 export interface IssueServerCertificateRequest {
   csrPem: string;
-  /** Names and IP addresses by which the server is reached. */
+  /** The DNS names and IP addresses of the server. */
   names: string[];
 }
 
 export interface IssueServerCertificateResponse {
-  /** Followed by what leads to roots before, while the root changes. */
+  /** During a root rotation, the certificate is followed by the cross-signed certificates that chain to earlier roots. */
   certificatePem: string;
 }
 
@@ -148,7 +148,7 @@ export interface GetMetricsResponse {
 export interface Metric {
   name: string;
   help: string;
-  /** counter, gauge. */
+  /** counter or gauge. */
   type: string;
   samples: MetricSample[];
 }
@@ -164,14 +164,14 @@ export interface MetricSample_LabelsEntry {
 }
 
 export interface GetAutoscalingRequest {
-  /** Ids or names; empty: all services that are scaled. */
+  /** Ids or names. If empty, all autoscaled services are returned. */
   services: string[];
   /**
-   * With the decision log; where no service is named, with the newest five records of each, and those without what
-   * they were decided from.
+   * Includes the decision log. If `services` is empty, includes only the newest five records of each service, without
+   * their `input_json`.
    */
   records: boolean;
-  /** With each record, what would be decided now from what it was decided from. */
+  /** Replays each record's inputs through the current algorithm, and includes the results. */
   replay: boolean;
 }
 
@@ -182,28 +182,28 @@ export interface GetAutoscalingResponse {
 export interface ServiceAutoscaling {
   serviceId: string;
   serviceName: string;
-  /** As it is in force: of the spec, or of labels. */
+  /** The effective settings, from the spec's field or from its labels. */
   spec: AutoscaleSpec | undefined;
   replicas: number;
   readyTasks: number;
-  /** The last decision, also one that was not worth a record; without its input_json. */
+  /** The latest decision, even if it was not recorded in the log. `input_json` is omitted. */
   last?:
     | ScaleRecord
     | undefined;
   /** Oldest first. */
   records: ScaleRecord[];
-  /** Set by an operator, differing from what the autoscaler set last. */
+  /** True if an operator has set a count that differs from the autoscaler's last one. */
   setByHand: boolean;
-  /** When asked for: one for each of `records`, in their order. */
+  /** If `replay` was requested, one result for each element of `records`, in the same order. */
   replayed: ScaleReplay[];
 }
 
 export interface ScaleReplay {
-  /** Absent: the record does not keep what it was decided from (any more). */
+  /** The replayed decision. Absent if the record's inputs were not retained. */
   again?:
     | ScaleRecord
     | undefined;
-  /** What of the record is another now: to, reason, message, held, steps; empty: nothing. */
+  /** The parts that differ from the record: to, reason, message, held or steps. Empty if the decision is the same. */
   differs: string[];
 }
 
@@ -211,7 +211,7 @@ export interface BackupRequest {
 }
 
 export interface BackupHeader {
-  /** Of this message and what follows: 1. */
+  /** Version of the backup format. Currently 1. */
   format: number;
   clusterId: string;
   index: number;
@@ -224,16 +224,16 @@ export interface BackupHeader {
 
 export interface BackupMessage {
   message: { $case: "header"; value: BackupHeader } | //
-  /** Of the store's snapshot. */
+  /** A chunk of the store's snapshot. */
   { $case: "chunk"; value: Buffer } | undefined;
 }
 
 export interface GetRequest {
-  /** A table name: node, service, task, network, secret, config. */
+  /** A table name: node, service, task, network, secret or config. */
   kind: string;
-  /** Full id, else exact name, else unique prefix of an id. */
+  /** Matched first as a full id, then as an exact name, then as a unique id prefix. */
   id: string;
-  /** True: answer from this manager's replica without asking the leader first. */
+  /** If true, the manager reads its own replica without first contacting the leader. */
   stale: boolean;
 }
 
@@ -241,35 +241,35 @@ export interface GetResponse {
   object:
     | StoreObject
     | undefined;
-  /** Of the replica it was read at. */
+  /** Index of the replica at the time of the read. */
   index: number;
 }
 
-/** Several values of one filter: any may match. Several filters: all must. */
+/** An object must match all filters. Within one filter, it can match any value. */
 export interface ListRequest {
   kind: string;
-  /** prefixes */
+  /** Id prefixes. */
   ids: string[];
-  /** prefixes; exact for `exact_names` */
+  /** Name prefixes. Use `exact_names` for exact matches. */
   names: string[];
   exactNames: string[];
-  /** key or key=value: all must match */
+  /** key or key=value. All must match. */
   labels: string[];
-  /** tasks: full ids */
+  /** For tasks. Full ids. */
   serviceIds: string[];
-  /** tasks: full ids */
+  /** For tasks. Full ids. */
   nodeIds: string[];
-  /** tasks */
+  /** For tasks. */
   desiredStates: TaskState[];
-  /** tasks: only those made from their service's present spec */
+  /** For tasks. Matches those created from the service's current spec. */
   upToDate: boolean;
-  /** services */
+  /** For services. */
   modes: string[];
-  /** nodes */
+  /** For nodes. */
   roles: NodeRole[];
-  /** nodes: labels of the spec */
+  /** For nodes. Matches the labels in the node's spec. */
   nodeLabels: string[];
-  /** Services: fill `service_status` of the chunk, in the order of `objects`. */
+  /** For services. Fills `service_status` in each chunk, in the order of `objects`. */
   withStatus: boolean;
   stale: boolean;
 }
@@ -283,46 +283,48 @@ export interface ServiceStatusCount {
 export interface ListChunk {
   objects: StoreObject[];
   serviceStatus: ServiceStatusCount[];
-  /** Index of the replica the list was read at. */
+  /** Index of the replica at the time of the read. */
   index: number;
 }
 
-/** The object carries the spec and nothing else that counts: network, service, secret, config. */
+/** Creates a network, service, secret or config. Only the object's spec is used. */
 export interface CreateRequest {
   object: StoreObject | undefined;
 }
 
 export interface UpdateRequest {
   id: string;
-  /** The version the caller read; another one is refused with out-of-sequence. */
+  /** The version that the caller read. If it is outdated, the update fails with out-of-sequence. */
   version: number;
-  /** Carries the new spec: node, service, secret, config. */
+  /** A node, service, secret or config that carries the new spec. */
   object:
     | StoreObject
     | undefined;
-  /** Services: take the previous spec instead of the one given. */
+  /** For services. Uses the previous spec instead of the given one. */
   rollback: boolean;
-  /** Services: where registry credentials come from when none are given: spec or previous-spec. */
+  /** For services. Source of the registry credentials if none are given: spec or previous-spec. */
   registryAuthFrom: string;
   /**
-   * Services: a spec without `autoscale` takes it away. Otherwise such a spec keeps what is stored, as clients that
-   * do not know the field send back all that they do know.
+   * For services. If true, a spec without `autoscale` removes the setting. By default the stored setting is kept,
+   * because clients that do not support the field omit it.
    */
   removeAutoscale?:
     | boolean
     | undefined;
   /**
-   * Services, in place of a new spec: pause, resume or promote the update, rebalance the tasks, or
-   * hold, renew, place or release them while one of their volumes moves (`volume_move`).
+   * For services, an action to perform instead of changing the spec:
+   * - pause, resume or promote, for a rolling update
+   * - rebalance
+   * - hold, renew, place or release, for the steps of a volume move (see `volume_move`)
    */
   serviceAction?:
     | string
     | undefined;
-  /** Of `rebalance`: at most so many tasks move. */
+  /** Maximum number of tasks that `rebalance` moves. */
   budget?:
     | number
     | undefined;
-  /** Without a time. */
+  /** The volume move that the action applies to. The manager sets `until_ms`. */
   volumeMove?: VolumeMove | undefined;
 }
 
@@ -340,14 +342,14 @@ export interface GetClusterRequest {
 }
 
 export interface ClusterInfo {
-  /** without the CA's key and the tokens' secrets */
+  /** The CA key and the token secrets are omitted. */
   cluster: Cluster | undefined;
   workerToken: string;
   managerToken: string;
   nodes: number;
   managers: number;
   leaderId: string;
-  /** Digests of the root that nodes trust and of the one that signs: another one during a rotation. */
+  /** Digests of the trusted root and of the signing root. They differ during a rotation. */
   rootDigest: string;
   signingRootDigest: string;
 }
@@ -358,7 +360,7 @@ export interface UpdateClusterRequest {
   rotateWorkerToken: boolean;
   rotateManagerToken: boolean;
   rotateUnlockKey: boolean;
-  /** A root to change to, certificate and key; else the cluster makes one when it is asked to rotate. */
+  /** The certificate and key of a root to rotate to. If empty, a requested rotation generates a new root. */
   rootCertificatePem: string;
   rootKeyPem: string;
 }
@@ -369,7 +371,7 @@ export interface GetUnlockKeyRequest {
 export interface FollowUnlockKeyRequest {
 }
 
-/** Empty: managers do not lock themselves. */
+/** The key is empty if autolock is disabled. */
 export interface UnlockKey {
   key: Buffer;
 }
@@ -377,20 +379,20 @@ export interface UnlockKey {
 export interface WatchRequest {
   kinds: string[];
   /**
-   * Milliseconds since 1970. When it is not 0, the changes since then that are still kept come first (no
-   * tasks), then one chunk without events, then what happens from now on.
+   * Unix milliseconds. If not 0, the stream starts with the retained changes since that time (excluding tasks),
+   * followed by one chunk without events, and then live changes.
    */
   sinceMs: number;
   /**
-   * The index of a list or of the last chunk: all changes after it come, without a gap. Refused with
-   * failed-precondition when they are no longer kept: list again. 0: from now on, after one chunk without
-   * events that tells where that is.
+   * Index from a list or from the last received chunk. The stream delivers all later changes without a gap. If they are
+   * no longer retained, it fails with failed-precondition and the client must list again. With 0, the stream starts
+   * with one chunk that has the current index and no events.
    */
   afterIndex: number;
 }
 
 export interface WatchEvent {
-  /** create, update, remove. */
+  /** create, update or remove. */
   action: string;
   object: StoreObject | undefined;
   previous: StoreObject | undefined;
@@ -398,12 +400,12 @@ export interface WatchEvent {
 
 export interface WatchChunk {
   /**
-   * All changes up to it have been told, where a watch may resume. Of those that one entry made and that need
-   * several chunks, all but the last carry the index before it. Now and then it comes alone, without events.
+   * All changes up to this index have been sent, so a watch can resume from it. If one Raft entry needs several chunks,
+   * all but the last carry the previous index. A chunk without events is sent occasionally to advance the index.
    */
   index: number;
   events: WatchEvent[];
-  /** When the changes were proposed, milliseconds since 1970; 0 where that is not known. */
+  /** When the changes were proposed, in Unix milliseconds. 0 if unknown. */
   atMs: number;
 }
 
@@ -4310,7 +4312,7 @@ export const ControlService = {
     responseSerialize: (value: ClusterInfo): Buffer => Buffer.from(ClusterInfo.encode(value).finish()),
     responseDeserialize: (value: Buffer): ClusterInfo => ClusterInfo.decode(value),
   },
-  /** For the operator: what unlocks managers that start from now on. */
+  /** Returns the key with which an operator unlocks a restarted manager. */
   getUnlockKey: {
     path: "/shoal.v1.Control/GetUnlockKey" as const,
     requestStream: false as const,
@@ -4321,8 +4323,8 @@ export const ControlService = {
     responseDeserialize: (value: Buffer): UnlockKey => UnlockKey.decode(value),
   },
   /**
-   * For this host's agent: what its TLS key is to be locked by, first now, then after each change. It
-   * lags behind the cluster's while the log is brought in line.
+   * Streams the key with which the local agent encrypts its TLS key, first the current value and then each change. It
+   * lags behind the cluster's key while the Raft log is being switched to the new key.
    */
   followUnlockKey: {
     path: "/shoal.v1.Control/FollowUnlockKey" as const,
@@ -4334,7 +4336,7 @@ export const ControlService = {
     responseSerialize: (value: UnlockKey): Buffer => Buffer.from(UnlockKey.encode(value).finish()),
     responseDeserialize: (value: Buffer): UnlockKey => UnlockKey.decode(value),
   },
-  /** Changes of the store from now on, in order; for `docker events`. */
+  /** Streams the changes of the store in order. Used by `docker events`. */
   watch: {
     path: "/shoal.v1.Control/Watch" as const,
     requestStream: false as const,
@@ -4344,7 +4346,7 @@ export const ControlService = {
     responseSerialize: (value: WatchChunk): Buffer => Buffer.from(WatchChunk.encode(value).finish()),
     responseDeserialize: (value: Buffer): WatchChunk => WatchChunk.decode(value),
   },
-  /** How services follow their load, as the leader sees it now. */
+  /** Returns the leader's current autoscaling state for services. */
   getAutoscaling: {
     path: "/shoal.v1.Control/GetAutoscaling" as const,
     requestStream: false as const,
@@ -4365,7 +4367,7 @@ export const ControlService = {
     responseSerialize: (value: LogMessage): Buffer => Buffer.from(LogMessage.encode(value).finish()),
     responseDeserialize: (value: Buffer): LogMessage => LogMessage.decode(value),
   },
-  /** The whole state as of one index, with the key that signs certificates: a header, then chunks. */
+  /** Streams a header and then a consistent snapshot of the state. Includes the CA's signing key. */
   backup: {
     path: "/shoal.v1.Control/Backup" as const,
     requestStream: false as const,
@@ -4375,7 +4377,7 @@ export const ControlService = {
     responseSerialize: (value: BackupMessage): Buffer => Buffer.from(BackupMessage.encode(value).finish()),
     responseDeserialize: (value: Buffer): BackupMessage => BackupMessage.decode(value),
   },
-  /** Figures of this manager, and of the cluster as its replica has it, for Prometheus. */
+  /** Returns Prometheus metrics for this manager, and for the cluster as seen in its replica. */
   getMetrics: {
     path: "/shoal.v1.Control/GetMetrics" as const,
     requestStream: false as const,
@@ -4385,7 +4387,7 @@ export const ControlService = {
     responseSerialize: (value: GetMetricsResponse): Buffer => Buffer.from(GetMetricsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetMetricsResponse => GetMetricsResponse.decode(value),
   },
-  /** What nodes use, as the leader heard it last. */
+  /** Returns the resource usage that each node last reported to the leader. */
   getNodeLoads: {
     path: "/shoal.v1.Control/GetNodeLoads" as const,
     requestStream: false as const,
@@ -4396,7 +4398,10 @@ export const ControlService = {
       Buffer.from(GetNodeLoadsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetNodeLoadsResponse => GetNodeLoadsResponse.decode(value),
   },
-  /** A certificate by the cluster's root for a server of this host that people use. It is no node's. */
+  /**
+   * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node
+   * certificate.
+   */
   issueServerCertificate: {
     path: "/shoal.v1.Control/IssueServerCertificate" as const,
     requestStream: false as const,
@@ -4409,7 +4414,7 @@ export const ControlService = {
     responseDeserialize: (value: Buffer): IssueServerCertificateResponse =>
       IssueServerCertificateResponse.decode(value),
   },
-  /** Why a service's tasks are where they are, or wait. */
+  /** Explains why each task of a service is pending or was placed on its node. */
   explainService: {
     path: "/shoal.v1.Control/ExplainService" as const,
     requestStream: false as const,
@@ -4421,7 +4426,7 @@ export const ControlService = {
       Buffer.from(ExplainServiceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExplainServiceResponse => ExplainServiceResponse.decode(value),
   },
-  /** What a new or changed service would do to its tasks. Changes nothing. */
+  /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService: {
     path: "/shoal.v1.Control/PlanService" as const,
     requestStream: false as const,
@@ -4431,7 +4436,7 @@ export const ControlService = {
     responseSerialize: (value: PlanServiceResponse): Buffer => Buffer.from(PlanServiceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): PlanServiceResponse => PlanServiceResponse.decode(value),
   },
-  /** For this host's shoald: the node that has the container of a task. Writes to the audit log who does what there. */
+  /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: {
     path: "/shoal.v1.Control/FindTaskContainer" as const,
     requestStream: false as const,
@@ -4442,7 +4447,10 @@ export const ControlService = {
     responseSerialize: (value: TaskContainer): Buffer => Buffer.from(TaskContainer.encode(value).finish()),
     responseDeserialize: (value: Buffer): TaskContainer => TaskContainer.decode(value),
   },
-  /** For this host's shoald: where a node serves its volumes. Writes to the audit log who does what with one. */
+  /**
+   * Returns the address at which a node serves its volumes, and records the action in the audit log. Called by the
+   * local shoald.
+   */
   findVolumeHost: {
     path: "/shoal.v1.Control/FindVolumeHost" as const,
     requestStream: false as const,
@@ -4463,33 +4471,39 @@ export interface ControlServer extends UntypedServiceImplementation {
   remove: handleUnaryCall<RemoveRequest, RemoveResponse>;
   getCluster: handleUnaryCall<GetClusterRequest, ClusterInfo>;
   updateCluster: handleUnaryCall<UpdateClusterRequest, ClusterInfo>;
-  /** For the operator: what unlocks managers that start from now on. */
+  /** Returns the key with which an operator unlocks a restarted manager. */
   getUnlockKey: handleUnaryCall<GetUnlockKeyRequest, UnlockKey>;
   /**
-   * For this host's agent: what its TLS key is to be locked by, first now, then after each change. It
-   * lags behind the cluster's while the log is brought in line.
+   * Streams the key with which the local agent encrypts its TLS key, first the current value and then each change. It
+   * lags behind the cluster's key while the Raft log is being switched to the new key.
    */
   followUnlockKey: handleServerStreamingCall<FollowUnlockKeyRequest, UnlockKey>;
-  /** Changes of the store from now on, in order; for `docker events`. */
+  /** Streams the changes of the store in order. Used by `docker events`. */
   watch: handleServerStreamingCall<WatchRequest, WatchChunk>;
-  /** How services follow their load, as the leader sees it now. */
+  /** Returns the leader's current autoscaling state for services. */
   getAutoscaling: handleUnaryCall<GetAutoscalingRequest, GetAutoscalingResponse>;
   serviceLogs: handleServerStreamingCall<LogSubscription, LogMessage>;
-  /** The whole state as of one index, with the key that signs certificates: a header, then chunks. */
+  /** Streams a header and then a consistent snapshot of the state. Includes the CA's signing key. */
   backup: handleServerStreamingCall<BackupRequest, BackupMessage>;
-  /** Figures of this manager, and of the cluster as its replica has it, for Prometheus. */
+  /** Returns Prometheus metrics for this manager, and for the cluster as seen in its replica. */
   getMetrics: handleUnaryCall<GetMetricsRequest, GetMetricsResponse>;
-  /** What nodes use, as the leader heard it last. */
+  /** Returns the resource usage that each node last reported to the leader. */
   getNodeLoads: handleUnaryCall<GetNodeLoadsRequest, GetNodeLoadsResponse>;
-  /** A certificate by the cluster's root for a server of this host that people use. It is no node's. */
+  /**
+   * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node
+   * certificate.
+   */
   issueServerCertificate: handleUnaryCall<IssueServerCertificateRequest, IssueServerCertificateResponse>;
-  /** Why a service's tasks are where they are, or wait. */
+  /** Explains why each task of a service is pending or was placed on its node. */
   explainService: handleUnaryCall<ExplainServiceRequest, ExplainServiceResponse>;
-  /** What a new or changed service would do to its tasks. Changes nothing. */
+  /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService: handleUnaryCall<PlanServiceRequest, PlanServiceResponse>;
-  /** For this host's shoald: the node that has the container of a task. Writes to the audit log who does what there. */
+  /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: handleUnaryCall<FindTaskContainerRequest, TaskContainer>;
-  /** For this host's shoald: where a node serves its volumes. Writes to the audit log who does what with one. */
+  /**
+   * Returns the address at which a node serves its volumes, and records the action in the audit log. Called by the
+   * local shoald.
+   */
   findVolumeHost: handleUnaryCall<FindVolumeHostRequest, TaskContainer>;
 }
 
@@ -4583,7 +4597,7 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ClusterInfo) => void,
   ): ClientUnaryCall;
-  /** For the operator: what unlocks managers that start from now on. */
+  /** Returns the key with which an operator unlocks a restarted manager. */
   getUnlockKey(
     request: GetUnlockKeyRequest,
     callback: (error: ServiceError | null, response: UnlockKey) => void,
@@ -4600,8 +4614,8 @@ export interface ControlClient extends Client {
     callback: (error: ServiceError | null, response: UnlockKey) => void,
   ): ClientUnaryCall;
   /**
-   * For this host's agent: what its TLS key is to be locked by, first now, then after each change. It
-   * lags behind the cluster's while the log is brought in line.
+   * Streams the key with which the local agent encrypts its TLS key, first the current value and then each change. It
+   * lags behind the cluster's key while the Raft log is being switched to the new key.
    */
   followUnlockKey(request: FollowUnlockKeyRequest, options?: Partial<CallOptions>): ClientReadableStream<UnlockKey>;
   followUnlockKey(
@@ -4609,10 +4623,10 @@ export interface ControlClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<UnlockKey>;
-  /** Changes of the store from now on, in order; for `docker events`. */
+  /** Streams the changes of the store in order. Used by `docker events`. */
   watch(request: WatchRequest, options?: Partial<CallOptions>): ClientReadableStream<WatchChunk>;
   watch(request: WatchRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<WatchChunk>;
-  /** How services follow their load, as the leader sees it now. */
+  /** Returns the leader's current autoscaling state for services. */
   getAutoscaling(
     request: GetAutoscalingRequest,
     callback: (error: ServiceError | null, response: GetAutoscalingResponse) => void,
@@ -4634,14 +4648,14 @@ export interface ControlClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<LogMessage>;
-  /** The whole state as of one index, with the key that signs certificates: a header, then chunks. */
+  /** Streams a header and then a consistent snapshot of the state. Includes the CA's signing key. */
   backup(request: BackupRequest, options?: Partial<CallOptions>): ClientReadableStream<BackupMessage>;
   backup(
     request: BackupRequest,
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<BackupMessage>;
-  /** Figures of this manager, and of the cluster as its replica has it, for Prometheus. */
+  /** Returns Prometheus metrics for this manager, and for the cluster as seen in its replica. */
   getMetrics(
     request: GetMetricsRequest,
     callback: (error: ServiceError | null, response: GetMetricsResponse) => void,
@@ -4657,7 +4671,7 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetMetricsResponse) => void,
   ): ClientUnaryCall;
-  /** What nodes use, as the leader heard it last. */
+  /** Returns the resource usage that each node last reported to the leader. */
   getNodeLoads(
     request: GetNodeLoadsRequest,
     callback: (error: ServiceError | null, response: GetNodeLoadsResponse) => void,
@@ -4673,7 +4687,10 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetNodeLoadsResponse) => void,
   ): ClientUnaryCall;
-  /** A certificate by the cluster's root for a server of this host that people use. It is no node's. */
+  /**
+   * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node
+   * certificate.
+   */
   issueServerCertificate(
     request: IssueServerCertificateRequest,
     callback: (error: ServiceError | null, response: IssueServerCertificateResponse) => void,
@@ -4689,7 +4706,7 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: IssueServerCertificateResponse) => void,
   ): ClientUnaryCall;
-  /** Why a service's tasks are where they are, or wait. */
+  /** Explains why each task of a service is pending or was placed on its node. */
   explainService(
     request: ExplainServiceRequest,
     callback: (error: ServiceError | null, response: ExplainServiceResponse) => void,
@@ -4705,7 +4722,7 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ExplainServiceResponse) => void,
   ): ClientUnaryCall;
-  /** What a new or changed service would do to its tasks. Changes nothing. */
+  /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService(
     request: PlanServiceRequest,
     callback: (error: ServiceError | null, response: PlanServiceResponse) => void,
@@ -4721,7 +4738,7 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: PlanServiceResponse) => void,
   ): ClientUnaryCall;
-  /** For this host's shoald: the node that has the container of a task. Writes to the audit log who does what there. */
+  /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer(
     request: FindTaskContainerRequest,
     callback: (error: ServiceError | null, response: TaskContainer) => void,
@@ -4737,7 +4754,10 @@ export interface ControlClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TaskContainer) => void,
   ): ClientUnaryCall;
-  /** For this host's shoald: where a node serves its volumes. Writes to the audit log who does what with one. */
+  /**
+   * Returns the address at which a node serves its volumes, and records the action in the audit log. Called by the
+   * local shoald.
+   */
   findVolumeHost(
     request: FindVolumeHostRequest,
     callback: (error: ServiceError | null, response: TaskContainer) => void,

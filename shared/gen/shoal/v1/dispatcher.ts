@@ -31,7 +31,7 @@ export interface InboundCheck {
 }
 
 export interface InboundResult {
-  /** The calling node itself completed a TLS handshake there. */
+  /** True if the calling node itself completed a TLS handshake at that address. */
   reachable: boolean;
 }
 
@@ -42,7 +42,7 @@ export interface DriverSecretRequest {
 
 export interface DriverSecret {
   value: Buffer;
-  /** The value is for this task alone. */
+  /** If true, the value must be used only for this task. */
   doNotReuse: boolean;
 }
 
@@ -50,48 +50,54 @@ export interface LocateImageRequest {
   taskId: string;
 }
 
-/** Hosts are host:port of what serves images there; none is the asking node. */
+/** Each address is the host:port of another node's image server. */
 export interface ImageSources {
-  /** Shown to them. Absent: the task names its image without a digest, so only a registry can say which it is. */
+  /**
+   * Authorizes the requests to those servers. Absent if the task's image has no digest, in which case only a registry
+   * can resolve it.
+   */
   ticket?:
     | ImageTicket
     | undefined;
-  /** Some of those that have the image. */
+  /** Some of the nodes that have the image. */
   holders: string[];
-  /** Managers' hosts: the service may have been declared where its image is, and they find who else has it. */
+  /**
+   * The managers' nodes. The image may be on the manager where the service was created, and managers can locate other
+   * holders.
+   */
   managers: string[];
-  /** Pulls the image from its registry first, so that the others need not; empty: the asking node does. */
+  /** The node that pulls the image from the registry on behalf of the others. Empty if the calling node should pull it. */
   puller: string;
 }
 
-/** The right to read one image on other hosts, given by a manager. */
+/** Permission, issued by a manager, to read one image from other nodes. */
 export interface ImageTicket {
-  /** An ImageClaim. */
+  /** An encoded ImageClaim. */
   claim: Buffer;
-  /** Of the claim, by the key of the certificate. */
+  /** Signature of the claim, made with the certificate's key. */
   signature: Buffer;
   certificatePem: string;
 }
 
 export interface ImageClaim {
   nodeId: string;
-  /** Of the manifest or index. */
+  /** Digest of the manifest or index. */
   digest: string;
   untilMs: number;
 }
 
 export interface AttachNetworkRequest {
-  /** Of the attachment, a new one for each: 25 characters, as other objects have. */
+  /** A new, unique id for the attachment. It has 25 characters, like other object ids. */
   id: string;
-  /** Id, name, or the beginning of one id. */
+  /** Id, name, or unique id prefix. */
   network: string;
   containerId: string;
   containerName: string;
-  /** Further names by which others on the network find it. */
+  /** Additional DNS names of the container on the network. */
   aliases: string[];
-  /** Without a prefix length; empty: any. */
+  /** The requested IPv4 address, without a prefix length. If empty, any free address is used. */
   address: string;
-  /** The same of IPv6, where the network has it. */
+  /** The requested IPv6 address, if the network has IPv6. */
   address6?: string | undefined;
 }
 
@@ -101,12 +107,12 @@ export interface AttachNetworkResponse {
     | undefined;
   /** CIDR form. */
   addresses: string[];
-  /** Store index at which it was there. */
+  /** A store index at which the attachment exists. */
   revision: number;
 }
 
 export interface DetachNetworkRequest {
-  /** What is gone already is no error. */
+  /** Ids that no longer exist are ignored. */
   ids: string[];
 }
 
@@ -116,15 +122,15 @@ export interface DetachNetworkResponse {
 export interface AgentMessage {
   message:
     | //
-    /** first, once */
+    /** Sent once, as the first message. */
     { $case: "hello"; value: Hello }
     | { $case: "heartbeat"; value: Heartbeat }
     | { $case: "report"; value: TaskStatusReport }
     | //
-    /** when it changed */
+    /** Sent when the description changes. */
     { $case: "description"; value: NodeDescription }
     | //
-    /** leaving for good or shutting down: the node is down at once */
+    /** Sent on leave or shutdown. The node is marked as down immediately. */
     { $case: "goodbye"; value: Goodbye }
     | { $case: "samples"; value: TaskSamples }
     | undefined;
@@ -136,9 +142,9 @@ export interface Hello {
 }
 
 export interface Heartbeat {
-  /** Revision of the last assignments this agent has carried into its kernel. */
+  /** Revision of the last assignments that the agent has applied to its kernel. */
   appliedRevision: number;
-  /** Why the kernel is not brought further at the moment: the last round of the data plane failed. */
+  /** The error of the last data plane update, if it failed. */
   networkFault?: string | undefined;
   load?:
     | NodeLoad
@@ -147,9 +153,9 @@ export interface Heartbeat {
   roundTripMs?: number | undefined;
 }
 
-/** What a host uses, whoever uses it; shares from 0 to 1. */
+/** Resource usage of the whole host, including processes outside containers, as fractions from 0 to 1. */
 export interface NodeLoad {
-  /** Of all CPUs, over some seconds. */
+  /** Averaged over all CPUs and over a few seconds. */
   cpu: number;
   memory: number;
 }
@@ -159,7 +165,7 @@ export interface Goodbye {
 }
 
 export interface TaskStatusReport {
-  /** Numbered from 1 in a session; acknowledged once committed. */
+  /** Starts at 1 in each session. The manager acknowledges it once the statuses are committed. */
   sequence: number;
   changes: TaskStatusChange[];
 }
@@ -167,7 +173,7 @@ export interface TaskStatusReport {
 export interface ManagerMessage {
   message:
     | //
-    /** first */
+    /** Sent as the first message. */
     { $case: "welcome"; value: Welcome }
     | { $case: "assignments"; value: Assignments }
     | { $case: "ack"; value: ReportAck }
@@ -188,36 +194,39 @@ export interface Welcome {
 }
 
 export interface SessionUpdate {
-  /** The agent's own node: role, availability, labels. */
+  /** The agent's own node, with its role, availability and labels. */
   node: Node | undefined;
   managers: ManagerPeer[];
-  /** Present root certificates, PEM. */
+  /** The currently trusted root certificates, in PEM format. */
   rootCaPem: string;
   dataPathPort: number;
   heartbeatPeriodMs: number;
-  /** The root that certificates are issued by now: a node with another one's asks for a new one. */
+  /** The root that currently issues certificates. A node whose certificate is from another root renews it. */
   signingRootPem: string;
-  /** Life of certificates issued now; a node whose certificate lives longer asks for a new one. */
+  /** Validity period of new certificates. A node whose certificate is valid for longer renews it. */
   certificateValidityMs: number;
-  /** Asking is spread by chance over this time. */
+  /** Nodes spread those renewals randomly over this period. */
   renewWithinMs: number;
-  /** Absent: the manager is of a version that knows of none, and what the agent heard before still holds. */
+  /** Absent if the manager is too old to support image policies. The agent then keeps the last policy that it received. */
   imagePolicy?:
     | ImagePolicy
     | undefined;
-  /** Absent: as with the policy. */
+  /** If absent, the agent keeps the last value, as for `image_policy`. */
   hostUsers?: HostUsers | undefined;
 }
 
-/** Rights that nodes judge themselves: of clients of their API by TCP, who are known by the names of their certificates. */
+/**
+ * The permissions that each node enforces on TCP clients of its API. A client is identified by the name in its
+ * certificate.
+ */
 export interface HostUsers {
-  /** Empty: the cluster has no users, and each such client is an administrator. */
+  /** If empty, the cluster has no users and every such client is an administrator. */
   users: HostUser[];
 }
 
 export interface HostUser {
   name: string;
-  /** viewer, operator, admin. */
+  /** viewer, operator or admin. */
   role: string;
   mayUseHosts: boolean;
 }
@@ -225,23 +234,23 @@ export interface HostUser {
 export interface ReportAck {
   sequence: number;
   /**
-   * For how long the leader has not heard from this manager which hosts live. An agent whose manager is cut off is out of
-   * the leader's sight as well.
+   * Time since this manager last delivered a liveness digest to the leader. If the manager is partitioned, the leader
+   * does not see this agent's heartbeats either.
    */
   leaderSilentMs?: number | undefined;
 }
 
-/** Everything a node must know: a keyed set of items, first whole, then by changes. */
+/** The items that a node needs, by key. The manager sends the complete set first, and then incremental changes. */
 export interface Assignments {
-  /** True: what is not in `changes` is gone. */
+  /** If true, this is the complete set, and the agent removes all items that are not in it. */
   complete: boolean;
-  /** Changes apply to this number of the session and result in the next; a gap ends the session. */
+  /** Sequence numbers within the session, before and after this message. A gap ends the session. */
   appliesTo: number;
   resultsIn: number;
-  /** Store index this state was read at. */
+  /** Store index that this state reflects. */
   revision: number;
   changes: AssignmentChange[];
-  /** A complete set may come in several messages: only the last one has it false. */
+  /** True if the complete set continues in the next message. */
   more: boolean;
 }
 
@@ -251,21 +260,21 @@ export interface AssignmentChange {
    * "endpoint/NETWORK/TASK", "host/NODE", "sampling/SERVICE".
    */
   key: string;
-  /** Absent: the item is removed. */
+  /** Absent if the item was removed. */
   item?: AssignmentItem | undefined;
 }
 
 export interface AssignmentItem {
   item:
     | //
-    /** assigned to this node, desired state included */
+    /** A task assigned to this node, with its desired state. */
     { $case: "task"; value: Task }
     | //
-    /** used by one of its tasks */
+    /** A secret that one of the node's tasks uses. */
     { $case: "secret"; value: Secret }
     | { $case: "config"; value: Config }
     | //
-    /** a task of it is here, or it is the ingress network */
+    /** A network of one of the node's tasks, or the ingress network. */
     { $case: "network"; value: Network }
     | { $case: "vip"; value: ServiceVip }
     | { $case: "endpoint"; value: Endpoint }
@@ -273,45 +282,45 @@ export interface AssignmentItem {
     | { $case: "sampling"; value: Sampling }
     | undefined;
   /**
-   * With a task that shall stop: true as long as some host may still send it new connections. Its stop signal
-   * waits for that to end.
+   * True while some node may still send new connections to this stopping task. The agent delays the stop signal until
+   * it is false.
    */
   draining?:
     | boolean
     | undefined;
-  /** Which hosts those are, once they take long: for people. */
+  /** Human-readable list of those nodes. Set only when the drain is delayed. */
   drainWaitsFor?: string | undefined;
 }
 
-/** A service's face on one network. */
+/** A service's virtual IP, names and policy on one network. */
 export interface ServiceVip {
   networkId: string;
   serviceId: string;
   serviceName: string;
-  /** Without a prefix length; empty for dnsrr. */
+  /** The address without a prefix length. Empty in dnsrr mode. */
   address: string;
   /** Aliases of the service on this network. */
   aliases: string[];
-  /** Published in ingress mode; only on the ingress network's item. */
+  /** Ports published in ingress mode. Set only on the ingress network. */
   ports: PortConfig[];
-  /** While it has no back-end, connections are held and counted (as knocks) instead of refused. */
+  /** If true, connections are held and reported as knocks, instead of refused, while the service has no backend. */
   hold: boolean;
-  /** Of IPv6, where the network has it and the service has virtual addresses. */
+  /** The IPv6 virtual IP, if the network has IPv6 and the service is in vip mode. */
   address6?:
     | string
     | undefined;
-  /** Who may connect to its tasks on this network; absent: all. */
+  /** The services that can connect to this service's tasks on this network. If absent, all can. */
   allowFrom?: AllowFrom | undefined;
 }
 
 export interface AllowFrom {
-  /** By their names. Its own tasks may always. */
+  /** Service names. Tasks of the same service can always connect to each other. */
   services: string[];
 }
 
 /**
- * A task's address on one network. `ready` ones are back-ends; the others only keep their name and route
- * while they start or drain.
+ * A task's address on one network. A `ready` endpoint is a load balancer backend. An endpoint that is starting or
+ * draining has only its name and route.
  */
 export interface Endpoint {
   networkId: string;
@@ -323,32 +332,35 @@ export interface Endpoint {
   /** "service.slot.taskid". */
   name: string;
   ready: boolean;
-  /** The container's host name and its short id, once it is made. */
+  /** The container's hostname and short id, once the container has been created. */
   hostNames: string[];
-  /** Runs and is not ready yet. Its peers may have to find it before it listens: they do while no task is ready. */
+  /**
+   * True if the task is running but not ready. DNS returns such tasks while no task is ready, because peers may need to
+   * discover each other before they listen.
+   */
   starting?:
     | boolean
     | undefined;
-  /** Of IPv6, where the network has it. */
+  /** The IPv6 address, if the network has IPv6. */
   address6?: string | undefined;
 }
 
-/** Of a service with tasks here: what is to be measured of them, about once a second. */
+/** Tells the node what to sample, about once per second, for its tasks of one service. */
 export interface Sampling {
   serviceId: string;
-  /** cpu, memory, network, pids */
+  /** CPU, memory, network and pids. */
   resources: boolean;
-  /** requests and connections */
+  /** Requests and connections. */
   requests: boolean;
 }
 
-/** A host as the data plane sees it. */
+/** The properties of a node that the data plane needs. */
 export interface Host {
   nodeId: string;
   hostname: string;
   dataPathAddress: string;
   overlayMtu: number;
-  /** Of WireGuard, for encrypted networks; absent: the host cannot be on them. */
+  /** WireGuard public key. If absent, the node cannot join encrypted networks. */
   wireguardKey?: string | undefined;
 }
 
@@ -356,9 +368,9 @@ export interface LogSubscriptionChange {
   subscription:
     | LogSubscription
     | undefined;
-  /** True: stop publishing. */
+  /** If true, the agent stops publishing for the subscription. */
   close: boolean;
-  /** Tasks of this node that match. */
+  /** The node's tasks that match the subscription. */
   taskIds: string[];
 }
 
@@ -3435,7 +3447,7 @@ export const LogSubscriptionChange: MessageFns<LogSubscriptionChange> = {
 
 export type DispatcherService = typeof DispatcherService;
 export const DispatcherService = {
-  /** One stream per agent. The node is the one named by the client's certificate. */
+  /** One stream per agent. The client certificate identifies the node. */
   session: {
     path: "/shoal.v1.Dispatcher/Session" as const,
     requestStream: true as const,
@@ -3455,8 +3467,8 @@ export const DispatcherService = {
     responseDeserialize: (value: Buffer): LogPublicationEnd => LogPublicationEnd.decode(value),
   },
   /**
-   * Gives a container of the calling node, which no service made, an address on an attachable network. Asked again for
-   * the same attachment, it gives the same answer.
+   * Allocates an address on an attachable network to a standalone container of the calling node. Idempotent for the
+   * same attachment id.
    */
   attachNetwork: {
     path: "/shoal.v1.Dispatcher/AttachNetwork" as const,
@@ -3478,7 +3490,7 @@ export const DispatcherService = {
       Buffer.from(DetachNetworkResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): DetachNetworkResponse => DetachNetworkResponse.decode(value),
   },
-  /** Asked by a node that lacks the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage: {
     path: "/shoal.v1.Dispatcher/LocateImage" as const,
     requestStream: false as const,
@@ -3488,7 +3500,10 @@ export const DispatcherService = {
     responseSerialize: (value: ImageSources): Buffer => Buffer.from(ImageSources.encode(value).finish()),
     responseDeserialize: (value: Buffer): ImageSources => ImageSources.decode(value),
   },
-  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  /**
+   * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the
+   * plugin on its own host.
+   */
   getDriverSecret: {
     path: "/shoal.v1.Dispatcher/GetDriverSecret" as const,
     requestStream: false as const,
@@ -3511,25 +3526,28 @@ export const DispatcherService = {
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
-  /** One stream per agent. The node is the one named by the client's certificate. */
+  /** One stream per agent. The client certificate identifies the node. */
   session: handleBidiStreamingCall<AgentMessage, ManagerMessage>;
   publishLogs: handleClientStreamingCall<LogPublication, LogPublicationEnd>;
   /**
-   * Gives a container of the calling node, which no service made, an address on an attachable network. Asked again for
-   * the same attachment, it gives the same answer.
+   * Allocates an address on an attachable network to a standalone container of the calling node. Idempotent for the
+   * same attachment id.
    */
   attachNetwork: handleUnaryCall<AttachNetworkRequest, AttachNetworkResponse>;
   detachNetwork: handleUnaryCall<DetachNetworkRequest, DetachNetworkResponse>;
-  /** Asked by a node that lacks the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
-  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  /**
+   * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the
+   * plugin on its own host.
+   */
   getDriverSecret: handleUnaryCall<DriverSecretRequest, DriverSecret>;
   /** The manager connects back to the calling node, to find out whether the node accepts inbound connections. */
   checkInbound: handleUnaryCall<InboundCheck, InboundResult>;
 }
 
 export interface DispatcherClient extends Client {
-  /** One stream per agent. The node is the one named by the client's certificate. */
+  /** One stream per agent. The client certificate identifies the node. */
   session(): ClientDuplexStream<AgentMessage, ManagerMessage>;
   session(options: Partial<CallOptions>): ClientDuplexStream<AgentMessage, ManagerMessage>;
   session(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<AgentMessage, ManagerMessage>;
@@ -3550,8 +3568,8 @@ export interface DispatcherClient extends Client {
     callback: (error: ServiceError | null, response: LogPublicationEnd) => void,
   ): ClientWritableStream<LogPublication>;
   /**
-   * Gives a container of the calling node, which no service made, an address on an attachable network. Asked again for
-   * the same attachment, it gives the same answer.
+   * Allocates an address on an attachable network to a standalone container of the calling node. Idempotent for the
+   * same attachment id.
    */
   attachNetwork(
     request: AttachNetworkRequest,
@@ -3583,7 +3601,7 @@ export interface DispatcherClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DetachNetworkResponse) => void,
   ): ClientUnaryCall;
-  /** Asked by a node that lacks the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage(
     request: LocateImageRequest,
     callback: (error: ServiceError | null, response: ImageSources) => void,
@@ -3599,7 +3617,10 @@ export interface DispatcherClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ImageSources) => void,
   ): ClientUnaryCall;
-  /** Asked by a node that prepares a task with a secret of a driver. The manager asks the plugin on its own host. */
+  /**
+   * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the
+   * plugin on its own host.
+   */
   getDriverSecret(
     request: DriverSecretRequest,
     callback: (error: ServiceError | null, response: DriverSecret) => void,

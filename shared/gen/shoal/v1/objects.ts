@@ -5,7 +5,7 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { AutoscaleSpec, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 
-/** In the order a task lives through them, with Swarm's numbers: a task never moves back. */
+/** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
   NEW: 0,
   PENDING: 64,
@@ -19,7 +19,7 @@ export const TaskState = {
   SHUTDOWN: 640,
   FAILED: 704,
   REJECTED: 768,
-  /** REMOVE - Desired only: stop, then forget the task. */
+  /** REMOVE - Used only as a desired state. The task is stopped and then deleted. */
   REMOVE: 800,
   ORPHANED: 832,
 } as const;
@@ -74,7 +74,7 @@ export namespace NodeState {
 }
 
 export interface Meta {
-  /** Raft index of the entry that wrote the object last: the version that updates must name. */
+  /** Raft index of the entry that last wrote the object. An update must specify this version. */
   version: number;
   createdAtMs: number;
   updatedAtMs: number;
@@ -84,7 +84,7 @@ export interface ContainerStatus {
   containerId: string;
   pid: number;
   exitCode: number;
-  /** What the container calls itself: its neighbours find it by this name. */
+  /** The container's hostname, which other containers can resolve through DNS. */
   hostname?: string | undefined;
 }
 
@@ -92,7 +92,7 @@ export interface TaskStatus {
   atMs: number;
   state: TaskState;
   message: string;
-  /** Why it failed or cannot be placed; empty when all is well. */
+  /** Why the task failed or cannot be placed. Empty if there is no error. */
   err: string;
   container?:
     | ContainerStatus
@@ -100,13 +100,13 @@ export interface TaskStatus {
   /** Host-mode ports that the agent bound. */
   ports: PortConfig[];
   /**
-   * Whether a RUNNING task takes connections. With a health check: the last verdict. Without one: false until it
-   * listens, for a bounded time.
+   * Whether a RUNNING task accepts connections. With a health check, this is its latest result. Without one, it is
+   * false until the task listens on a port or a timeout expires.
    */
   healthy: boolean;
   /**
-   * Healthy by lapse of time, nothing listens in it: no client loses a connection when it goes, updates wait for none of
-   * its kind.
+   * True if the task became healthy by timeout without listening on any port. Stopping it breaks no connections, so
+   * updates do not wait for such tasks to listen.
    */
   silent?: boolean | undefined;
 }
@@ -124,33 +124,33 @@ export interface Task {
   spec:
     | TaskSpec
     | undefined;
-  /** Version of the service's spec this task was made from (Service.spec_version). */
+  /** The `Service.spec_version` from which this task was created. */
   specVersion: number;
   serviceId: string;
   serviceName: string;
   serviceLabels: { [key: string]: string };
-  /** Slot number from 1 for replicated services and jobs, 0 for global ones. */
+  /** Slot number, starting at 1, for replicated services and jobs. 0 for global ones. */
   slot: number;
   /** Empty until assigned. */
   nodeId: string;
   desiredState: TaskState;
   status: TaskStatus | undefined;
   networks: NetworkAttachment[];
-  /** Ports of the service at the time the task was made, with published ports filled in. */
+  /** The service's ports at the time the task was created, with the published ports filled in. */
   ports: PortConfig[];
-  /** When the orchestrator asked for READY first: not before this time does it become RUNNING (restart delay). */
+  /** Implements the restart delay. A task that was created with the desired state READY does not start before this time. */
   startNotBeforeMs: number;
-  /** Of jobs: which run of the job the task belongs to, from 0. */
+  /** For jobs, the run that the task belongs to, starting at 0. */
   jobIteration?:
     | number
     | undefined;
-  /** What the task got of its node's generic resources, by the scheduler. */
+  /** The node's generic resources that the scheduler assigned to the task. */
   assignedResources: GenericResource[];
-  /** Why it was told to stop though its service did not ask for it. */
+  /** Why the task was stopped, if the cause is not its service's spec (for example, preemption). */
   stopReason?:
     | string
     | undefined;
-  /** The node with the local volumes of the slot: where the task before it ran. */
+  /** The node that has the slot's local volumes, which is where the previous task ran. */
   volumeNodeId?: string | undefined;
 }
 
@@ -210,7 +210,7 @@ export interface ContainerSpec {
   ulimits: Ulimit[];
   oomScoreAdj: number;
   isolation: string;
-  /** Credentials for the image's registry as the client sent them (base64url JSON); never shown again. */
+  /** Registry credentials as the client sent them (base64url JSON). Never returned by the API. */
   registryAuth: string;
   privileges?: Privileges | undefined;
 }
@@ -225,12 +225,12 @@ export interface ContainerSpec_SysctlsEntry {
   value: string;
 }
 
-/** What confines a container beside its capabilities; what is empty is as Docker has it. */
+/** Security options other than capabilities. Empty fields use Docker's defaults. */
 export interface Privileges {
   noNewPrivileges: boolean;
   /** default, unconfined or custom. */
   seccompMode: string;
-  /** For custom: a profile as JSON. */
+  /** The JSON profile for the custom mode. */
   seccompProfile: Buffer;
   /** default or disabled. */
   apparmorMode: string;
@@ -267,7 +267,7 @@ export interface Ulimit {
 }
 
 export interface Mount {
-  /** bind, volume, tmpfs (others are refused). */
+  /** bind, volume or tmpfs. Other types are rejected. */
   type: string;
   source: string;
   target: string;
@@ -282,7 +282,7 @@ export interface BindOptions {
   propagation: string;
   nonRecursive: boolean;
   createMountpoint: boolean;
-  /** Of a read-only mount. With neither, mounts below it are read-only where the kernel can do that. */
+  /** Options for read-only mounts. If neither is set, submounts are read-only if the kernel supports it. */
   readOnlyNonRecursive: boolean;
   readOnlyForceRecursive: boolean;
 }
@@ -308,7 +308,7 @@ export interface VolumeOptions_DriverOptionsEntry {
 export interface TmpfsOptions {
   sizeBytes: number;
   mode: number;
-  /** As of mount(8): `exec`, `uid=1000`. */
+  /** Options as in mount(8), such as `exec` or `uid=1000`. */
   options: string[];
 }
 
@@ -348,16 +348,16 @@ export interface ResourceRequirements {
   reservations?:
     | Resources
     | undefined;
-  /** Beside the limit of memory; -1: as much as there is; absent: as much again as memory. */
+  /** Swap in addition to the memory limit. -1 means unlimited. If absent, it equals the memory limit. */
   swapBytes?:
     | number
     | undefined;
-  /** 0 to 100; absent: the kernel's. */
+  /** 0 to 100. If absent, the kernel's default applies. */
   memorySwappiness?: number | undefined;
 }
 
 export interface RestartPolicy {
-  /** none, on-failure, any (empty means any). */
+  /** none, on-failure or any (the default). */
   condition: string;
   delayNs?: number | undefined;
   maxAttempts?: number | undefined;
@@ -378,7 +378,7 @@ export interface Platform {
 }
 
 export interface NetworkAttachmentConfig {
-  /** As given: id or name. Control resolves it to an id. */
+  /** Id or name in a request. Control resolves it to an id before storing it. */
   target: string;
   aliases: string[];
   driverOptions: { [key: string]: string };
@@ -414,7 +414,7 @@ export interface ServiceSpec {
   endpoint?:
     | EndpointSpec
     | undefined;
-  /** Absent: labels may say it (shared/model/autoscale-labels.ts). */
+  /** If absent, the settings can come from labels (shared/model/autoscale-labels.ts). */
   autoscale?: AutoscaleSpec | undefined;
 }
 
@@ -439,38 +439,38 @@ export interface GlobalJobMode {
 }
 
 export interface UpdateConfig {
-  /** 0 means all at once. */
+  /** Number of tasks to update at a time. 0 means all. */
   parallelism: number;
   delayNs: number;
-  /** pause, continue, rollback (empty means pause). */
+  /** pause (the default), continue or rollback. */
   failureAction: string;
   monitorNs?: number | undefined;
   maxFailureRatio: number;
-  /** stop-first, start-first (empty means stop-first). */
+  /** stop-first (the default) or start-first. */
   order: string;
   largeIntegers?: LargeIntegers | undefined;
 }
 
 export interface EndpointSpec {
-  /** vip, dnsrr (empty means vip). */
+  /** vip (the default) or dnsrr. */
   mode: string;
   ports: PortConfig[];
 }
 
 export interface PortConfig {
   name: string;
-  /** tcp, udp, sctp. */
+  /** tcp, udp or sctp. */
   protocol: string;
   targetPort: number;
-  /** 0 until the allocator fills it (ingress) or the agent binds one (host). */
+  /** If 0, the allocator (ingress mode) or the agent (host mode) chooses a port. */
   publishedPort: number;
-  /** ingress, host. */
+  /** ingress or host. */
   publishMode: string;
 }
 
 export interface VirtualIp {
   networkId: string;
-  /** CIDR form; empty for dnsrr. */
+  /** CIDR form. Empty in dnsrr mode. */
   address: string;
 }
 
@@ -480,16 +480,16 @@ export interface ServiceEndpoint {
 }
 
 export interface UpdateStatus {
-  /** updating, paused, completed, rollback_started, rollback_paused, rollback_completed. */
+  /** updating, paused, completed, rollback_started, rollback_paused or rollback_completed. */
   state: string;
   startedAtMs: number;
   completedAtMs: number;
   message: string;
-  /** What it was paused by where no task failed: operator, canary. */
+  /** Why the update is paused, if not because of a failure: operator or canary. */
   heldBy?:
     | string
     | undefined;
-  /** The operator has seen the first tasks: all others follow. */
+  /** True once the operator has promoted the canary tasks, so that the update continues with the rest. */
   promoted?: boolean | undefined;
 }
 
@@ -501,38 +501,41 @@ export interface Service {
     | ServiceSpec
     | undefined;
   /**
-   * Counts from 1 the changes that replace tasks (of `spec.task`, of ports that concern a task): tasks carry the
-   * one they were made from. Of a job it counts the runs: each update is one,
-   * or with a schedule each time of it.
+   * Starts at 1 and increases with each change that replaces tasks, which is a change of `spec.task` or of ports that
+   * affect tasks. Each task records the version that it was created from. For a job, it increases with each run, which
+   * is each update or each scheduled time.
    */
   specVersion: number;
   endpoint?: ServiceEndpoint | undefined;
   updateStatus?:
     | UpdateStatus
     | undefined;
-  /** Why the allocator could not serve it; empty when all is well. */
+  /** Why allocation failed. Empty if there is no error. */
   allocationError: string;
-  /** The count the operator declared last: one that is declared again while the service is scaled changes nothing. */
+  /**
+   * The replica count that the operator last declared. Declaring the same count again does not affect an autoscaled
+   * service.
+   */
   declaredReplicas?:
     | number
     | undefined;
-  /** Of a job: when its present iteration began. */
+  /** For jobs, the start time of the current iteration. */
   lastExecutionAtMs?:
     | number
     | undefined;
-  /** Of a job with a schedule: how far it was followed. */
+  /** For scheduled jobs, the progress through the schedule. */
   cron?:
     | CronProgress
     | undefined;
-  /** Absent: no task shall run on another node. */
+  /** Requested task moves. Absent if there are none. */
   moves?:
     | TaskMoves
     | undefined;
-  /** Present while a local volume of its tasks is copied to another node. */
+  /** Set while a local volume of the service is being copied to another node. */
   volumeMove?:
     | VolumeMove
     | undefined;
-  /** Tasks that moved by themselves within the last hour, by the service's labels. */
+  /** Tasks that automatic rebalancing, configured by labels, has moved within the last hour. */
   rebalanced: RebalancedTasks[];
 }
 
@@ -541,21 +544,21 @@ export interface RebalancedTasks {
   tasks: number;
 }
 
-/** Tasks whose slot has its volumes on `from_node_id` wait for the end of it. */
+/** A volume copy in progress. Tasks whose slot has its volumes on `from_node_id` stay pending until it ends. */
 export interface VolumeMove {
   volume: string;
   fromNodeId: string;
   toNodeId: string;
-  /** Milliseconds since 1970: whoever copies says in time that it goes on, or the tasks start where they were. */
+  /** Expiry in Unix milliseconds. Unless the copying client renews it, the tasks then start on their old node. */
   untilMs: number;
 }
 
-/** Tasks that shall run on another node, by request. */
+/** Tasks that have been requested to move to another node. */
 export interface TaskMoves {
   taskIds: string[];
-  /** Milliseconds since 1970: those that found no place elsewhere by then stay. */
+  /** Deadline in Unix milliseconds. Tasks that have not found another node by then are not moved. */
   untilMs: number;
-  /** Why, by the id of the task. */
+  /** The reason for each move, by task id. */
   reasons: { [key: string]: string };
 }
 
@@ -565,13 +568,16 @@ export interface TaskMoves_ReasonsEntry {
 }
 
 export interface CronProgress {
-  /** Times of the schedule up to this one are decided: run, skipped or missed. Milliseconds since 1970. */
+  /** Every scheduled time up to this one has been run, skipped or missed. Unix milliseconds. */
   followedUntilMs: number;
-  /** Iterations that are not over yet. */
+  /** Iterations that have not finished. */
   openRuns: number[];
 }
 
-/** Beside each service that is scaled; written by the leader with each record. Its id is the service's. */
+/**
+ * The autoscaler's state for one service, with the same id as the service. The leader writes it with each decision
+ * record.
+ */
 export interface Autoscaling {
   id: string;
   meta:
@@ -582,7 +588,7 @@ export interface Autoscaling {
   memory:
     | ScaleMemory
     | undefined;
-  /** What the autoscaler set last: another count in the service's spec was set by hand. Absent: it set none yet. */
+  /** The count that the autoscaler last set, if any. A different count in the service's spec was set manually. */
   setReplicas?:
     | number
     | undefined;
@@ -595,7 +601,7 @@ export interface NodeSpec {
   labels: { [key: string]: string };
   role: NodeRole;
   availability: NodeAvailability;
-  /** Of a drained node, milliseconds since 1970: from then on its tasks stop whether others run in their place or not. */
+  /** Drain deadline in Unix milliseconds. After it, the node's tasks stop even if their replacements are not running. */
   drainUntilMs?: number | undefined;
 }
 
@@ -612,30 +618,30 @@ export interface NodeDescription {
   engineLabels: { [key: string]: string };
   /** "Type/name", e.g. Network/overlay, Volume/local, Log/json-file. */
   plugins: string[];
-  /** Where VXLAN packets for this host go. */
+  /** Destination address for VXLAN packets to this node. */
   dataPathAddress: string;
-  /** Largest inner packet the underlay carries, after VXLAN's overhead. */
+  /** Largest inner packet that the underlay network can carry, after subtracting the VXLAN overhead. */
   overlayMtu: number;
   tls?:
     | NodeTls
     | undefined;
-  /** Of Shoal itself; `engine_version` is the Docker that it stands for. */
+  /** Shoal's own version. `engine_version` is the Docker version that it is compatible with. */
   shoalVersion?:
     | string
     | undefined;
-  /** Where it serves images to other nodes; absent: it does not. */
+  /** Port on which the node serves images to other nodes. Absent if it does not serve images. */
   imagePort?:
     | number
     | undefined;
-  /** Parts of the replicated state that a manager on this node can hold and earlier versions cannot: users. */
+  /** Features that this node's version supports and earlier versions do not, such as `users` in the replicated state. */
   features: string[];
-  /** What the host can do for networks of the cluster beyond plain ones: ipv6, encrypted, allow-from. */
+  /** Optional overlay network features that the node supports, such as ipv6, encrypted and allow-from. */
   networkFeatures: string[];
-  /** Public key of WireGuard, by which other hosts encrypt what they send to this one. */
+  /** WireGuard public key, which other nodes use to encrypt traffic to this node. */
   wireguardKey?:
     | string
     | undefined;
-  /** Destinations of the host's routes in CIDR notation, without default routes and those of Shoal. */
+  /** Destinations of the host's routes in CIDR notation, excluding default routes and Shoal's own routes. */
   routes: string[];
   dnsServers: string[];
   /** Set while a manager cannot connect to the node at its advertised address. The value is a message for the administrator. */
@@ -655,13 +661,13 @@ export interface NodeDescription_EngineLabelsEntry {
   value: string;
 }
 
-/** What a node has on its disk and uses, by digests as join tokens have them. */
+/** The TLS material that a node currently uses. Digests have the same format as in join tokens. */
 export interface NodeTls {
-  /** The root that its certificate was issued by. */
+  /** The root that issued the node's certificate. */
   issuerDigest: string;
-  /** The roots it trusts. */
+  /** The roots that the node trusts. */
   rootDigests: string[];
-  /** Of its certificate's public key. */
+  /** Digest of the public key in the node's certificate. */
   keyDigest: string;
 }
 
@@ -672,13 +678,13 @@ export interface NodeStatus {
 }
 
 export interface ManagerStatus {
-  /** Identity of this member in the Raft group; a new one each time a manager joins. */
+  /** Id of this member in the Raft group. A manager gets a new id each time it joins. */
   raftId: string;
-  /** host:port of its gRPC services. */
+  /** host:port of the manager's gRPC services. */
   address: string;
-  /** host:port of its Raft listener. */
+  /** host:port of the manager's Raft listener. */
   raftAddress: string;
-  /** Filled in answers only: never stored. */
+  /** `leader` and `reachable` are set only in responses and are never stored. */
   leader: boolean;
   reachable: boolean;
 }
@@ -692,9 +698,9 @@ export interface Node {
   managerStatus?:
     | ManagerStatus
     | undefined;
-  /** Role of the certificate issued last. */
+  /** Role in the most recently issued certificate. */
   certificateRole: NodeRole;
-  /** Of the public key in the certificate issued last. */
+  /** Digest of the public key in the most recently issued certificate. */
   certificateKeyDigest: string;
 }
 
@@ -713,7 +719,7 @@ export interface IpamConfig_AuxAddressesEntry {
 export interface NetworkSpec {
   name: string;
   labels: { [key: string]: string };
-  /** overlay; or bridge, macvlan or ipvlan, which each host makes for itself. */
+  /** overlay, or one of the node-local drivers bridge, macvlan and ipvlan. */
   driver: string;
   driverOptions: { [key: string]: string };
   internal: boolean;
@@ -721,7 +727,7 @@ export interface NetworkSpec {
   ingress: boolean;
   ipv6: boolean;
   ipam: IpamConfig[];
-  /** Not for overlay: the config-only network of each host that has the addresses and options. */
+  /** For node-local drivers, the name of a config-only network on each node that supplies the addresses and options. */
   configFrom?: string | undefined;
 }
 
@@ -741,7 +747,7 @@ export interface Network {
   spec:
     | NetworkSpec
     | undefined;
-  /** 0 until allocated; 4096 to 2^24 - 1. */
+  /** VXLAN id, from 4096 to 2^24 - 1. 0 until it is allocated. */
   vni: number;
   ipam: IpamConfig[];
   allocationError: string;
@@ -751,9 +757,9 @@ export interface SecretSpec {
   name: string;
   labels: { [key: string]: string };
   data: Buffer;
-  /** golang, or empty. */
+  /** Template driver: golang, or empty for none. */
   templating: string;
-  /** The plugin that has the value; then there is no data. */
+  /** The plugin that provides the value. If set, `data` is empty. */
   driver?: SecretDriver | undefined;
 }
 
@@ -799,7 +805,7 @@ export interface Config {
 export interface ClusterSpec {
   name: string;
   labels: { [key: string]: string };
-  /** Tasks kept per slot, the running one included; negative keeps all. */
+  /** Number of tasks to retain per slot, including the running one. A negative value retains all. */
   taskHistoryLimit: number;
   snapshotInterval: number;
   keepOldSnapshots: number;
@@ -812,21 +818,21 @@ export interface ClusterSpec {
   defaultLogDriver?:
     | LogDriver
     | undefined;
-  /** Another number than before asks for a new root certificate. */
+  /** Changing this number triggers a rotation of the root certificate. */
   forceRotate: number;
-  /** Absent in a request: as before. */
+  /** If absent in a request, the stored value is kept. */
   imagePolicy?:
     | ImagePolicy
     | undefined;
-  /** The same. */
+  /** If absent in a request, the stored value is kept. */
   backupSchedule?:
     | BackupSchedule
     | undefined;
-  /** Absent in a request: as before. */
+  /** If absent in a request, the stored value is kept. */
   hostPool?:
     | HostPoolSpec
     | undefined;
-  /** Where there are any, they sign certificates in place of the managers. */
+  /** If not empty, these servers sign certificates instead of the managers. */
   externalCas: ExternalCa[];
   /** Replaces node_cert_expiry_ns, which is capped at 2^53 - 1 ns (104 days), for longer periods. */
   longCertExpiryMs?: number | undefined;
@@ -837,13 +843,13 @@ export interface ClusterSpec_LabelsEntry {
   value: string;
 }
 
-/** A server that has the key of the signing root. */
+/** An external CA server that holds the key of the signing root. */
 export interface ExternalCa {
-  /** cfssl. */
+  /** Always cfssl. */
   protocol: string;
   url: string;
   options: { [key: string]: string };
-  /** Of the root. */
+  /** The root certificate that the server signs with. */
   certificatePem: string;
 }
 
@@ -852,25 +858,25 @@ export interface ExternalCa_OptionsEntry {
   value: string;
 }
 
-/** Backups of the state that the leader makes by itself. */
+/** Settings for the automatic backups that the leader creates. */
 export interface BackupSchedule {
-  /** As cron has it; empty: only those that are asked for. */
+  /** Cron expression. If empty, backups are created only on request. */
   schedule: string;
-  /** An IANA name; empty: UTC. */
+  /** IANA time zone name. Defaults to UTC. */
   timeZone: string;
-  /** An absolute path on the managers, or `s3://bucket/prefix`. Empty: no backups are made. */
+  /** An absolute path on the managers, or `s3://bucket/prefix`. If empty, backups are disabled. */
   target: string;
-  /** Of S3: the URL of the store, and its region. */
+  /** The URL and region of the S3 service. */
   endpoint: string;
   region: string;
-  /** Names of secrets of the cluster. The last one is of root certificates for `endpoint`. */
+  /** Names of cluster secrets. `ca_secret` holds the root certificates for `endpoint`. */
   passphraseSecret: string;
   credentialsSecret: string;
   caSecret: string;
-  /** Older backups of this cluster are removed: those beyond a number, and those beyond an age; 0: none for that reason. */
+  /** Retention. Backups of this cluster that exceed the count or the age are deleted. 0 disables that limit. */
   keepCount: number;
   keepForMs: number;
-  /** Another number than before asks for a backup at once. */
+  /** Changing this number triggers an immediate backup. */
   requests: number;
   /** Profile to use in `credentials_secret`. Empty selects the default profile. */
   credentialsProfile: string;
@@ -878,113 +884,116 @@ export interface BackupSchedule {
   virtualHosted: boolean;
 }
 
-/** What became of them; written by the leader. */
+/** The results of automatic backups. Written by the leader. */
 export interface BackupStatus {
-  /** Times of the schedule up to this one, and requests up to this number, are done with. */
+  /** All scheduled times up to `done_until_ms`, and all requests up to `requests`, have been handled. */
   doneUntilMs: number;
   requests: number;
-  /** The last one that was made. */
+  /** The time, name and size of the last successful backup. */
   madeAtMs: number;
   name: string;
   bytes: number;
-  /** The last one that failed, as long as none was made since. */
+  /** The last failure. It is cleared by the next successful backup. */
   failedAtMs: number;
   error: string;
 }
 
-/** Hosts that a program of the operator's adds to the cluster and takes back. */
+/** Settings for node autoscaling. A program that the operator supplies provisions and removes the hosts. */
 export interface HostPoolSpec {
-  /** Hosts that the program may have made; 0: none is made, and idle ones are taken back. */
+  /** Maximum number of hosts in the pool. With 0, no hosts are added and idle ones are removed. */
   max: number;
-  /** Kept though they are idle. */
+  /** Number of hosts that are kept even when they are idle. */
   min: number;
-  /** Made at once. */
+  /** Maximum number of hosts that are provisioned concurrently. */
   maxAdding: number;
-  /** Tasks wait for so long before a host is made for them. */
+  /** How long tasks must be pending before a host is added for them. */
   pendingNs: number;
-  /** A host that has not joined by then is given up. */
+  /** A host that has not joined within this time is abandoned. */
   joinWithinNs: number;
-  /** A host is taken back when it had nothing to do for so long. */
+  /** A host is removed after being idle for this long. */
   idleNs: number;
-  /** No host is taken back so soon after one joined, and none is made so soon after one was given up. */
+  /** No host is removed for this long after one has joined, and none is added for this long after one was abandoned. */
   coolDownNs: number;
-  /** A host whose tasks have room on others counts as idle: they move. */
+  /** If true, a host also counts as idle if its tasks fit on other nodes. The tasks are then moved. */
   pack: boolean;
 }
 
-/** What became of the hosts that the program was asked for; written by the leader. */
+/** The state of the hosts that were requested from the program. Written by the leader. */
 export interface HostPool {
   hosts: PoolHost[];
-  /** The host that joined last, as it described itself: what waiting tasks would find on another one. */
+  /** Description of the host that joined last. It predicts whether pending tasks would fit on a new host. */
   sample?: NodeDescription | undefined;
   lastJoinedAtMs: number;
   lastGivenUpAtMs: number;
-  /** Hosts that never joined, since the cluster began. */
+  /** Total number of hosts that never joined. */
   givenUp: number;
-  /** Why no host is made though tasks wait; empty: all is well. */
+  /** Why no host is being added although tasks are pending. Empty if there is no problem. */
   note: string;
 }
 
 export interface PoolHost {
-  /** The program knows it by this name, and makes one host of each. */
+  /** The name that identifies the host to the program, which creates at most one host per name. */
   name: string;
-  /** adding, joined, draining, removing. */
+  /** adding, joined, draining or removing. */
   state: string;
   sinceMs: number;
-  /** Of a join token for one node; empty once that is up. Leaves the managers on the program's standard input only. */
+  /** Secret of a single-use join token, cleared once the node is up. It is sent only to the program's standard input. */
   joinSecret: string;
-  /** Empty until it joins. */
+  /** Empty until the host joins. */
   nodeId: string;
-  /** The program has said that it is being made. */
+  /** True once the program has confirmed that it is provisioning the host. */
   accepted: boolean;
-  /** Calls of the program that failed since `since_ms`, and why the last one did. */
+  /** Number of failed calls of the program since `since_ms`. `error` is the last failure. */
   failures: number;
   error: string;
   failedAtMs: number;
-  /** Why it is made or taken back. */
+  /** Why the host is being added or removed. */
   reason: string;
 }
 
-/** Which images may run, on every node. */
+/** Restricts which images can run. Applies to every node. */
 export interface ImagePolicy {
-  /** Public keys: a signature by one of them is needed. Empty: none is. */
+  /** Public keys. An image must be signed by one of them. If empty, no signature is required. */
   keysPem: string[];
-  /** That it is for, with `*` for any text; empty: all. */
+  /** Repositories that the policy applies to, with `*` as a wildcard. If empty, it applies to all. */
   repositories: string[];
-  /** A file in OSV's format, at this path of each node: images with vulnerabilities that it names do not run. Empty: none is read. */
+  /**
+   * Path of an OSV-format file on each node. Images with a vulnerability listed in it are rejected. If empty, images
+   * are not checked.
+   */
   vulnerabilityDb: string;
-  /** `low`, `medium`, `high` or `critical`: only these and those above count. Empty: all do. */
+  /** Minimum severity that rejects an image: `low`, `medium`, `high` or `critical`. If empty, every severity does. */
   leastSeverity: string;
 }
 
 export interface RootCa {
   certificatePem: string;
-  /** The signing key: never leaves the managers. */
+  /** The signing key. It never leaves the managers. */
   keyPem: string;
   /** Secrets of the join tokens. */
   workerSecret: string;
   managerSecret: string;
-  /** Present while this root gives way to another one. */
+  /** Set while this root is being rotated. */
   rotation?:
     | RootRotation
     | undefined;
-  /** Roots before this one, the last one first: by them nodes that were off come back. */
+  /** Earlier roots, newest first. They let nodes that were offline during a rotation recover their certificates. */
   former: FormerRoot[];
 }
 
 export interface RootRotation {
-  /** The next root. It signs already, and all nodes trust both. */
+  /** The new root. It already signs certificates, and all nodes trust both roots. */
   certificatePem: string;
   keyPem: string;
-  /** The next root's key in a certificate by the present root, for nodes that know that one only. */
+  /** The new root, cross-signed by the current one, for nodes that trust only the current root. */
   crossSignedPem: string;
 }
 
 export interface FormerRoot {
   certificatePem: string;
-  /** The key of the root that followed, in a certificate by this one. */
+  /** The next root, cross-signed by this one. */
   crossSignedPem: string;
-  /** Milliseconds since 1970; from then on no certificate of this root brings a node back. */
+  /** Unix milliseconds. After this time, a certificate from this root can no longer be used for recovery. */
   untilMs: number;
 }
 
@@ -996,13 +1005,16 @@ export interface Cluster {
   defaultAddressPools: string[];
   subnetSize: number;
   dataPathPort: number;
-  /** Opens the managers' logs and TLS keys while they lock themselves; else empty. Never leaves the managers. */
+  /**
+   * Unlocks the managers' Raft logs and TLS keys. Empty if autolock is disabled. It is redacted from cluster objects in
+   * responses.
+   */
   unlockKey: Buffer;
   backupStatus?: BackupStatus | undefined;
   hostPool?: HostPool | undefined;
 }
 
-/** How far a sink of events is; written by the leader. Its id is that of the config that declares the sink. */
+/** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
 export interface EventSink {
   id: string;
   meta:
@@ -1012,23 +1024,23 @@ export interface EventSink {
   acknowledgedIndex: number;
 }
 
-/** What is wrong with the cluster, for as long as it is. Its id is `kind/subject_id`. */
+/** An active problem in the cluster. It is deleted when the problem is resolved. Its id is `kind/subject_id`. */
 export interface Alert {
   id: string;
   meta:
     | Meta
     | undefined;
-  /** task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk, metric-unreadable. */
+  /** task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk or metric-unreadable. */
   kind: string;
-  /** Of a service, a node or the cluster. */
+  /** Id of the affected service, node or cluster. */
   subjectId: string;
   subjectName: string;
   message: string;
 }
 
-/** Part of the cluster that somebody is limited to; without prefixes and labels: all of it. */
+/** The part of the cluster that a user or token is limited to. Without prefixes and labels, it is the whole cluster. */
 export interface AccessLimit {
-  /** Of names. */
+  /** Prefixes of object names. */
   prefixes: string[];
   /** key or key=value. */
   labels: string[];
@@ -1036,12 +1048,12 @@ export interface AccessLimit {
 
 export interface UserSpec {
   name: string;
-  /** viewer, operator, admin. */
+  /** viewer, operator or admin. */
   role: string;
   limit:
     | AccessLimit
     | undefined;
-  /** May use the hosts themselves, as root. */
+  /** Allows operations that amount to root access on the hosts. */
   mayUseHosts: boolean;
 }
 
@@ -1051,7 +1063,7 @@ export interface User {
   spec:
     | UserSpec
     | undefined;
-  /** By scrypt, with its salt and cost; empty: no password. Never leaves the managers. */
+  /** The scrypt hash with its salt and cost, or empty if the user has no password. It never leaves the managers. */
   passwordHash: string;
   /** The only OpenID Connect account that can sign in as this user. Set at the first sign-in through the provider. */
   providerAccount?: ProviderAccount | undefined;
@@ -1063,25 +1075,25 @@ export interface ProviderAccount {
   subject: string;
 }
 
-/** Secret by which a user is known: of a token, of a session in the browser, or of a link that begins one. */
+/** A secret that authenticates a user. It is an API token, a browser session, or a link that starts a session. */
 export interface Credential {
   id: string;
   meta: Meta | undefined;
   userId: string;
-  /** token, session, link. */
+  /** token, session or link. */
   kind: string;
-  /** Of a token, as its user calls it. */
+  /** The name that the user gave to a token. */
   name: string;
-  /** SHA-256 of the secret, which is random: only its holder has it. */
+  /** SHA-256 of the random secret. The secret itself is not stored. */
   digest: Buffer;
-  /** Milliseconds since 1970; 0: never. */
+  /** Unix milliseconds. 0 means that it never expires. */
   expiresAtMs: number;
-  /** Where it may do less than its user; empty: as much. */
+  /** `role` and `limit` restrict the credential further than its user. If empty, it has the user's permissions. */
   role: string;
   limit: AccessLimit | undefined;
 }
 
-/** Any one object. `kind` names are also the table names. */
+/** Wraps any stored object. The field names of `kind` are also the table names. */
 export interface StoreObject {
   kind:
     | { $case: "cluster"; value: Cluster }

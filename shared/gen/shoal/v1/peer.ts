@@ -35,7 +35,7 @@ export interface JoinRaftRequest {
   nodeId: string;
   address: string;
   raftAddress: string;
-  /** Of a member that goes on under its identity and tells the addresses it has now; empty: a new one. */
+  /** Set by an existing member that keeps its id and reports new addresses. Empty for a new member. */
   raftId: string;
   /** As in NodeDescription. */
   features: string[];
@@ -67,10 +67,13 @@ export interface NodeSession {
   description?:
     | NodeDescription
     | undefined;
-  /** Milliseconds since the agent was heard last. */
+  /** Milliseconds since the agent's last message. */
   silentMs: number;
   appliedRevision: number;
-  /** No session: the manager's own host, whose agent has just ended one and is believed to be starting again. */
+  /**
+   * True if there is no session, but the manager vouches for its own node because the local agent appears to be
+   * restarting.
+   */
   vouched: boolean;
   networkFault?: string | undefined;
   load?:
@@ -82,9 +85,9 @@ export interface NodeSession {
 
 export interface LivenessDigest {
   managerId: string;
-  /** All every half second; in between only those that have news. */
+  /** A full digest, every half second, lists all sessions. Digests in between list only the sessions that changed. */
   sessions: NodeSession[];
-  /** Nodes that said goodbye since the last digest. */
+  /** Nodes that sent a goodbye since the last digest. */
   departed: string[];
 }
 
@@ -93,7 +96,7 @@ export interface LivenessResponse {
 
 export interface NodeSamples {
   nodeId: string;
-  /** Milliseconds since the agent's message came. */
+  /** Milliseconds since the agent's message arrived. */
   ageMs: number;
   samples: TaskSamples | undefined;
 }
@@ -112,21 +115,21 @@ export interface AwaitAppliedRequest {
 }
 
 export interface AwaitAppliedResponse {
-  /** Nodes that are not known to be there. Empty: all are. */
+  /** Nodes that have not reported the revision yet. Empty if all have. */
   behind: string[];
-  /** The same with what is known of them. Managers before it existed send none. */
+  /** The same nodes, with details. Older managers do not set this field. */
   lagging: LaggingNode[];
 }
 
 export interface LaggingNode {
   nodeId: string;
-  /** What its data plane last failed at; empty: it is at work. */
+  /** The node's last data plane error. Empty if it reports none. */
   fault: string;
-  /** It had its time: nobody is to wait for it any longer. */
+  /** True if the node has timed out, so that callers should stop waiting for it. */
   givenUp: boolean;
 }
 
-/** What a ConfChange entry of the Raft log carries beside the id. */
+/** The payload of a ConfChange entry in the Raft log, in addition to the member's id. */
 export interface ConfChangeContext {
   member: RaftMember | undefined;
 }
@@ -1337,8 +1340,8 @@ export const ConfChangeContext: MessageFns<ConfChangeContext> = {
 export type PeerService = typeof PeerService;
 export const PeerService = {
   /**
-   * A new manager asks to become a member of the Raft group. Forwarded to the leader; answered once
-   * the addition (as a learner) is committed. The leader promotes it when it has caught up.
+   * Adds a new manager to the Raft group. Forwarded to the leader, which responds once the member is committed as a
+   * learner and promotes it when it has caught up.
    */
   joinRaft: {
     path: "/shoal.v1.Peer/JoinRaft" as const,
@@ -1349,7 +1352,7 @@ export const PeerService = {
     responseSerialize: (value: JoinRaftResponse): Buffer => Buffer.from(JoinRaftResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): JoinRaftResponse => JoinRaftResponse.decode(value),
   },
-  /** Takes the calling node's member (or, on the leader, any) out of the group. */
+  /** Removes the calling node's member from the Raft group. On the leader, it can remove any member. */
   leaveRaft: {
     path: "/shoal.v1.Peer/LeaveRaft" as const,
     requestStream: false as const,
@@ -1359,7 +1362,7 @@ export const PeerService = {
     responseSerialize: (value: LeaveRaftResponse): Buffer => Buffer.from(LeaveRaftResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaveRaftResponse => LeaveRaftResponse.decode(value),
   },
-  /** To the leader: statuses that agents of the calling manager reported. Answered once committed. */
+  /** Sends the leader the task statuses from the caller's agents. Returns once they are committed. */
   reportTaskStatuses: {
     path: "/shoal.v1.Peer/ReportTaskStatuses" as const,
     requestStream: false as const,
@@ -1370,7 +1373,7 @@ export const PeerService = {
       Buffer.from(TaskStatusBatchResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): TaskStatusBatchResponse => TaskStatusBatchResponse.decode(value),
   },
-  /** To the leader, at least every half second: whose sessions the calling manager holds. */
+  /** Sends the leader the caller's agent sessions, about every half second. */
   reportLiveness: {
     path: "/shoal.v1.Peer/ReportLiveness" as const,
     requestStream: false as const,
@@ -1381,8 +1384,8 @@ export const PeerService = {
     responseDeserialize: (value: Buffer): LivenessResponse => LivenessResponse.decode(value),
   },
   /**
-   * To the leader: answered when the kernels of all live nodes that follow one of the networks are known to show
-   * the revision, or when the time is over.
+   * Called on the leader. Returns when all live nodes that follow one of the networks have applied the revision to
+   * their kernels, or when the request times out.
    */
   awaitApplied: {
     path: "/shoal.v1.Peer/AwaitApplied" as const,
@@ -1394,7 +1397,7 @@ export const PeerService = {
       Buffer.from(AwaitAppliedResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AwaitAppliedResponse => AwaitAppliedResponse.decode(value),
   },
-  /** To the leader, at most every half second, at once with knocks: what agents of the calling manager measured. */
+  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
   reportSamples: {
     path: "/shoal.v1.Peer/ReportSamples" as const,
     requestStream: false as const,
@@ -1404,7 +1407,7 @@ export const PeerService = {
     responseSerialize: (value: SampleBatchResponse): Buffer => Buffer.from(SampleBatchResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SampleBatchResponse => SampleBatchResponse.decode(value),
   },
-  /** Messages of the subscription from agents whose sessions the called manager serves. */
+  /** Streams the subscription's log messages from the agents of the called manager. */
   logs: {
     path: "/shoal.v1.Peer/Logs" as const,
     requestStream: false as const,
@@ -1414,7 +1417,7 @@ export const PeerService = {
     responseSerialize: (value: LogMessage): Buffer => Buffer.from(LogMessage.encode(value).finish()),
     responseDeserialize: (value: Buffer): LogMessage => LogMessage.decode(value),
   },
-  /** Changes that the called manager has carried out, as its own file has them. */
+  /** Returns entries from the called manager's own audit log. */
   readAudit: {
     path: "/shoal.v1.Peer/ReadAudit" as const,
     requestStream: false as const,
@@ -1428,33 +1431,33 @@ export const PeerService = {
 
 export interface PeerServer extends UntypedServiceImplementation {
   /**
-   * A new manager asks to become a member of the Raft group. Forwarded to the leader; answered once
-   * the addition (as a learner) is committed. The leader promotes it when it has caught up.
+   * Adds a new manager to the Raft group. Forwarded to the leader, which responds once the member is committed as a
+   * learner and promotes it when it has caught up.
    */
   joinRaft: handleUnaryCall<JoinRaftRequest, JoinRaftResponse>;
-  /** Takes the calling node's member (or, on the leader, any) out of the group. */
+  /** Removes the calling node's member from the Raft group. On the leader, it can remove any member. */
   leaveRaft: handleUnaryCall<LeaveRaftRequest, LeaveRaftResponse>;
-  /** To the leader: statuses that agents of the calling manager reported. Answered once committed. */
+  /** Sends the leader the task statuses from the caller's agents. Returns once they are committed. */
   reportTaskStatuses: handleUnaryCall<TaskStatusBatch, TaskStatusBatchResponse>;
-  /** To the leader, at least every half second: whose sessions the calling manager holds. */
+  /** Sends the leader the caller's agent sessions, about every half second. */
   reportLiveness: handleUnaryCall<LivenessDigest, LivenessResponse>;
   /**
-   * To the leader: answered when the kernels of all live nodes that follow one of the networks are known to show
-   * the revision, or when the time is over.
+   * Called on the leader. Returns when all live nodes that follow one of the networks have applied the revision to
+   * their kernels, or when the request times out.
    */
   awaitApplied: handleUnaryCall<AwaitAppliedRequest, AwaitAppliedResponse>;
-  /** To the leader, at most every half second, at once with knocks: what agents of the calling manager measured. */
+  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
   reportSamples: handleUnaryCall<SampleBatch, SampleBatchResponse>;
-  /** Messages of the subscription from agents whose sessions the called manager serves. */
+  /** Streams the subscription's log messages from the agents of the called manager. */
   logs: handleServerStreamingCall<LogSubscription, LogMessage>;
-  /** Changes that the called manager has carried out, as its own file has them. */
+  /** Returns entries from the called manager's own audit log. */
   readAudit: handleUnaryCall<AuditQuery, AuditLines>;
 }
 
 export interface PeerClient extends Client {
   /**
-   * A new manager asks to become a member of the Raft group. Forwarded to the leader; answered once
-   * the addition (as a learner) is committed. The leader promotes it when it has caught up.
+   * Adds a new manager to the Raft group. Forwarded to the leader, which responds once the member is committed as a
+   * learner and promotes it when it has caught up.
    */
   joinRaft(
     request: JoinRaftRequest,
@@ -1471,7 +1474,7 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: JoinRaftResponse) => void,
   ): ClientUnaryCall;
-  /** Takes the calling node's member (or, on the leader, any) out of the group. */
+  /** Removes the calling node's member from the Raft group. On the leader, it can remove any member. */
   leaveRaft(
     request: LeaveRaftRequest,
     callback: (error: ServiceError | null, response: LeaveRaftResponse) => void,
@@ -1487,7 +1490,7 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LeaveRaftResponse) => void,
   ): ClientUnaryCall;
-  /** To the leader: statuses that agents of the calling manager reported. Answered once committed. */
+  /** Sends the leader the task statuses from the caller's agents. Returns once they are committed. */
   reportTaskStatuses(
     request: TaskStatusBatch,
     callback: (error: ServiceError | null, response: TaskStatusBatchResponse) => void,
@@ -1503,7 +1506,7 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TaskStatusBatchResponse) => void,
   ): ClientUnaryCall;
-  /** To the leader, at least every half second: whose sessions the calling manager holds. */
+  /** Sends the leader the caller's agent sessions, about every half second. */
   reportLiveness(
     request: LivenessDigest,
     callback: (error: ServiceError | null, response: LivenessResponse) => void,
@@ -1520,8 +1523,8 @@ export interface PeerClient extends Client {
     callback: (error: ServiceError | null, response: LivenessResponse) => void,
   ): ClientUnaryCall;
   /**
-   * To the leader: answered when the kernels of all live nodes that follow one of the networks are known to show
-   * the revision, or when the time is over.
+   * Called on the leader. Returns when all live nodes that follow one of the networks have applied the revision to
+   * their kernels, or when the request times out.
    */
   awaitApplied(
     request: AwaitAppliedRequest,
@@ -1538,7 +1541,7 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AwaitAppliedResponse) => void,
   ): ClientUnaryCall;
-  /** To the leader, at most every half second, at once with knocks: what agents of the calling manager measured. */
+  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
   reportSamples(
     request: SampleBatch,
     callback: (error: ServiceError | null, response: SampleBatchResponse) => void,
@@ -1554,10 +1557,10 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SampleBatchResponse) => void,
   ): ClientUnaryCall;
-  /** Messages of the subscription from agents whose sessions the called manager serves. */
+  /** Streams the subscription's log messages from the agents of the called manager. */
   logs(request: LogSubscription, options?: Partial<CallOptions>): ClientReadableStream<LogMessage>;
   logs(request: LogSubscription, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<LogMessage>;
-  /** Changes that the called manager has carried out, as its own file has them. */
+  /** Returns entries from the called manager's own audit log. */
   readAudit(request: AuditQuery, callback: (error: ServiceError | null, response: AuditLines) => void): ClientUnaryCall;
   readAudit(
     request: AuditQuery,

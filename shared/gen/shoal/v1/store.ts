@@ -10,26 +10,29 @@ export interface StoreAction {
   action:
     | { $case: "create"; value: StoreObject }
     | //
-    /** The object as it shall be; `meta.version` is the version it was read at, and must still be the stored one. */
+    /** The new object. `meta.version` is the version that was read, and must still match the stored version. */
     { $case: "update"; value: StoreObject }
     | { $case: "remove"; value: ObjectRef }
     | //
-    /** A status report: applied when it moves the task forward, dropped otherwise. Never a conflict. */
+    /** Applied if it advances the task's state, and otherwise ignored. It never conflicts. */
     { $case: "taskStatus"; value: TaskStatusChange }
     | //
     /**
-     * What managers want of a task: applied when it moves toward stop, dropped otherwise (and when
-     * the task is gone). Never a conflict, so a status report in between costs no retry.
+     * Applied if it advances the desired state toward stopping. Ignored otherwise, or if the task is gone. It never
+     * conflicts, so a concurrent status report does not cause a retry.
      */
     { $case: "taskDesiredState"; value: TaskDesiredStateChange }
     | //
     /**
-     * One more decision in the log of a service, which its first one makes. Dropped when the service is gone. Never a
-     * conflict: only the leader decides, and what it decides is about a version of the service that is checked.
+     * Appends a decision to a service's log, creating the log if necessary. Ignored if the service is gone. It never
+     * conflicts, because only the leader decides and the service's version is checked separately.
      */
     { $case: "scaleDecision"; value: ScaleDecision }
     | //
-    /** Changes nothing. Managers that do not know this part of the state must not apply the entry: they would lose it, and not say so. */
+    /**
+     * Changes nothing, but a manager that does not support the feature must not apply the entry. Such a manager would
+     * silently lose part of the state.
+     */
     { $case: "require"; value: RequiredFeature }
     | undefined;
 }
@@ -40,10 +43,10 @@ export interface RequiredFeature {
 }
 
 export interface ObjectRef {
-  /** A table name: the field names of StoreObject. */
+  /** A table name, which is a field name of StoreObject. */
   kind: string;
   id: string;
-  /** 0: whatever the version. */
+  /** 0 matches any version. */
   version: number;
 }
 
@@ -58,8 +61,8 @@ export interface TaskDesiredStateChange {
 }
 
 /**
- * What becomes of an Autoscaling object: the record, if there is one, at the end of its log (which is bounded where this is
- * applied), the rest in place of what there was.
+ * An update of an Autoscaling object. The record, if set, is appended to the log, which is trimmed on apply. The other
+ * fields replace the stored values.
  */
 export interface ScaleDecision {
   serviceId: string;
@@ -69,15 +72,15 @@ export interface ScaleDecision {
   serviceName: string;
 }
 
-/** One Raft entry: all its actions are applied, or (when a check fails) none. */
+/** One Raft entry. Its actions are applied atomically, so none is applied if a check fails. */
 export interface StoreTransaction {
-  /** Names the proposal, so that the proposer finds its outcome. */
+  /** Identifies the proposal, so that the proposer can find its outcome. */
   id: string;
   atMs: number;
   actions: StoreAction[];
 }
 
-/** A snapshot is a sequence of these chunks, objects sorted by table and id. */
+/** A snapshot is a sequence of these chunks, with the objects sorted by table and id. */
 export interface StoreSnapshotChunk {
   index: number;
   objects: StoreObject[];
