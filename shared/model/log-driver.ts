@@ -53,7 +53,7 @@ export function isForwarding(name: string): name is ForwardingDriver {
 }
 
 /**
- * Returns the retention and buffering settings of a container's on-host log. Absent options get Docker-compatible
+ * Returns the retention and buffering settings of a container's on-host log. Absent options get the driver's
  * defaults.
  */
 export function logKept(
