@@ -7,14 +7,14 @@ import type { ContainerEnd } from './types.ts';
 export type AbsenceDeps = Readonly<{
   store: ContainerStore;
   cgroups: CgroupFiles;
-  /** Of a container, relative to each hierarchy. */
+  /** Returns a container's cgroup path, relative to the root of each hierarchy. */
   cgroupOf: (id: string) => string;
   log: Log;
 }>;
 
 /**
- * Ends of containers while containerd is away, as their shims tell them. From 1.7 on containerd deletes at its start
- * what has ended meanwhile, and its exit code is lost with it.
+ * Collects container exits directly from the shims while containerd is down. When containerd 1.7 or later starts, it
+ * deletes tasks that exited in the meantime, and their exit codes would be lost.
  */
 export class Absence {
   readonly #deps: AbsenceDeps;
@@ -25,7 +25,7 @@ export class Absence {
     this.#deps = deps;
   }
 
-  /** To be called when containerd has gone, before it can be back. */
+  /** Starts waiting on the shims. Call this after containerd has stopped and before it can restart. */
   begin(): void {
     if (this.#stop !== undefined) return;
     const { store, log } = this.#deps;
@@ -55,14 +55,17 @@ export class Absence {
     return this.#ends.get(id);
   }
 
-  /** containerd is back, and what ended without it is known. */
+  /**
+   * Stops waiting and discards the collected exits. Call this after containerd is back and the exits have been
+   * recorded.
+   */
   end(): void {
     this.#stop?.abort();
     this.#stop = undefined;
     this.#ends.clear();
   }
 
-  /** The kernel's count goes with the cgroup, which containerd removes when it is back. */
+  /** Records an exit. The OOM kill count is read now because containerd removes the cgroup when it restarts. */
   #note(id: string, end: Readonly<{ exitCode: number; atMs: number }>): void {
     const { cgroups, cgroupOf } = this.#deps;
     this.#ends.set(id, { ...end, oomKilled: cgroups.oomKills(cgroupOf(id)) > 0 });

@@ -1,12 +1,12 @@
-/** The name under which Docker loads its profile: tools and policies of operators refer to it. */
+/** Docker's name for the profile. Operators' tools and policies refer to it. */
 export const APPARMOR_PROFILE = 'docker-default';
 
 /**
- * The AppArmor profile of containers, with the effect of Docker's: everything is allowed that the container's own
- * namespaces and capabilities allow, but no mounts, no writes to the kernel's settings (`kernel.shm*` apart, which
- * belongs to the container's IPC namespace) and no look at the kernel's memory and security files.
+ * Returns the default AppArmor profile for containers, which is equivalent to Docker's. It allows whatever the
+ * container's namespaces and capabilities allow, except mounting, writing kernel settings, and accessing the kernel's
+ * memory and security files. `kernel.shm*` stays writable because it belongs to the container's IPC namespace.
  *
- * `daemon` is the profile under which this program runs; it sends containers their signals.
+ * `daemon` is the profile that shoald runs under. It must be allowed to send signals to containers.
  */
 export function apparmorProfile(
   daemon: string,
@@ -15,7 +15,7 @@ export function apparmorProfile(
   const senders = new Set(['unconfined', 'runc', 'crun', daemon]);
   const deny = (path: string, access: string) => `  deny ${path} ${access},`;
   return [
-    // With later policy versions, the rule `network` no longer covers Unix sockets.
+    // Pin the ABI, because in later policy versions the `network` rule does not cover Unix sockets.
     ...(has.abi ? ['abi <abi/3.0>,'] : []),
     has.tunables ? '#include <tunables/global>' : '@{PROC}=/proc/',
     `profile ${APPARMOR_PROFILE} flags=(attach_disconnected,mediate_deleted) {`,
@@ -28,11 +28,11 @@ export function apparmorProfile(
     '  umount,',
     ...[...senders].map((name) => `  signal (receive) peer=${quoted(name)},`),
     `  signal (send,receive) peer=${APPARMOR_PROFILE},`,
-    // "ps" in a container reads its neighbours by ptrace's rules.
+    // `ps` needs ptrace permissions to read other processes in the container.
     `  ptrace (trace,read,tracedby,readby) peer=${APPARMOR_PROFILE},`,
     '  deny mount,',
     deny('@{PROC}/*', 'w'),
-    // Folders of processes begin with a digit; all others but "sys" are the host's.
+    // Process directories start with a digit. All other directories except "sys" belong to the host.
     deny('@{PROC}/{[^1-9s]*,s[^y]*,sy[^s]*,sys?*}/**', 'w'),
     ...allBut('@{PROC}/sys', 'kernel/shm').map((path) => deny(path, 'w')),
     deny('@{PROC}/sysrq-trigger', 'rwklx'),
@@ -46,7 +46,10 @@ export function apparmorProfile(
   ].join('\n');
 }
 
-/** Patterns for all below a folder whose path does not begin with `prefix`: one for each letter at which it may differ. */
+/**
+ * Returns patterns that match every path under `folder` that does not start with `prefix`. There is one pattern for
+ * each position at which a path can differ from the prefix.
+ */
 function allBut(folder: string, prefix: string): string[] {
   return [...prefix].map((letter, index) =>
     index === 0

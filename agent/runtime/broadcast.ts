@@ -1,6 +1,6 @@
 /**
- * Events to several listeners, each with a bounded line of its own. A listener that falls behind loses what
- * it missed and gets `overflow` in its place: it then has to read everything anew.
+ * Delivers events to multiple listeners, each with its own bounded queue. When a listener's queue is full, its events
+ * are replaced by a single `overflow` event, and the listener must reload the full state.
  */
 export class Broadcast<T> {
   readonly #overflow: T;
@@ -20,7 +20,7 @@ export class Broadcast<T> {
     }
   }
 
-  /** Everything from the call on (not from the first read on); ends when `signal` aborts. */
+  /** Returns all events emitted after this call, including those before the first read. Ends when `signal` aborts. */
   listen(signal: AbortSignal): AsyncIterable<T> {
     const listener: Listener<T> = { line: [], wake: () => undefined };
     this.#listeners.add(listener);

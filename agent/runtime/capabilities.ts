@@ -1,13 +1,13 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { OciCapabilities } from './oci.ts';
 
-/** What Docker leaves to a container that asks for nothing. */
+/** Docker's default capability set. */
 const DEFAULT = `CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP
   NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE`
   .split(/\s+/)
   .map((name) => `CAP_${name}`);
 
-/** All that Linux 5.9 and later know (capabilities.h), in the kernel's order. */
+/** All capabilities of Linux 5.9 and later, in the order of the kernel's capability.h. */
 const ALL =
   `CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE
   NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT
@@ -18,8 +18,8 @@ const ALL =
     .map((name) => `CAP_${name}`);
 
 /**
- * The capabilities a container holds: Docker's default, with `drop` taken away and `add` put in. Names with
- * or without `CAP_`, in any case; `ALL` stands for `all`. Throws `invalid-argument` for an unknown name.
+ * Returns a container's capabilities, which are Docker's defaults minus `drop` plus `add`. Names are case-insensitive
+ * and the `CAP_` prefix is optional. `ALL` expands to `all`. Throws `invalid-argument` for an unknown name.
  */
 export function capabilities(
   add: readonly string[],
@@ -33,7 +33,7 @@ export function capabilities(
   return [...new Set([...base, ...added])];
 }
 
-/** Those in a set as /proc/PID/status writes it: hexadecimal, a bit for each. */
+/** Returns the capabilities in a hexadecimal bit mask from /proc/PID/status. */
 export function capabilitiesIn(mask: string): readonly string[] {
   const bits = BigInt(`0x${mask}`);
   return ALL.filter((_, index) => (bits >> BigInt(index)) & 1n);

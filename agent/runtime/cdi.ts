@@ -3,12 +3,12 @@ import type { HostDevices } from './devices.ts';
 import type { OciDevice, OciHook, OciMount, OciSpec } from './oci.ts';
 import type { ContainerDevices, GpuRequest, NamedResource } from './options.ts';
 
-/** A file of the Container Device Interface: how containers get devices of a vendor. */
+/** A Container Device Interface (CDI) specification file, which describes how to inject a vendor's devices. */
 export type CdiSpec = Readonly<{
-  /** `vendor.com/class`. */
+  /** Device kind in the form `vendor.com/class`. */
   kind: string;
   devices?: readonly Readonly<{ name: string; containerEdits?: CdiEdits }>[];
-  /** For any of its devices. */
+  /** Edits that apply when a container uses any device in this file. */
   containerEdits?: CdiEdits;
 }>;
 
@@ -26,16 +26,19 @@ type CdiEdits = Readonly<{
   additionalGids?: readonly number[];
 }>;
 
-/** By the interface's specification; a later folder wins. */
+/** Directories that the CDI standard defines for specification files. Later directories take precedence. */
 export const CDI_FOLDERS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
 
-/** Whose devices `--gpus` means: the first that the host has. */
+/** Device kinds for `--gpus`. The first kind that the host has is used. */
 const GPU_KINDS = ['nvidia.com/gpu', 'amd.com/gpu'];
 
 const NO_GPU =
   'no file in /etc/cdi or /var/run/cdi describes a GPU; for those of NVIDIA "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml" writes one';
 
-/** Throws `invalid-argument` in Docker's words for a device that no file describes. */
+/**
+ * Returns `spec` with the requested CDI devices injected. Throws `invalid-argument` with Docker's message if no CDI
+ * file describes a device.
+ */
 export function withCdiDevices(
   spec: OciSpec,
   asked: ContainerDevices | undefined,
@@ -66,7 +69,7 @@ export function withCdiDevices(
 
 function findDevice(name: string, files: readonly CdiSpec[]) {
   const [kind, short] = name.split('=');
-  // A later file wins: those in /var/run come after those in /etc.
+  // Later files take precedence, so /var/run/cdi overrides /etc/cdi.
   for (const file of files.filter((each) => each.kind === kind).reverse()) {
     const device = file.devices?.find((each) => String(each.name) === short);
     if (device !== undefined) return { file, device };
@@ -74,13 +77,16 @@ function findDevice(name: string, files: readonly CdiSpec[]) {
   return undefined;
 }
 
-/** The device that a resource stands for, if any. The kinds `gpu` and `NVIDIA-GPU` both fit `nvidia.com/gpu`. */
+/**
+ * Returns the CDI device for a named resource, if there is one. The resource kinds `gpu` and `NVIDIA-GPU` both match
+ * `nvidia.com/gpu`.
+ */
 function reservedNames({ kind, name }: NamedResource, files: readonly CdiSpec[]): string[] {
   const fits = (file: CdiSpec): boolean =>
     [file.kind.replace(/^.*\//, ''), file.kind.replace(/\..*\//, '-')].some(
       (each) => each.toLowerCase() === kind.toLowerCase(),
     );
-  // Hosts that were set up for Swarm name a GPU by the first group of its UUID.
+  // Hosts configured for Swarm identify a GPU by the first group of its UUID.
   const isShort = /^GPU-[0-9a-f]{8}$/.test(name);
   const found = files.filter(fits).flatMap((file) =>
     (file.devices ?? [])

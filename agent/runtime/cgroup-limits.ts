@@ -1,6 +1,6 @@
 import type { CgroupMounts } from './cgroup.ts';
 
-/** Limits that this kernel can enforce on a container, by the fields of Docker's `GET /info`. */
+/** The container limits that this kernel can enforce. Field names match Docker's `GET /info`. */
 export type CgroupLimits = Readonly<{
   MemoryLimit: boolean;
   SwapLimit: boolean;
@@ -12,7 +12,7 @@ export type CgroupLimits = Readonly<{
   PidsLimit: boolean;
 }>;
 
-/** Further limits, which `GET /info` does not name. */
+/** Extends `CgroupLimits` with limits that `GET /info` does not report. */
 export type CgroupAbilities = CgroupLimits &
   Readonly<{
     MemoryReservation: boolean;
@@ -23,28 +23,31 @@ export type CgroupAbilities = CgroupLimits &
     BlkioThrottle: boolean;
   }>;
 
-/** What of the host limits depend on. */
+/** Host properties that determine which resource limits are valid. */
 export type LimitFacts = Readonly<{
   cpus: number;
   cgroupVersion: 1 | 2;
-  /** systemd has all cgroups: others are made in its slices. */
+  /** Whether systemd manages the cgroup tree, so that containers can be placed in its slices. */
   hasSlices: boolean;
   abilities: CgroupAbilities;
-  /** Processors and NUMA nodes as the kernel lists them: `0-3`. */
+  /** Available CPUs and NUMA nodes in the kernel's list format, such as `0-3`. */
   processors: string;
   memoryNodes: string;
 }>;
 
-/** What of the cgroup file system decides it. */
+/** Read access to the cgroup file system, used to detect supported limits. */
 export interface CgroupLook {
   exists(path: string): boolean;
-  /** v2: the root's cgroup.controllers. */
+  /** Returns the contents of the root's cgroup.controllers file (v2 only). */
   controllers(root: string): string;
-  /** v2: names of the groups below the root. */
+  /** Returns the names of the root's child cgroups (v2 only). */
   groups(root: string): readonly string[];
 }
 
-/** On v2 a controller brings all of its limits; on v1 a kernel may be built without some. */
+/**
+ * Detects the supported limits. On v2, a controller provides all of its limits. On v1, the kernel may be built without
+ * some of them.
+ */
 export function cgroupLimits(mounts: CgroupMounts, look: CgroupLook): CgroupLimits {
   if (mounts.version === 2) {
     const { root } = mounts;
@@ -52,7 +55,7 @@ export function cgroupLimits(mounts: CgroupMounts, look: CgroupLook): CgroupLimi
     const cpu = controllers.has('cpu');
     return {
       MemoryLimit: controllers.has('memory'),
-      // The root itself has no such file; any group below it does.
+      // The root cgroup has no memory.swap.max file, so check its children.
       SwapLimit: look.groups(root).some((name) => look.exists(`${root}/${name}/memory.swap.max`)),
       OomKillDisable: false,
       CpuCfsPeriod: cpu,
@@ -99,7 +102,7 @@ export function cgroupAbilities(mounts: CgroupMounts, look: CgroupLook): CgroupA
     MemoryReservation: has('memory', 'memory.soft_limit_in_bytes'),
     MemorySwappiness: has('memory', 'memory.swappiness'),
     CpuRealtime: has('cpu', 'cpu.rt_runtime_us'),
-    // By the scheduler that the kernel has: CFQ until 5.0, BFQ since.
+    // The file name depends on the I/O scheduler, which is CFQ before Linux 5.0 and BFQ since.
     BlkioWeight: has('blkio', 'blkio.weight', 'blkio.bfq.weight'),
     BlkioWeightDevice: has('blkio', 'blkio.weight_device', 'blkio.bfq.weight_device'),
     BlkioThrottle: has('blkio', 'blkio.throttle.read_bps_device'),
@@ -117,7 +120,7 @@ const WARNINGS: Readonly<Record<keyof CgroupLimits, string>> = {
   PidsLimit: 'pids limit',
 };
 
-/** As dockerd words them for `docker info`. */
+/** Returns the `docker info` warnings for unsupported limits, in dockerd's wording. */
 export function limitWarnings(version: 1 | 2, limits: CgroupLimits): string[] {
   return (Object.keys(WARNINGS) as (keyof CgroupLimits)[])
     .filter((name) => !limits[name] && !(version === 2 && name === 'OomKillDisable'))

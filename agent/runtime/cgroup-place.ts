@@ -1,19 +1,22 @@
 import type { ContainerConfig } from './types.ts';
 
-/** Where a container's cgroup lies, and what the OCI runtime is told of it. */
+/** The location of a container's cgroup. */
 export type CgroupPlace = Readonly<{
-  /** Relative to each hierarchy's root. */
+  /** Path relative to the root of each hierarchy. */
   path: string;
-  /** `cgroupsPath` of its specification. */
+  /** Value of `cgroupsPath` in the OCI spec. */
   specified: string;
-  /** systemd makes it, in one of its slices. */
+  /** Whether the cgroup is a scope that systemd creates in a slice. */
   isScope: boolean;
 }>;
 
 const SLICE = '.slice';
 const PREFIX = 'shoal';
 
-/** `parent`: of containers that name none. One that names a slice of systemd's gets a scope there, with its limits. */
+/**
+ * Returns the location of a container's cgroup. `parent` is used if the container sets no cgroup parent. If the cgroup
+ * parent is a systemd slice, the container gets a scope in that slice and is subject to its limits.
+ */
 export function cgroupPlace(
   { id, cgroupParent = '' }: Pick<ContainerConfig, 'id' | 'cgroupParent'>,
   parent: string,
@@ -26,18 +29,18 @@ export function cgroupPlace(
   return { path, specified: path, isScope: false };
 }
 
-/** From `cgroupsPath` of a specification. */
+/** Converts the `cgroupsPath` of an OCI spec to a cgroup path. */
 export function cgroupPath(specified: string): string {
   const [slice = '', prefix, id] = specified.split(':');
   return id === undefined ? specified : `${slicePath(slice)}/${prefix}-${id}.scope`;
 }
 
-/** The name of one, without a path. */
+/** Reports whether `name` is the name of a systemd slice rather than a path. */
 export function isSlice(name: string): boolean {
   return !name.startsWith('/') && name.endsWith(SLICE) && name.length > SLICE.length;
 }
 
-/** `a-b.slice` lies in `a.slice`. */
+/** Returns the cgroup path of a slice. For example, `a-b.slice` is nested in `a.slice`. */
 function slicePath(name: string): string {
   const parts = name.slice(0, -SLICE.length).split('-').filter(Boolean);
   return parts.map((_, index) => `/${parts.slice(0, index + 1).join('-')}${SLICE}`).join('');

@@ -1,11 +1,11 @@
-/** Where a host's cgroups are mounted: one tree (v2), or one per controller (v1). */
+/** Mount points of the host's cgroups. v2 has a single hierarchy, and v1 has one per controller. */
 export type CgroupMounts =
   | Readonly<{ version: 2; root: string }>
   | Readonly<{ version: 1; roots: Readonly<Record<string, string>> }>;
 
 /**
- * Reads /proc/self/mountinfo. A host where the controllers are bound to v1 is v1, even when an (empty) v2
- * tree is mounted beside them.
+ * Finds the cgroup mounts in /proc/self/mountinfo. If the controllers are bound to v1, the host counts as v1 even if an
+ * empty v2 hierarchy is also mounted.
  */
 export function parseCgroupMounts(mountinfo: string): CgroupMounts {
   const roots: Record<string, string> = {};
@@ -27,7 +27,7 @@ export function parseCgroupMounts(mountinfo: string): CgroupMounts {
 
 const CONTROLLERS = new Set(['cpu', 'cpuacct', 'cpuset', 'memory', 'pids', 'blkio', 'freezer']);
 
-/** `name value` lines, as in memory.stat, cpu.stat, memory.events. */
+/** Parses `name value` lines, as in memory.stat, cpu.stat and memory.events. */
 export function parseKeyed(text: string): ReadonlyMap<string, number> {
   const values = new Map<string, number>();
   for (const line of text.split('\n')) {
@@ -37,13 +37,13 @@ export function parseKeyed(text: string): ReadonlyMap<string, number> {
   return values;
 }
 
-/** A file with one number; `max`, nothing and v1's "no limit" (close to 2^63) are 0. */
+/** Parses a file that contains one number. Returns 0 for `max`, an empty file, and v1's "no limit" value near 2^63. */
 export function parseSingle(text: string): number {
   const value = Number(text.trim());
   return Number.isFinite(value) && value < 2 ** 62 ? value : 0;
 }
 
-/** Processes killed for lack of memory: v1 memory.oom_control, v2 memory.events. */
+/** Returns the number of OOM kills from memory.oom_control (v1) or memory.events (v2). */
 export function parseOomKills(text: string): number {
   return parseKeyed(text).get('oom_kill') ?? 0;
 }
@@ -72,10 +72,11 @@ function blockCounter(major: unknown, minor: unknown, op: string, value: unknown
   return { major: Number(major), minor: Number(minor), op, value: Number(value) };
 }
 
-/** First line of /proc/stat: all CPU time of the machine in ns, and how many CPUs are online. */
+/** Parses /proc/stat. Returns the host's total CPU time in nanoseconds and the number of online CPUs. */
 export function parseProcStat(text: string): { systemCpuNs: number; onlineCpus: number } {
   const lines = text.split('\n');
-  // user nice system idle iowait irq softirq steal; guest time is part of user. In ticks of 10 ms.
+  // The fields are user, nice, system, idle, iowait, irq, softirq and steal, in 10 ms ticks. Guest time is included in
+  // user.
   const ticks = (lines[0] ?? '').trim().split(/\s+/).slice(1, 9).map(Number);
   return {
     systemCpuNs: ticks.reduce((sum, each) => sum + each, 0) * 1e7,
@@ -94,7 +95,7 @@ export type InterfaceCounters = Readonly<{
   txDropped: number;
 }>;
 
-/** /proc/PID/net/dev of a process in the container's network namespace; without `lo`. */
+/** Parses /proc/PID/net/dev of a process in the container's network namespace. Omits `lo`. */
 export function parseNetDev(text: string): Record<string, InterfaceCounters> {
   const interfaces: Record<string, InterfaceCounters> = {};
   for (const line of text.split('\n')) {

@@ -1,10 +1,11 @@
 const SCOPE = 'shoal-containers.scope';
-/** The leaf for containerd and its shims: a group with limits below it can have no processes of its own. */
+/** Leaf cgroup for containerd and its shims. A cgroup whose children have limits cannot contain processes itself. */
 const DAEMONS = 'daemons';
-/** Below the root: for hosts without systemd, and for cgroup v1, where nobody else writes there. */
+/** Parent cgroup for hosts without systemd and for cgroup v1, where nothing else manages this path. */
 const PLAIN_PARENT = '/shoal';
 
-// $0 is the scope's group. As much weight as there is: a hundred busy containers would leave a hundredth of the CPU.
+// $0 is the scope's cgroup. The daemons get the maximum CPU weight. Otherwise, 100 busy containers would leave them 1%
+// of the CPU.
 const ENTER = `cd "/sys/fs/cgroup$0" && mkdir -p ${DAEMONS} && echo $$ >${DAEMONS}/cgroup.procs &&
 echo +cpu >cgroup.subtree_control && echo 10000 >${DAEMONS}/cpu.weight
 unset ENTER; cd / && exec "$@"`;
@@ -16,19 +17,21 @@ exec systemd-run --scope --quiet --collect --unit=${SCOPE} --slice=shoal.slice \
   sh -c 'exec sh -c "$ENTER" "$(sed -n s/^0:://p /proc/self/cgroup)" "$@"' sh "$@"`;
 
 /**
- * Starts containerd in a scope of systemd's, which its containers share and which lives as long as one of them.
+ * Wraps the containerd command so that it runs in a systemd scope. Containers share the scope, which exists as long as
+ * any of them runs.
  *
- * On cgroup v2 systemd owns every group that it has not delegated, the root too. The daemon's own unit would not do: a
- * service whose group has groups with limits below it cannot be started again, and `systemctl kill` would reach shims.
- * The slice is beside system.slice, so containers and the host's services have equal shares of the CPU.
+ * On cgroup v2, systemd owns every cgroup that it has not delegated, including the root. shoald's own unit is
+ * unsuitable because systemd cannot restart a service whose child cgroups have limits, and because `systemctl kill`
+ * would also kill the shims. The slice is a sibling of system.slice, so containers and host services get equal CPU
+ * shares.
  */
 export function inContainersScope(argv: readonly string[]): [string, ...string[]] {
   return ['env', `ENTER=${ENTER}`, 'sh', '-c', START, 'sh', ...argv];
 }
 
 /**
- * The cgroup for containers, by /proc/PID/cgroup of the containerd that starts them. One that an earlier version left
- * running is in no scope; its containers stay below the root, until it is started again.
+ * Returns the parent cgroup for containers, given the contents of containerd's /proc/PID/cgroup. A containerd left
+ * running by an earlier version is not in a scope. Its containers use `PLAIN_PARENT` until it restarts.
  */
 export function containersParent(cgroups: string): string {
   const group = /^0::(.*)$/m.exec(cgroups)?.[1] ?? '';

@@ -90,7 +90,7 @@ export const DEVICE_RULES: readonly OciDeviceRule[] = [
   { ...character(10, 229), allow: false }, // fuse
 ];
 
-/** Only where the container has a network namespace of its own. */
+/** Default sysctls. They apply only to containers that have their own network namespace. */
 export const NETWORK_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.ip_unprivileged_port_start': '0',
   'net.ipv4.ping_group_range': '0 2147483647',

@@ -3,14 +3,15 @@ import { DEVICE_RULES } from './defaults.ts';
 import type { OciDevice, OciDeviceRule } from './oci.ts';
 import type { ContainerDevices } from './options.ts';
 
-/** Devices of the host. */
+/** Looks up the host's device nodes. */
 export interface HostDevices {
   /**
-   * The device at a path, links followed, with an empty path of its own; of a folder all in it, by their paths below it.
-   * Empty where there is none; undefined where there is nothing.
+   * Returns the devices at a path, following symlinks. A device node is returned with an empty `path`. For a directory,
+   * returns all devices in it with relative paths. Returns an empty array if the path has no devices, and undefined if
+   * it does not exist.
    */
   at(path: string): readonly OciDevice[] | undefined;
-  /** All below /dev, but terminals and what belongs to one process. */
+  /** Returns all devices under /dev, except terminals and per-process entries. */
   all(): readonly OciDevice[];
 }
 
@@ -19,7 +20,10 @@ export type DeviceAccess = Readonly<{
   rules: readonly OciDeviceRule[];
 }>;
 
-/** Throws `invalid-argument` for a path without a device, and for a rule that is none. */
+/**
+ * Returns a container's device nodes and cgroup rules. Throws `invalid-argument` for a path that has no device and for
+ * a malformed rule.
+ */
 export function deviceAccess(
   asked: ContainerDevices | undefined,
   host: HostDevices,
@@ -59,7 +63,7 @@ export function deviceAccess(
 
 const ANY = -1;
 
-/** `c 1:3 rwm`, as the kernel's devices.allow reads it; `*` stands for all numbers. */
+/** Parses a rule in the format of the kernel's devices.allow, such as `c 1:3 rwm`. `*` matches any number. */
 export function parseDeviceRule(rule: string): OciDeviceRule {
   const [, type = '', major, minor, access] =
     /^([acb]) (\d+|\*):(\d+|\*) ([rwm]{1,3})$/.exec(rule) ?? [];

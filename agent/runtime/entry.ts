@@ -6,39 +6,41 @@ import type { ContainerConfig, ContainerEnd, ContainerState } from './types.ts';
 
 type Waiter = Readonly<{ resolve: (end: ContainerEnd) => void; reject: (error: unknown) => void }>;
 
-/** What this process knows of one container. Changes are made inside `serial`, one at a time. */
+/** In-memory state of one container. All changes run inside `serial`, one at a time. */
 export class Entry {
   config: ContainerConfig;
-  /** Relative to each hierarchy: where it was made, whatever the parent is today. */
+  /** Cgroup path relative to each hierarchy. It is fixed at creation, even if the default parent changes later. */
   readonly cgroup: string;
-  /** Containers of one value share a shim. */
+  /** Containers with the same value share a shim. */
   shimGroup: string | undefined;
   readonly serial = new Limiter(1);
   life: LifeRecord;
   state: ContainerState;
-  /** From the snapshot's making, so that the first start need not ask for them. */
+  /**
+   * Root file system mounts, cached when the snapshot is created so that the first start does not have to fetch them.
+   */
   mounts: readonly Mount[] | undefined;
-  /** The kernel killed a process of it for lack of memory. */
+  /** Whether the kernel has OOM-killed a process in the container. */
   oomSeen = false;
   /** Shoal has sent SIGKILL during the current run. */
   wasKilled = false;
-  /** containerd may still have an ended task of it. */
+  /** Whether containerd may still have an exited task for the container. */
   taskLeft = false;
-  /** containerd said that it took its last task away: nothing of it is left in cgroups or with the OCI runtime. */
+  /** Whether containerd confirmed deleting the last task, so that no cgroup or OCI runtime state remains. */
   isClean = false;
   /** Execs with a terminal start one at a time, because the terminal's owner is set in a file of the container. */
   readonly terminalStarts = new Limiter(1);
-  /** Nothing more will come into its log. */
+  /** Whether all output has been written to the log. */
   logsDone = true;
-  /** containerd has its specification as its next start needs it. */
+  /** Whether the OCI spec stored in containerd is up to date for the next start. */
   isSpecified = false;
-  /** Clients that attached before its next start. */
+  /** Clients that attached before the container started. */
   readonly waiting = new Set<Attachment>();
-  /** From its making on, before anything runs. */
+  /** True during a start once the task is created, so that clients can attach before the process runs. */
   hasStreams = false;
-  /** Of its terminal, as asked for last. */
+  /** The most recently requested terminal size. */
   terminalSize: Readonly<{ width: number; height: number }> | undefined;
-  /** On its way out: how it ended need not be kept. */
+  /** Whether the container is being removed, in which case its exit status does not need to be saved. */
   removing = false;
   readonly #waiters = new Set<Waiter>();
 
@@ -53,7 +55,7 @@ export class Entry {
     return this.state.status === 'running' || this.state.status === 'paused';
   }
 
-  /** It was alive when last heard of, and its end is not known yet. */
+  /** Whether the container was last seen running and no exit has been recorded since. */
   get unresolved(): boolean {
     return this.life.startedAtMs > 0 && this.life.finishedAtMs === 0;
   }
@@ -66,7 +68,7 @@ export class Entry {
     this.wasKilled = false;
     this.taskLeft = true;
     this.logsDone = false;
-    this.removing = false; // that had failed
+    this.removing = false; // An earlier removal must have failed.
   }
 
   paused(isPaused: boolean): void {
@@ -92,7 +94,7 @@ export class Entry {
     this.endWaiting();
   }
 
-  /** There will be nothing to read for them. */
+  /** Closes the clients that are waiting for a start, because there will be no output for them. */
   endWaiting(): void {
     for (const client of this.waiting) client.end();
     this.waiting.clear();
@@ -103,7 +105,7 @@ export class Entry {
     return { exitCode, oomKilled, atMs: finishedAtMs, ...(error !== '' && { error }) };
   }
 
-  /** Resolves at its next end. */
+  /** Resolves the next time the container exits. */
   nextEnd(signal: AbortSignal): Promise<ContainerEnd> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) {

@@ -18,21 +18,21 @@ export type ExecParts = Readonly<{
   client: ContainerdClient;
   store: ContainerStore;
   fifos: Fifos;
-  /** Of this host. */
+  /** Capabilities available on this host. */
   capabilities: readonly string[];
   log: Log;
 }>;
 
-/** Containers whose specification is kept: health checks and people come back to the same ones. */
+/** Maximum number of cached runs. Health checks and users tend to exec into the same containers repeatedly. */
 const MAX_KEPT = 32;
 
-/** One run of a container: its first process as it was specified, and its shim. */
+/** The init process spec and the shim endpoint of one run of a container. */
 type Run = Readonly<{ pid: number; process: OciProcess; shim: ShimEndpoint }>;
 
-/** Starts further processes in containers that run. */
+/** Starts exec processes in running containers. */
 export class Execs {
   readonly #parts: ExecParts;
-  /** By container. */
+  /** Cached runs by container ID. */
   readonly #runs = new Map<string, Run>();
 
   constructor(parts: ExecParts) {
@@ -44,7 +44,7 @@ export class Execs {
     const { id } = entry.config;
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
-    // As the container sees them now: users may have been added since it was made.
+    // Read the current files, because users may have been added since the container was created.
     const users = runningUserFiles(`/proc/${pid}/root`);
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
@@ -91,7 +91,7 @@ export class Execs {
     try {
       await restoreHardLimit(pid, limits);
     } catch (error) {
-      // For each health check again, on a host that may not raise limits.
+      // Log at debug level, because this repeats for every health check on a host that is not allowed to raise limits.
       this.#parts.log.debug('exec: the process cannot raise its limit of open files', {
         pid,
         error: messageOf(error),

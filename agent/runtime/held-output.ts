@@ -1,9 +1,9 @@
-/** Output that nobody has read yet; beyond it the source waits. */
+/** Maximum amount of unread output. The source is paused at this limit. */
 const MAX_HELD_BYTES = 256 << 10;
 
 type Chunk = Readonly<{ stream: 1 | 2; data: Uint8Array }>;
 
-/** Output of a process between its arrival and its reader. */
+/** Buffers a process's output until it is read, and applies backpressure to the source. */
 export class HeldOutput {
   readonly #source: Readonly<{ pause: () => void; resume: () => void }>;
   #chunks: Chunk[] = [];
@@ -28,13 +28,13 @@ export class HeldOutput {
     this.#wake?.();
   }
 
-  /** No more comes. What is here can still be read. */
+  /** Marks the end of the output. Buffered chunks can still be read. */
   finish(): void {
     this.#finished = true;
     this.#wake?.();
   }
 
-  /** Nobody will read any more: what is here and what comes is thrown away, and the source never waits. */
+  /** Discards buffered and future output and resumes the source. Call this when there will be no more reads. */
   discard(): void {
     this.#discarding = true;
     this.#chunks = [];
@@ -42,7 +42,7 @@ export class HeldOutput {
     this.#source.resume();
   }
 
-  /** For one reader. */
+  /** Yields the output chunks. Only one reader is supported. */
   async *read(): AsyncGenerator<Chunk, void, void> {
     for (;;) {
       const chunk = this.#chunks.shift();

@@ -2,15 +2,15 @@ import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ImageConfig } from '../image/types.ts';
 import type { ContainerConfig } from './types.ts';
 
-/** What a container can leave to its image. */
+/** Container settings that default to the image's values. */
 type Open = Pick<
   ContainerConfig,
   'entrypoint' | 'cmd' | 'env' | 'workingDir' | 'user' | 'labels' | 'stopSignal'
 >;
 
 /**
- * Fills what a container leaves open from its image, as `docker create` does: an entrypoint of its own
- * also drops the image's command. Callers apply it once, when they make a ContainerConfig.
+ * Fills unset container settings from the image, like `docker create`. Overriding the entrypoint also discards the
+ * image's command. Callers apply this once, when they build a `ContainerConfig`.
  */
 export function withImageDefaults(config: Open, image: ImageConfig): Open {
   const ownEntrypoint = config.entrypoint.length > 0;
@@ -25,7 +25,7 @@ export function withImageDefaults(config: Open, image: ImageConfig): Open {
   };
 }
 
-/** A health check with what it leaves open from the image's, field by field, as Docker does. */
+/** Fills each unset field of a health check from the image's health check, as Docker does. */
 export function withImageHealthcheck(
   own: Healthcheck | undefined,
   image: Healthcheck | undefined,
@@ -41,7 +41,7 @@ export function withImageHealthcheck(
   };
 }
 
-/** `NAME=value` overrides; a name alone takes the variable away. */
+/** Merges two environments. In `over`, `NAME=value` overrides a variable and a bare `NAME` removes it. */
 export function mergeEnv(base: readonly string[], over: readonly string[]): string[] {
   const merged = new Map<string, string>();
   for (const entry of [...base, ...over]) {

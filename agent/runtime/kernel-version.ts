@@ -1,4 +1,4 @@
-/** Compares releases of Linux, such as `6.1.0-18-amd64`, by their first two numbers. */
+/** Reports whether a Linux release such as `6.1.0-18-amd64` is at least `least`, comparing major and minor versions. */
 export function isAtLeast(version: string, least: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number.parseFloat);
   const [wantedMajor = 0, wantedMinor = 0] = least.split('.').map(Number.parseFloat);

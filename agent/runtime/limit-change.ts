@@ -2,7 +2,7 @@ import type { OciResources } from './oci.ts';
 
 type Limits = Omit<OciResources, 'devices'>;
 
-/** What to write where in a container's cgroup. */
+/** A value to write to a file in a container's cgroup. */
 export type CgroupWrite = Readonly<{ controller: string; file: string; value: string }>;
 
 const write = (controller: string, file: string, value: string): CgroupWrite => ({
@@ -12,15 +12,15 @@ const write = (controller: string, file: string, value: string): CgroupWrite => 
 });
 
 /**
- * Lifts the limits that a container had and is to have no more. OCI runtimes leave a limit that is not named as it is, and
- * do not agree on how "none" is written.
+ * Returns the cgroup writes that remove the limits that are set in `before` but not in `after`. OCI runtimes leave
+ * omitted limits unchanged, and they disagree on how to express "unlimited".
  */
 export function liftedLimits(before: Limits, after: Limits, cgroupVersion: 1 | 2): CgroupWrite[] {
   const isLifted = (of: (limits: Limits) => number | undefined) =>
     of(before) !== undefined && of(after) === undefined;
   const isV1 = cgroupVersion === 1;
   return [
-    // Memory with swap is never less than memory.
+    // Remove the swap limit first, because the limit for memory plus swap must never be below the memory limit.
     ...(isLifted(({ memory }) => memory?.swap)
       ? [isV1 ? write('memory', 'memsw.limit_in_bytes', '-1') : write('memory', 'swap.max', 'max')]
       : []),

@@ -7,8 +7,8 @@ import type { ContainerResources } from './types.ts';
 const CPU_PERIOD_US = 100_000;
 
 /**
- * A container's limits for the OCI runtime, which writes them in the words of either cgroup version. Those that the host
- * lacks were left out before (`agent/standalone/options`): asking for one makes the start fail.
+ * Converts a container's limits to OCI resources, which the OCI runtime translates for either cgroup version. Limits
+ * that the host does not support would make the start fail, so `agent/standalone/options` removes them beforehand.
  */
 export function ociLimits(
   limits: ContainerResources,
@@ -34,7 +34,7 @@ function memoryLimits(
   }: ContainerResources,
   swapLimit: boolean,
 ): NonNullable<OciResources['memory']> {
-  // Docker's rule: as much swap again as memory.
+  // As in Docker, a container gets as much swap as memory by default.
   const swap = memorySwapBytes ?? defaultSwapBytes(memoryBytes);
   return {
     ...(memoryBytes > 0 ? { limit: memoryBytes } : {}),
@@ -62,7 +62,7 @@ function cpuLimits(limits: ContainerResources): NonNullable<OciResources['cpu']>
   };
 }
 
-/** Throws `invalid-argument` for a path without a device. */
+/** Converts block I/O limits. Throws `invalid-argument` if a path is not a device. */
 function blockLimits(limits: BlockLimits, devices: HostDevices): OciBlockIo {
   const perDevice = <Field extends string>(
     byPath: Readonly<Record<string, number>> = {},

@@ -27,7 +27,7 @@ const STABLE_MS = 60_000;
 /** Replaces the log helper of a running container when it dies, without interrupting the container. */
 export class LogSupervisor {
   readonly #deps: LogSupervisorDeps;
-  /** By container id. */
+  /** Supervision state by container ID. */
   readonly #supervised = new Map<string, Supervision>();
   #isClosed = false;
 

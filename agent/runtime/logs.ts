@@ -1,14 +1,17 @@
 import type { LogLine, LogQuery } from './types.ts';
 
-// The log helper's lines: `2026-11-21T01:56:58.885364036Z stdout F text`. In place of F: P for a part of a longer line, E for
-// the last one of a program that did not end it.
+// The log helper writes lines like `2026-11-21T01:56:58.885364036Z stdout F text`. The flag is F for a full line, P for
+// part of a longer line, and E for a final line that the process did not terminate with a newline.
 const TIME_LENGTH = 30;
 const HEAD_LENGTH = TIME_LENGTH + ' stdout F '.length;
 const NEWLINE = 10;
-/** Longer than any line the helper writes (16 KiB and the head); more without a newline is not a log. */
+/**
+ * Upper bound for a line. The helper writes at most 16 KiB plus the header, so longer data without a newline is
+ * corrupt.
+ */
 const MAX_LINE_BYTES = 64 << 10;
 
-/** One line without its newline; undefined for what the helper did not write (a torn line). */
+/** Parses one log line without its newline. Returns undefined for a malformed line, such as one from a torn write. */
 export function parseLogLine(line: Uint8Array): LogLine | undefined {
   if (line.length < HEAD_LENGTH) return undefined;
   const head = String.fromCharCode(...line.subarray(0, HEAD_LENGTH));
@@ -24,12 +27,12 @@ export function parseLogLine(line: Uint8Array): LogLine | undefined {
   };
 }
 
-/** Milliseconds since 1970, with the fraction that a number can hold. */
+/** Converts a log timestamp to fractional Unix milliseconds. */
 export function logTimeMs(at: string): number {
   return Date.parse(`${at.slice(0, 19)}Z`) + Number(at.slice(20, -1)) / 1e6;
 }
 
-/** `after`: this line and all that follow are past the query's end. */
+/** Matches a line against a query. `after` means that this line and all later ones are past the query's end time. */
 export function judgeLine(line: LogLine, query: LogQuery): 'show' | 'skip' | 'after' {
   if (query.sinceMs > 0 || query.untilMs > 0) {
     const atMs = logTimeMs(line.at);
@@ -39,7 +42,10 @@ export function judgeLine(line: LogLine, query: LogQuery): 'show' | 'skip' | 'af
   return (line.stream === 1 ? query.stdout : query.stderr) ? 'show' : 'skip';
 }
 
-/** Cuts chunks into lines; an unfinished one waits for the next chunk. Lines may be views of the chunks. */
+/**
+ * Splits chunks into lines and buffers an incomplete line until the next chunk. Returned lines may share memory with
+ * the chunks.
+ */
 export class LineCutter {
   #held: Uint8Array = new Uint8Array();
 
@@ -60,15 +66,15 @@ export class LineCutter {
     return lines;
   }
 
-  /** Forgets an unfinished line: the file it is of goes no further. */
+  /** Discards the buffered incomplete line. Call this when its file has ended. */
   reset(): void {
     this.#held = new Uint8Array();
   }
 }
 
 /**
- * Where in a block (read backwards from a file's end) the last `wanted` lines begin. `atEnd`: the block's last
- * byte is the file's last, whose newline ends a line and does not begin one.
+ * Searches a block backwards for the start of the last `wanted` lines. Returns the offset, or the number of lines found
+ * if the block has too few. `atEnd` means that the block ends the file, so a trailing newline does not start a line.
  */
 export function findTail(
   block: Uint8Array,
@@ -86,7 +92,7 @@ export function findTail(
   return { found };
 }
 
-/** The number of a container's oldest log file by the names in its folder: 0 for `log`, 3 for `log.3` or `log.3.gz`. */
+/** Returns the index of the oldest log file among `names`. `log` is 0, and `log.3` or `log.3.gz` is 3. */
 export function oldestLogFile(names: readonly string[]): number {
   return Math.max(
     0,

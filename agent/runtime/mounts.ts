@@ -4,14 +4,14 @@ import { MOUNTS } from './defaults.ts';
 import type { OciMount } from './oci.ts';
 import type { ContainerConfig, ContainerMount } from './types.ts';
 
-/** Host paths of what is bound into every container. */
+/** Host paths of the files that Shoal bind-mounts into a container. */
 export type BoundPaths = Readonly<{
   hostname: string;
   hosts: string;
   resolvConf: string;
   files: readonly string[];
   init: Readonly<{ source: string; target: string }> | undefined;
-  /** What it shares as /dev/shm; undefined: it has one of its own. */
+  /** Host directory to mount as a shared /dev/shm. Undefined if the container has a private one. */
   sharedMemory?: string | undefined;
 }>;
 
@@ -20,8 +20,8 @@ const SHARED_MEMORY = '/dev/shm';
 const READ_ONLY = 'ro';
 
 /**
- * All mounts in the order they are made: Docker's defaults, then the container's, parents before children.
- * A mount of the container's replaces a default one with the same target.
+ * Returns all mounts in mount order. Docker's defaults come first, followed by the container's mounts with parents
+ * before children. A container mount replaces a default mount that has the same target.
  */
 export function mounts(config: ContainerConfig, paths: BoundPaths): OciMount[] {
   const own = [
@@ -44,7 +44,9 @@ export function mounts(config: ContainerConfig, paths: BoundPaths): OciMount[] {
   ];
 }
 
-/** Mounts below a read-only bind are read-only too, as in Docker since version 25. */
+/**
+ * Returns the mode for submounts of a read-only bind mount. They are read-only by default, as in Docker 25 and later.
+ */
 export function submountsOf(
   bind: Readonly<{ readOnlyNonRecursive: boolean; readOnlyForceRecursive: boolean }> | undefined,
 ): 'writable' | 'read-only' | 'forced' {
@@ -52,7 +54,9 @@ export function submountsOf(
   return bind?.readOnlyForceRecursive ? 'forced' : 'read-only';
 }
 
-/** A propagation that mounts of the container's ask of its root folder; undefined: the runtime's own. */
+/**
+ * Returns the rootfs propagation that the container's mounts require, or undefined to use the OCI runtime's default.
+ */
 export function rootPropagation(mounts: readonly OciMount[]): string | undefined {
   const asked = new Set(mounts.flatMap(({ options }) => options));
   if (asked.has('shared') || asked.has('rshared')) return 'shared';
@@ -83,12 +87,14 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
   });
 }
 
-/** Undefined for files of an image that nobody has mounted. */
+/**
+ * Converts a container mount to an OCI mount. Returns undefined for an image mount that is not mounted on the host yet.
+ */
 function ownMount(mount: ContainerMount): OciMount | undefined {
   switch (mount.type) {
     case 'bind': {
       const propagation = mount.propagation || 'rprivate';
-      // With a recursive propagation crun binds recursively, too.
+      // crun makes the bind recursive if the propagation is recursive, so drop the "r" prefix for a non-recursive bind.
       const options = mount.recursive
         ? ['rbind', propagation]
         : ['bind', propagation.replace(/^r/, '')];
@@ -129,7 +135,7 @@ function readOnlyOptions({
   submounts = 'writable',
 }: Extract<ContainerMount, { type: 'bind' }>): string[] {
   if (!readOnly) return [];
-  // Both: runc before 1.1 ignores `rro`, and would leave the whole bind writable.
+  // Pass both options, because runc before 1.1 ignores `rro` and would leave the whole bind mount writable.
   return submounts === 'writable' ? [READ_ONLY] : [READ_ONLY, 'rro'];
 }
 

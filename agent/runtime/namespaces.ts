@@ -3,13 +3,13 @@ import type { ContainerConfig } from './types.ts';
 
 type Host = Readonly<{
   cgroupVersion: 1 | 2;
-  /** The first process of another container, by its id. */
+  /** Returns the PID of another container's init process. */
   processOf: (id: string) => number;
 }>;
 
 /**
- * The namespaces that a container has to itself, or shares with another container. One that is missing is the host's.
- * Throws what `processOf` throws, for a container that does not run.
+ * Returns the namespaces that a container creates or joins. The container uses the host's namespace for any type that
+ * is omitted. Propagates the error from `processOf` if a container to join is not running.
  */
 export function namespaces(
   config: Pick<ContainerConfig, 'network' | 'namespaces'>,
@@ -35,7 +35,10 @@ export function namespaces(
   ];
 }
 
-/** Whether its specification depends on what else runs, or is mounted, at the time. */
+/**
+ * Reports whether the OCI spec must be built at start time because it depends on other running containers or on host
+ * mounts.
+ */
 export function isSpecifiedAtStart({
   namespaces: { pid, ipc } = {},
   mounts,

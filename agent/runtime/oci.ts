@@ -1,16 +1,16 @@
 declare global {
   interface JSON {
-    /** A literal that is written as it stands; TypeScript does not know it yet. */
+    /** Creates a value that is serialized verbatim. TypeScript's library does not declare this method yet. */
     rawJSON(text: string): object;
   }
 }
 
-/** RLIM_INFINITY as JavaScript reads it: the nearest number to 2^64 - 1. */
+/** RLIM_INFINITY in JavaScript, which rounds 2^64 - 1 up to 2^64. */
 export const UNLIMITED = 2 ** 64;
 
 /**
- * A specification as JSON. The OCI runtime reads limits as 64-bit integers, and refuses what JavaScript would write for
- * the largest one.
+ * Serializes an OCI spec. `UNLIMITED` is written as 2^64 - 1, because the OCI runtime parses limits as 64-bit integers
+ * and rejects the rounded value.
  */
 export function ociJson(value: OciSpec | OciProcess): string {
   return JSON.stringify(value, (_key, part) =>
@@ -18,7 +18,7 @@ export function ociJson(value: OciSpec | OciProcess): string {
   );
 }
 
-/** The parts of the OCI runtime specification (1.0.2) that we write. */
+/** The subset of the OCI runtime specification (1.0.2) that Shoal uses. */
 export type OciSpec = Readonly<{
   ociVersion: string;
   process: OciProcess;
@@ -72,7 +72,7 @@ export type OciMount = Readonly<{
 
 export type OciDevice = Readonly<{
   path: string;
-  /** `c` or `b`. */
+  /** `c` for a character device or `b` for a block device. */
   type: string;
   major: number;
   minor: number;
@@ -87,7 +87,7 @@ export type OciHook = Readonly<{
   env?: readonly string[];
   timeout?: number;
 }>;
-/** By when they run: `createRuntime`, `startContainer`, ... */
+/** Hooks by lifecycle stage, such as `createRuntime` or `startContainer`. */
 export type OciHooks = Readonly<Record<string, readonly OciHook[]>>;
 
 export type OciDeviceRule = Readonly<{
@@ -103,7 +103,7 @@ export type OciResources = Readonly<{
   memory?: Readonly<{
     limit?: number;
     reservation?: number;
-    /** With the memory. */
+    /** Limit for memory plus swap. */
     swap?: number;
     swappiness?: number;
     disableOOMKiller?: boolean;

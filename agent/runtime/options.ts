@@ -1,67 +1,70 @@
-/** What a container may ask for beyond the usual. Absent everywhere: Docker's default. */
+/** Security options of a container. Every omitted field has Docker's default value. */
 
 export type ContainerSecurity = Readonly<{
-  /** All capabilities and devices, and nothing that confines it but what is named here. */
+  /** Grants all capabilities and devices, and disables all confinement that the other fields do not set explicitly. */
   privileged?: boolean;
   noNewPrivileges?: boolean;
-  /** `unconfined`, or a profile as Docker's JSON. */
+  /** `unconfined`, or a seccomp profile in Docker's JSON format. */
   seccomp?: string;
   /** `unconfined`, or the name of a profile that the host has loaded. */
   apparmor?: string;
-  /** Parts of its SELinux context: `disable`, `type:T`, `level:L`, `user:U`, `role:R`, `filetype:T`. */
+  /** SELinux label options: `disable`, `type:T`, `level:L`, `user:U`, `role:R` or `filetype:T`. */
   labels?: readonly string[];
   maskedPaths?: readonly string[];
   readonlyPaths?: readonly string[];
-  /** It may write below /sys/fs/cgroup. */
+  /** Mounts /sys/fs/cgroup read-write. */
   writableCgroups?: boolean;
 }>;
 
-/** Set by the host's administrator, for containers that say nothing else. */
+/** Host-wide defaults for containers that do not set these options. */
 export type ContainerDefaults = Readonly<{ noNewPrivileges?: boolean; shmBytes?: number }>;
 
-/** Another container's, by its id. */
+/** The namespace of another container, identified by its ID. */
 type OfContainer = `container:${string}`;
 
 export type ContainerNamespaces = Readonly<{
   pid?: 'host' | OfContainer;
-  /** `none` has no /dev/shm; others may join one that is `shareable`. */
+  /** With `none`, the container has no /dev/shm. With `shareable`, other containers can join its IPC namespace. */
   ipc?: 'private' | 'none' | 'shareable' | 'host' | OfContainer;
   uts?: 'host';
   cgroup?: 'host' | 'private';
 }>;
 
 export type DeviceMapping = Readonly<{
-  /** A device of the host, or a folder of them. */
+  /** Host path of a device or of a directory of devices. */
   source: string;
   target: string;
-  /** Some of `rwm`: read, write, make nodes of it. */
+  /** A subset of `rwm` (read, write, mknod). */
   access: string;
 }>;
 
 export type ContainerDevices = Readonly<{
   mappings: readonly DeviceMapping[];
-  /** As in the kernel's devices.allow: `c 1:3 rwm`, `b *:* r`. */
+  /** Device cgroup rules in devices.allow format, such as `c 1:3 rwm` or `b *:* r`. */
   rules: readonly string[];
-  /** Names in the host's CDI specifications: `vendor.com/class=name`. */
+  /** CDI device names in the form `vendor.com/class=name`. */
   cdi: readonly string[];
   gpus: readonly GpuRequest[];
-  /** Named resources that the scheduler gave to a task. Those that a CDI file describes are devices. */
+  /**
+   * Named resources that the scheduler assigned to a task. A resource is injected as a device if a CDI file describes
+   * it.
+   */
   reserved?: readonly NamedResource[];
 }>;
 
 export type NamedResource = Readonly<{ kind: string; name: string }>;
 
 export type GpuRequest = Readonly<{
-  /** -1: all. */
+  /** Number of GPUs, or -1 for all. */
   count: number;
   ids: readonly string[];
-  /** Sets of which one is enough; for the message where there is no GPU. */
+  /** Alternative sets of required capabilities. They are used only in the error message for a host without GPUs. */
   capabilities: readonly (readonly string[])[];
 }>;
 
-/** Limits of block devices, by their paths on the host. */
+/** Block I/O limits. The per-device limits are keyed by the device's host path. */
 export type BlockLimits = Readonly<{
-  /** Of all devices, relative to other containers: 10 to 1000. */
+  /** Weight on all devices relative to other containers, from 10 to 1000. */
   weight?: number;
   weights?: Readonly<Record<string, number>>;
   readBytes?: Readonly<Record<string, number>>;

@@ -1,7 +1,7 @@
-/** The mount that a path lies on, and where its own mounts and those of others meet. */
+/** A host mount point and its propagation tags from mountinfo, such as `shared` or `master`. */
 type HostMount = Readonly<{ target: string; peers: readonly string[] }>;
 
-/** Where the propagation of a bind's source has to lie, by what the container asks. */
+/** For each requested propagation mode, the mountinfo tags of which the source mount needs at least one. */
 const NEEDS: Readonly<Record<string, readonly string[]>> = {
   shared: ['shared'],
   rshared: ['shared'],
@@ -10,8 +10,8 @@ const NEEDS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Why mounts that are made later below `source` would not reach a container that asks for them, in Docker's words.
- * `mountinfo` is the text of /proc/self/mountinfo.
+ * Returns Docker's error message if the mount that contains `source` does not support the requested propagation.
+ * `mountinfo` is the contents of /proc/self/mountinfo.
  */
 export function propagationProblem(
   source: string,
@@ -32,7 +32,7 @@ function mountOf(path: string, mountinfo: string): HostMount {
     const [left = ''] = line.split(' - ');
     const [, , , , target = '', , ...optional] = left.split(' ');
     const holds = path === target || path.startsWith(target === '/' ? '/' : `${target}/`);
-    // Of several in one place the last one is seen.
+    // If several mounts have the same mount point, the last one is visible.
     if (target === '' || !holds || target.length < found.target.length) continue;
     found = { target, peers: optional.map((field) => field.split(':')[0] ?? '') };
   }

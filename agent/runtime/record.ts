@@ -3,11 +3,11 @@ import { isBoolean, isNumber, isString, objectWith, optional } from '../../share
 import { cgroupPath } from './cgroup-place.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
-/** Key of the container's configuration among the extensions of containerd's record. */
+/** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
 export const CONFIG_EXTENSION = 'shoal.config';
 export const CONFIG_TYPE = 'shoal/container-config/v1';
 
-/** What only we know of a container's life; kept in a small file, since containerd forgets a deleted task. */
+/** Start and exit status of a container. Shoal stores it in a file, because containerd discards it with the task. */
 export type LifeRecord = Readonly<{
   startedAtMs: number;
   finishedAtMs: number;
@@ -33,7 +33,7 @@ export function encodeConfig(config: ContainerConfig): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(config));
 }
 
-/** Undefined for a record that is not ours, or of a version of ours that we do not know. */
+/** Decodes a stored configuration. Returns undefined if it was not written by Shoal or has an unknown format. */
 export function decodeConfig(bytes: Uint8Array | undefined): ContainerConfig | undefined {
   if (bytes === undefined) return undefined;
   try {
@@ -45,7 +45,7 @@ export function decodeConfig(bytes: Uint8Array | undefined): ContainerConfig | u
   }
 }
 
-/** Earlier versions noted which part of a volume is mounted only in the whole path. */
+/** Derives `subpath` for records from earlier versions, which stored it only as part of `source`. */
 function withSubpath(mount: ContainerMount): ContainerMount {
   if (mount.type !== 'volume' || mount.subpath !== undefined) return mount;
   const files = `/${mount.name}/_data/`;
@@ -56,8 +56,8 @@ function withSubpath(mount: ContainerMount): ContainerMount {
 const CGROUP_KEY = '"cgroupsPath":';
 
 /**
- * The cgroup in a specification as `buildSpec` writes it. Read without parsing the whole, of which the seccomp
- * profile is 30 KB. Nothing behind this key is named by users.
+ * Returns the cgroup path from an OCI spec written by `buildSpec`. It avoids parsing the whole spec, whose seccomp
+ * profile alone is 30 KB. Searching from the end is safe because no user-controlled key follows `cgroupsPath`.
  */
 export function cgroupIn(spec: Uint8Array | undefined): string | undefined {
   const text = Buffer.from(spec ?? []);
@@ -82,12 +82,15 @@ export function decodeLife(text: string | undefined): LifeRecord {
   return LIFE(life) ? { ...NEW_LIFE, ...(life as Partial<LifeRecord>) } : NEW_LIFE;
 }
 
-/** The state of a container without a task: it has ended, or was never started. */
+/** Returns the state of a container that has no task, because it has exited or was never started. */
 export function restingState(life: LifeRecord): ContainerState {
   return { ...life, status: life.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
 }
 
-/** How a start that failed looks in Docker: the shell's codes for "not found" and "cannot run", or another. */
+/**
+ * Returns Docker's exit code for a failed start, which is 126 for "cannot execute", 127 for "not found", or
+ * `otherwise`.
+ */
 export function startFailureCode(message: string, otherwise = 128): number {
   if (/permission denied|is a directory|exec format error/i.test(message)) return 126;
   if (/executable file not found|no such file or directory|not a directory/i.test(message))

@@ -61,46 +61,55 @@ import type {
 
 export type RuntimeOptions = Readonly<{
   client: ContainerdClient;
-  /** On disk: what lies beside containers, their logs among it. */
+  /** On-disk directory for per-container files, including logs. */
   stateDir: string;
-  /** On a tmpfs: secrets and pipes. */
+  /** Directory on a tmpfs for secrets and FIFOs. */
   runDir: string;
-  /** Of new containers' cgroups, relative to each hierarchy. Created on demand, never removed. */
+  /**
+   * Returns the parent cgroup for new containers, relative to each hierarchy. It is created on demand and never
+   * removed.
+   */
   cgroupParent: () => string;
-  /** State folder of the OCI runtime, on a tmpfs; shared with no other containerd. */
+  /** State directory of the OCI runtime. It must be on a tmpfs and not shared with another containerd. */
   runcRoot: string;
   /**
-   * The state folder of a containerd of our own: what it leaves there when it dies in the middle of a start
-   * is then cleaned up. Undefined for one that belongs to others.
+   * State directory of the containerd that Shoal manages, used to clean up tasks that are orphaned when containerd dies
+   * during a start. Undefined for an external containerd.
    */
   containerdState?: string | undefined;
-  /** The log helper that `logger/build.sh` makes; absolute. */
+  /** Absolute path of the log helper built by `logger/build.sh`. */
   loggerPath: string;
-  /** The file tool that `agent/file-tool/build.sh` makes; absolute. */
+  /** Absolute path of the file tool built by `agent/file-tool/build.sh`. */
   fileToolPath: string;
-  /** Any runtime with runc's command line; default crun where it is installed, else runc. */
+  /** An OCI runtime with a runc-compatible command line. Defaults to crun if it is installed, and otherwise to runc. */
   ociRuntime?: string;
-  /** tini for `init`; default the first that is installed. */
+  /** Path of tini, for containers with `init`. Defaults to the first installed copy. */
   initPath?: string;
   /**
-   * Refuses 32-bit programs, which Docker's profile allows, for 12 ms of CPU less at each start. Default false.
+   * Blocks 32-bit binaries, which Docker's seccomp profile allows. This saves 12 ms of CPU per start. Defaults to
+   * false.
    */
   nativeSystemCallsOnly?: boolean;
   snapshotter?: string;
-  /** Folders beside those of containers of which they mount parts: volumes. */
+  /**
+   * Additional host directories, such as the volume root, whose contents containers mount. They get the shared SELinux
+   * label.
+   */
   sharedFolders?: readonly string[];
-  /** `DockerRootDir` of the API, where monitors look for records of containers. */
+  /** The `DockerRootDir` that the API reports. Monitoring tools look for container records there. */
   dockerRoot?: string;
-  /** Returns the path that a bind mounts; by default its source. */
+  /** Returns the host path to mount for a bind mount. Defaults to the mount's source. */
   bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
-  /** Undefined: volumes are folders that are always there. */
+  /** Mounts volumes on demand. If undefined, volumes are treated as plain directories. */
   volumes?: VolumeHolder;
   logFollower?: LogFollower;
-  /** Default two per core: measured, more only makes each start take longer. */
+  /**
+   * Maximum number of concurrent starts. Defaults to two per core, because in measurements more only slowed each start.
+   */
   startConcurrency?: number;
   /**
-   * Containers of one value share one shim process: saves 2 MB and 8 ms of CPU for each, but killing the shim
-   * kills them all. Undefined: a shim of its own.
+   * Returns a container's shim group, or undefined for a dedicated shim. Containers in a group share one shim process.
+   * This saves 2 MB and 8 ms of CPU per container, but killing the shim kills them all.
    */
   shimGroup?: (config: ContainerConfig) => string | undefined;
   defaults?: ContainerDefaults;
@@ -113,9 +122,9 @@ const FORCE_KILL_MS = 10_000;
 /** Maximum time for a shim to notice that a process has exited. */
 const EXIT_NOTICE_MS = 2_000;
 
-/** Containers by containerd: what can be asked of them. `table.ts` knows how they fare. */
+/** Implements `Runtime` on containerd. `table.ts` tracks the state of the containers. */
 export class ContainerdRuntime implements Runtime {
-  /** Name of the program that makes containers. */
+  /** Name of the OCI runtime binary. */
   readonly ociRuntime: string;
   readonly #options: RuntimeOptions;
   readonly #host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
@@ -231,12 +240,14 @@ export class ContainerdRuntime implements Runtime {
     });
   }
 
-  /** To be called before containerd is started: what ends until `open` is done keeps its exit code. */
+  /**
+   * Call this before starting containerd. It preserves the exit codes of containers that exit before `open` completes.
+   */
   beginWithoutContainerd(): void {
     this.#table.beginWithoutContainerd();
   }
 
-  /** Resolves once all containers are known. To be called once, before anything else. */
+  /** Loads all existing containers. Call this once, before any container operation. */
   async open(signal: AbortSignal): Promise<void> {
     await this.#table.open(signal);
     for (const { config } of this.#table.all()) this.#followLog(config);
@@ -244,7 +255,7 @@ export class ContainerdRuntime implements Runtime {
     await Promise.all(running.map(({ config }) => this.#logSupervisor.supervise(config.id)));
   }
 
-  /** Containers run on. */
+  /** Stops tracking containers. They keep running. */
   async close(): Promise<void> {
     this.#logSupervisor.close();
     await this.#table.close();
@@ -252,8 +263,8 @@ export class ContainerdRuntime implements Runtime {
   }
 
   /**
-   * Ends all containers by their stop signals, for a machine that goes down. To be called after `close`: how they end
-   * is not recorded, so at the next start they count as lost with the machine, and not as having done their work.
+   * Stops all containers with their stop signals when the host shuts down. Call this after `close`, so that the exits
+   * are not recorded. At the next start, the containers then count as lost in a reboot rather than as completed.
    */
   async endAll(): Promise<void> {
     const running = this.#table.all().filter(({ alive }) => alive);
@@ -297,7 +308,7 @@ export class ContainerdRuntime implements Runtime {
         entry.isClean = true;
         this.#followLog(config);
       } catch (error) {
-        // What cannot be taken back now (containerd is away) is found when its records are listed again.
+        // If the rollback fails because containerd is down, the next resync finds the leftovers.
         await this.#discard(entry).catch(() => undefined);
         this.#table.drop(entry);
         throw error;
@@ -317,7 +328,7 @@ export class ContainerdRuntime implements Runtime {
     try {
       return await entry.serial.run(() =>
         this.#starts.run(() => {
-          // Kept with the specification, which is made anew for it.
+          // The change is persisted together with the OCI spec, which the start regenerates.
           if (change !== undefined && !entry.alive) this.#change(entry, change);
           return this.#starter.start(entry, signal);
         }, signal),
@@ -334,7 +345,7 @@ export class ContainerdRuntime implements Runtime {
     }
     if (!entry.alive) return;
     await this.#signal(entry, signal);
-    // A frozen process gets its signal only once it runs again. As in Docker, those that are to end it wake it.
+    // A frozen process receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
     const isLast = signal === SIGKILL || signal === signalNumber(entry.config.stopSignal || 'TERM');
     if (isLast && entry.state.status === 'paused') await this.unpause(id);
   }
@@ -352,7 +363,7 @@ export class ContainerdRuntime implements Runtime {
         }
         await this.#killForGood(entry);
       }
-      // It may have been started while this waited for its turn: then from the top.
+      // Retry if the container was started while this removal was queued.
       if (await entry.serial.run(() => this.#removeResting(entry))) return;
     }
   }
@@ -464,7 +475,7 @@ export class ContainerdRuntime implements Runtime {
     return this.#cgroups.stats(entry.cgroup, entry.state.pid, this.#options.clock.now());
   }
 
-  /** Relative to each cgroup hierarchy; undefined for a container that is not there. */
+  /** Returns a container's cgroup path relative to each hierarchy, or undefined if the container does not exist. */
   cgroupOf(id: string): string | undefined {
     return this.#table.get(id)?.cgroup;
   }
@@ -516,7 +527,7 @@ export class ContainerdRuntime implements Runtime {
     }
   }
 
-  /** By ourselves where we see the process: the OCI runtime would be started for it. */
+  /** Signals the process directly if it is visible, because going through containerd would spawn the OCI runtime. */
   async #signal(entry: Entry, signal: number): Promise<void> {
     const { id } = entry.config;
     entry.wasKilled ||= signal === SIGKILL;
@@ -551,12 +562,14 @@ export class ContainerdRuntime implements Runtime {
     if (entry.taskLeft) await this.#table.dropTask(entry, 'kill');
     await this.#discard(entry);
     this.#table.drop(entry);
-    // One that never ran had no end that would say so.
+    // A container that never ran had no exit event to trigger the unmounting of its volumes.
     if (entry.config.mounts.length > 0) await this.#options.volumes?.settle();
     return true;
   }
 
-  /** The record last: as long as it is there, what an earlier step left is found again. */
+  /**
+   * Deletes a container's resources. The containerd record goes last, so that an interrupted removal can be retried.
+   */
   async #discard(entry: Entry): Promise<void> {
     const { id } = entry.config;
     await this.#options.logFollower?.release(id);

@@ -12,12 +12,13 @@ type Profile = Omit<OciSeccomp, 'syscalls'> &
     archMap?: readonly { architecture: string; subArchitectures?: string[] }[];
   }>;
 
-/** Docker's names of architectures, by Node's. */
+/** Maps Node's architecture names to Docker's. */
 const DOCKER_ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 
 /**
- * A profile in Docker's JSON form (`--security-opt seccomp=FILE`) for a container that holds these capabilities: rules
- * that are for others are left out. Undefined: it filters nothing. Throws `invalid-argument`.
+ * Parses a profile in Docker's JSON format (`--security-opt seccomp=FILE`). Omits rules that do not apply to this host
+ * or to the capabilities in `held`. Returns undefined for an empty profile. Throws `invalid-argument` for an invalid
+ * one.
  */
 export function parseSeccomp(
   text: string,
@@ -81,13 +82,12 @@ function decode(text: string): Profile {
 
 type Given<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
 
-/** Without the fields that are undefined. */
+/** Returns `fields` without the undefined values. */
 function given<T extends object>(fields: T): Given<T> {
   const entries = Object.entries(fields).filter(([, value]) => value !== undefined);
   return Object.fromEntries(entries) as Given<T>;
 }
 
-/** By the first two numbers of a version. */
 function refused(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

@@ -3,7 +3,7 @@
  * architecture does not have is skipped.
  */
 
-/** Allowed whatever capabilities a container holds. */
+/** System calls that are allowed regardless of capabilities. */
 export const ALWAYS_ALLOWED: readonly string[] = `
   accept accept4 access adjtimex alarm bind brk cachestat capget capset chdir chmod chown chown32
   clock_adjtime clock_adjtime64 clock_getres clock_getres_time64 clock_gettime clock_gettime64
@@ -50,7 +50,7 @@ export const ALWAYS_ALLOWED: readonly string[] = `
   .trim()
   .split(/\s+/);
 
-/** Allowed to containers that hold the capability. */
+/** System calls that are allowed if the container has the given capability. */
 export const ALLOWED_BY_CAPABILITY: Readonly<Record<string, readonly string[]>> = {
   CAP_BPF: ['bpf'],
   CAP_DAC_READ_SEARCH: ['open_by_handle_at'],
@@ -102,7 +102,7 @@ export const ALLOWED_BY_CAPABILITY: Readonly<Record<string, readonly string[]>> 
   CAP_SYSLOG: ['syslog'],
 };
 
-/** What differs between architectures, by Node's name of them. */
+/** Architecture-specific ABIs and system calls, keyed by Node's architecture name. */
 export const BY_ARCHITECTURE: Readonly<
   Record<string, Readonly<{ architectures: readonly string[]; allowed: readonly string[] }>>
 > = {
@@ -123,7 +123,7 @@ export const BY_ARCHITECTURE: Readonly<
   },
 };
 
-/** Values of `personality` that may be set: Linux, BSD and their UNAME26 forms, and "only ask". */
+/** Allowed `personality` arguments, which are PER_LINUX, PER_LINUX32, their UNAME26 variants, and the query value. */
 export const PERSONALITIES: readonly number[] = [0, 8, 0x20000, 0x20008, 0xffffffff];
 
 /**
@@ -141,7 +141,10 @@ export const SOCKET_FAMILIES: readonly (readonly [first: number, count: number])
   [48, 16],
 ];
 
-/** The CLONE_NEW* bits: `clone` with none of them is allowed. */
+/** Mask of the CLONE_NEW* flags. `clone` is allowed if none of them is set. */
 export const CLONE_NAMESPACE_FLAGS = 0x7e020000;
-/** ENOSYS: `clone3` hides its flags in memory, where a filter cannot look; libc then falls back to `clone`. */
+/**
+ * `clone3` fails with ENOSYS so that libc falls back to `clone`. A filter cannot inspect the flags of `clone3`, which
+ * are in memory.
+ */
 export const ENOSYS = 38;

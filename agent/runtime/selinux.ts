@@ -1,16 +1,19 @@
 import type { ContainerConfig } from './types.ts';
 
-/** SELinux contexts for containers' processes, and for files that are theirs. */
+/** SELinux contexts for container processes and container files. */
 export type SelinuxContexts = Readonly<{ process: string; files: string }>;
 
-/** Those of the package container-selinux. */
+/** Default contexts from the container-selinux package. */
 const USUAL: SelinuxContexts = {
   process: 'system_u:system_r:container_t:s0',
   files: 'system_u:object_r:container_file_t:s0',
 };
 const CATEGORIES = 1024;
 
-/** What the host's policy has for all containers, by the text of its file `lxc_contexts`: lines of `KEY = "VALUE"`. */
+/**
+ * Returns the host policy's base contexts for containers. `lxcContexts` is the `lxc_contexts` file, with `KEY =
+ * "VALUE"` lines.
+ */
 export function selinuxContexts(lxcContexts: string): SelinuxContexts {
   const value = (key: string, fallback: string) =>
     new RegExp(`^\\s*${key}\\s*=\\s*"?([^"\\s]+)`, 'm').exec(lxcContexts)?.[1] ?? fallback;
@@ -18,14 +21,15 @@ export function selinuxContexts(lxcContexts: string): SelinuxContexts {
 }
 
 /**
- * The contexts of one container, by Docker's `--security-opt label=`. Undefined: nothing of SELinux confines it.
+ * Returns a container's contexts with its `--security-opt label=` options applied, or undefined if SELinux does not
+ * confine it.
  */
 export function containerContexts(
   ofHost: SelinuxContexts | undefined,
   { id, security, namespaces }: Pick<ContainerConfig, 'id' | 'security' | 'namespaces'>,
 ): SelinuxContexts | undefined {
   const { labels = [], privileged } = security ?? {};
-  // It could not do what it is for otherwise.
+  // Confinement would defeat the purpose of a privileged container or one that shares the host's namespaces.
   const isOfHost = privileged || namespaces?.pid === 'host' || namespaces?.ipc === 'host';
   if (ofHost === undefined || labels.includes('disable')) return undefined;
   if (labels.length === 0 && isOfHost) return undefined;
@@ -38,14 +42,14 @@ export function containerContexts(
   };
 }
 
-/** With a container's context on all that is in one of these the host would not start again. */
+/** System directories. Relabeling one recursively for a container would leave the host unable to boot. */
 const OF_SYSTEM = new Set(
   '/ /bin /boot /dev /etc /home /lib /lib64 /media /opt /proc /root /run /sbin /srv /sys /tmp /usr /usr/bin /usr/lib /usr/lib64 /usr/sbin /var /var/lib /var/log'.split(
     ' ',
   ),
 );
 
-/** Whether a path must keep its context: `-v /usr:/usr:Z` is a mistake. What lies below may be given away. */
+/** Reports whether a path must not be relabeled, as in `-v /usr:/usr:Z`. Subdirectories can be relabeled. */
 export function isOfSystem(path: string): boolean {
   return OF_SYSTEM.has(path);
 }
@@ -63,8 +67,8 @@ function splitOnce(text: string, by: string): [string, string] {
 }
 
 /**
- * A container's own two categories, made of its random id: they keep it from the files and processes of others, and are
- * the same at each start.
+ * Adds two MCS categories that isolate the container from the files and processes of other containers. They are derived
+ * from the random container ID, so they are the same at every start.
  */
 function ownContexts(ofHost: SelinuxContexts, id: string): SelinuxContexts {
   const first = Number.parseInt(id.slice(0, 8), 16) % CATEGORIES;

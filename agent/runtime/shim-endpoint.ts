@@ -1,27 +1,27 @@
-/** Where the shim of a task answers, as containerd noted it in the task's folder. */
+/** The address of a task's shim, as recorded by containerd in the task's bundle directory. */
 export type ShimEndpoint =
-  /** Not noted yet: its start has not come so far. */
+  /** The start has not yet reached the point where the address is recorded. */
   | Readonly<{ kind: 'none' }>
   | Readonly<{ kind: 'socket'; path: string; version: number }>
-  /** Of a containerd that does it in another way: such a task is left alone. */
+  /** The address has an unsupported format or protocol. Shoal does not touch such a task. */
   | Readonly<{ kind: 'unknown'; why: string }>;
 
-/** A file's text; `missing` is one that is certainly not there. */
+/** The result of reading a file. `missing` means that the file definitely does not exist. */
 export type FileText = Readonly<{ text: string }> | Readonly<{ error: string }> | 'missing';
 
-/** Versions of the shims' service that we speak: 2 is of containerd 1.x, 3 of 2.x. */
+/** Supported versions of the shim API. containerd 1.x uses version 2, and containerd 2.x uses version 3. */
 const KNOWN_VERSIONS = [2, 3];
 
 /**
- * containerd 2.x writes `bootstrap.json`, also for shims that 1.x left running; 1.x writes `address`, the bare address
- * of a shim of version 2.
+ * Parses a shim's address files. containerd 2.x writes `bootstrap.json`, even for shims left running by 1.x. containerd
+ * 1.x writes `address`, which contains only the address of a version 2 shim.
  */
 export function shimEndpoint(bootstrap: FileText, address: FileText): ShimEndpoint {
   const file = bootstrap === 'missing' ? address : bootstrap;
   if (file === 'missing') return { kind: 'none' };
   if ('error' in file) return { kind: 'unknown', why: file.error };
   const text = file.text.trim();
-  // Made, but not written: between the two containerd has died.
+  // containerd died between creating the file and writing it.
   if (text === '') return { kind: 'none' };
   if (!text.startsWith('{')) return socket(text, 2);
   try {
@@ -47,8 +47,9 @@ function socket(address: string, version: number): ShimEndpoint {
 }
 
 /**
- * Why a containerd must not be started where these shims run: it would end their containers, for it cannot speak to
- * them. Undefined when it may. `versionLine` is what `containerd --version` prints.
+ * Returns an error message if this containerd version does not support the running shims, because starting it would
+ * kill their containers. Returns undefined if it is safe to start. `versionLine` is the output of `containerd
+ * --version`.
  */
 export function refusesShims(
   versionLine: string,

@@ -1,16 +1,19 @@
 import type { ContainerConfig } from './types.ts';
 
-/** Containers that share one shim: its end is theirs, so only those of one owner, and only so many, do. */
+/**
+ * Maximum number of containers per shim. They all die with the shim, so only containers of the same owner share one.
+ */
 const SHARED_BY = 16;
-/** Groups that are filled side by side: a shim makes one container at a time. */
+/** Number of groups that are filled in parallel, because a shim creates only one container at a time. */
 const SIDE_BY_SIDE = 4;
 const BLOCK = SHARED_BY * SIDE_BY_SIDE;
-/** Services come and go as long as the daemon runs: those that had no task for longest are forgotten. */
+/** Maximum number of owners to track. The owner that has gone longest without a new container is evicted. */
 const OWNERS_MOST = 1024;
 
 /**
- * Which shim a container gets. One shim process per container costs 2.4 MiB and about 8 ms of CPU at its start;
- * shared by sixteen, 0.3 MiB. `nonce` keeps the groups of one run of the daemon apart from those of an earlier one.
+ * Returns a function that assigns containers to shim groups. A dedicated shim costs 2.4 MiB and about 8 ms of CPU at
+ * start. A shim shared by 16 containers costs 0.3 MiB per container. `nonce` keeps group names unique across daemon
+ * restarts.
  */
 export function shimGroups(
   ownerOf: (config: ContainerConfig) => string | undefined,
@@ -21,7 +24,7 @@ export function shimGroups(
   return (config) => {
     const owner = ownerOf(config);
     if (owner === undefined) return undefined;
-    // One that comes back after it was forgotten begins where its groups cannot be: none is filled twice.
+    // An evicted owner that returns starts above all of its earlier groups, so that no group is filled twice.
     const number = made.get(owner) ?? forgotten;
     made.delete(owner);
     made.set(owner, number + 1);
@@ -35,7 +38,7 @@ export function shimGroups(
   };
 }
 
-/** Rounded up to where new groups begin. */
+/** Rounds up to the start of the next block of groups. */
 function wholeBlocks(number: number): number {
   return Math.ceil(number / BLOCK) * BLOCK;
 }

@@ -16,52 +16,52 @@ import { containerContexts, type SelinuxContexts } from './selinux.ts';
 import type { ContainerConfig, ExecConfig } from './types.ts';
 import { homeOf, resolveUser, type UserFiles } from './user.ts';
 
-/** What the host is, as far as a container's specification depends on it. */
+/** Host properties that a container's OCI spec depends on. */
 export type HostFacts = Readonly<{
-  /** Node's name: `x64`, `arm64`. */
+  /** Node's architecture name, such as `x64` or `arm64`. */
   architecture: string;
-  /** `6.1.0-42-amd64`. */
+  /** Kernel release, such as `6.1.0-42-amd64`. */
   kernelVersion: string;
   cgroupVersion: 1 | 2;
-  /** Whether swap can be limited; asking for it elsewhere makes the start fail. */
+  /** Whether the kernel supports swap limits. If it does not, requesting one makes the start fail. */
   swapLimit: boolean;
-  /** Profile for containers, where AppArmor is on and has it loaded. */
+  /** Default AppArmor profile. Undefined unless AppArmor is enabled and the profile is loaded. */
   apparmorProfile: string | undefined;
-  /** Of all containers, where SELinux is enforcing. */
+  /** Base contexts for all containers. Undefined unless SELinux is enforcing. */
   selinux: SelinuxContexts | undefined;
-  /** Counters of this machine's processors by which a container could watch its neighbours. */
+  /** Paths of CPU thermal counters. They are masked because they are a side channel between containers. */
   thermalPaths: readonly string[];
-  /** Where containers' cgroups lie, relative to each hierarchy's root; begins with `/`. */
+  /** Parent cgroup of containers, relative to the root of each hierarchy. Starts with `/`. */
   cgroupParent: string;
-  /** Containers may use this architecture's own system calls only. */
+  /** Restricts containers to the system calls of the native architecture. */
   nativeSystemCallsOnly: boolean;
-  /** A static tini. */
+  /** Path of a statically linked tini. */
   initPath: string;
-  /** All that this program itself may hold: it cannot give others. */
+  /** Capabilities available to shoald. It cannot grant any others. */
   capabilities: readonly string[];
   devices: HostDevices;
-  /** Read when a container asks for such devices. */
+  /** Reads the CDI files. Called only when a container requests CDI devices. */
   cdiSpecs: () => readonly CdiSpec[];
-  /** The first process of another container, by its id. Throws where it does not run. */
+  /** Returns the PID of another container's init process. Throws if that container is not running. */
   processOf: (id: string) => number;
 }>;
 
-/** Files of the host that are bound into the container. */
+/** Host files that are bind-mounted into the container. */
 export type ContainerPaths = Readonly<{
   hostname: string;
   hosts: string;
   resolvConf: string;
-  /** In the order of `config.files`. */
+  /** Host paths of secrets and configs, in the order of `config.files`. */
   files: readonly string[];
-  /** Undefined: it has a /dev/shm of its own. */
+  /** Host directory to mount as a shared /dev/shm. Undefined if the container has a private one. */
   sharedMemory?: string | undefined;
 }>;
 
 const INIT_TARGET = '/sbin/docker-init';
 
 /**
- * The OCI specification of a container with exactly Docker's defaults. Throws `invalid-argument` for what
- * the container cannot be started with: no command, an unknown user or capability.
+ * Builds a container's OCI spec with Docker's defaults. Throws `invalid-argument` if the configuration cannot be
+ * started, for example because it has no command or names an unknown user or capability.
  */
 export function buildSpec(
   config: ContainerConfig,
@@ -78,7 +78,7 @@ export function buildSpec(
   const seccomp = seccompOf(config, host, held);
   const selinux = containerContexts(host.selinux, config);
   const isOfHost = config.network.mode === 'host';
-  // Beside another container's first process it would look after nobody.
+  // In a shared PID namespace, the init process would not be PID 1 and would reap nothing.
   const hasInit = config.init && asked.pid === undefined;
   const init = hasInit ? { source: host.initPath, target: INIT_TARGET } : undefined;
   const allMounts = mounts(config, { ...paths, init });
@@ -98,7 +98,7 @@ export function buildSpec(
     linux: {
       sysctl: {
         ...(isOfHost ? {} : NETWORK_SYSCTLS),
-        // The specification has no field for it.
+        // OCI spec 1.0.2 has no field for the domain name.
         ...(config.domainname ? { 'kernel.domainname': config.domainname } : {}),
         ...config.sysctls,
       },
@@ -111,7 +111,7 @@ export function buildSpec(
         security.maskedPaths ?? (privileged ? [] : [...MASKED_PATHS, ...host.thermalPaths]),
       readonlyPaths: security.readonlyPaths ?? (privileged ? [] : READONLY_PATHS),
       ...(selinux === undefined ? {} : { mountLabel: selinux.files }),
-      // Last: `cgroupIn` looks for it from the end.
+      // Keep this after all user-controlled keys, because `cgroupIn` searches for it from the end.
       cgroupsPath: cgroupPlace(config, host.cgroupParent).specified,
     },
   };
@@ -167,7 +167,7 @@ function firstProcess(
             hard: hard < 0 ? UNLIMITED : hard,
           })),
         }),
-    // Written always: the shim's own score, which is containerd's, would be inherited otherwise.
+    // Always set the score. Otherwise, the container would inherit the shim's score, which comes from containerd.
     oomScoreAdj: config.oomScoreAdj,
     ...(apparmorProfile === undefined ? {} : { apparmorProfile }),
   };

@@ -21,11 +21,14 @@ export type SpecifierParts = Readonly<{
   users: ImageUserFiles;
   sharedMemory: SharedMemory;
   defaults: ContainerDefaults;
-  /** Containers of one value share one shim. */
+  /** Returns a container's shim group. Containers in the same group share a shim. */
   shimGroup: ((config: ContainerConfig) => string | undefined) | undefined;
 }>;
 
-/** A container between its specifications: each would take another place in a group. */
+/**
+ * Container state that persists when the spec is rebuilt. The shim group is kept so that a rebuild does not use up
+ * another slot.
+ */
 type Specified = {
   readonly cgroup: string;
   shimGroup: string | undefined;
@@ -33,7 +36,7 @@ type Specified = {
   readonly mounts: readonly Mount[] | undefined;
 };
 
-/** Specifies containers for the OCI runtime, by what this host has and what runs on it at the time. */
+/** Builds OCI specs from the host's current features and running containers. */
 export class Specifier {
   readonly #parts: SpecifierParts;
   readonly #filters: CompiledFilters;
@@ -43,7 +46,9 @@ export class Specifier {
     this.#filters = new CompiledFilters(parts.host.architecture);
   }
 
-  /** `config` with the sources of its binds as they are mounted. */
+  /**
+   * Builds a container's OCI spec. The bind sources in `config` must already be resolved to the host paths to mount.
+   */
   async specify(
     container: Specified,
     config: ContainerConfig,

@@ -4,7 +4,7 @@ export const RESTART_POLICIES = ['no', 'always', 'unless-stopped', 'on-failure']
 
 export type RestartPolicy = Readonly<{
   name: (typeof RESTART_POLICIES)[number];
-  /** Of `on-failure`; 0: as often as it takes. */
+  /** Retry limit for `on-failure`. 0 means unlimited. */
   maximumRetryCount: number;
 }>;
 
@@ -12,24 +12,27 @@ export type RestartPolicy = Readonly<{
 export type DockerJson = Readonly<Record<string, unknown>>;
 
 /**
- * What a container has to itself that no task of a service has; part of its `ContainerConfig`, and so kept with it. Its
- * fields are stored: new ones must be optional.
+ * Settings that standalone containers have and service tasks do not. The record is persisted as part of
+ * `ContainerConfig`, so new fields must be optional.
  */
 export type StandaloneRecord = Readonly<{
-  /** The request as clients read it again: what was left open is filled in. */
+  /** The create request with defaults filled in, as inspect returns it. */
   config: DockerJson;
   hostConfig: DockerJson;
   networkingConfig: DockerJson;
   /** The exact digits of those integers in `hostConfig` that exceed 53 bits. */
   largeIntegers?: LargeIntegers;
-  /** Its user took it off its last network. Its next start leads back to that of `HostConfig.NetworkMode`, as in Docker. */
+  /**
+   * Whether the user disconnected the container from its last network. As in Docker, the next start reconnects it to
+   * the network in `HostConfig.NetworkMode`.
+   */
   isOffNetworks?: boolean;
   healthcheck?: Healthcheck;
-  /** It goes when it has ended, with its anonymous volumes. */
+  /** Removes the container and its anonymous volumes when it exits. */
   autoRemove: boolean;
   restartPolicy: RestartPolicy;
-  /** Restarts that its policy led to since a user last started it. */
+  /** Number of restarts by the restart policy since a user last started the container. */
   restartCount: number;
-  /** By a user, and not started again since. */
+  /** Whether a user stopped the container and it has not been started since. */
   stopped: boolean;
 }>;

@@ -29,20 +29,20 @@ export type StarterParts = Readonly<{
   sharedMemory: SharedMemory;
   imageMounts: ImageMounts;
   subpaths: Subpaths;
-  /** The container with the sources of its binds as they are mounted. */
+  /** Returns the configuration with bind sources resolved to the host paths to mount. */
   withBoundSources: (config: ContainerConfig) => ContainerConfig;
   selinux: SelinuxContexts | undefined;
-  /** Of containers that do not say. */
+  /** Default size of /dev/shm. */
   shmBytes: number | undefined;
   clock: Clock;
   log: Log;
 }>;
 
-/** A shared shim may be on its way out when a start is sent to it. */
+/** Matches errors from a shared shim that was already exiting when it received the start. */
 const SHIM_GONE = /ttrpc: closed|failed to start shim/;
 const START_TRIES = 3;
 
-/** Starts containers: specifies them, makes their tasks, and undoes what fails. */
+/** Starts containers. It builds the OCI spec, creates the task, and rolls back on failure. */
 export class Starter {
   readonly #parts: StarterParts;
 
@@ -50,13 +50,13 @@ export class Starter {
     this.#parts = parts;
   }
 
-  /** Does nothing while it runs. To be called inside of the entry's own line. */
+  /** Starts the container unless it is already running. Must be called inside `entry.serial`. */
   async start(entry: Entry, signal: AbortSignal): Promise<{ pid: number; startedAtMs: number }> {
     const { config } = entry;
     const { id } = config;
     if (!this.#parts.table.holds(entry)) throw noSuchContainer(id);
     if (entry.alive) return { pid: entry.state.pid, startedAtMs: entry.state.startedAtMs };
-    // One whose start had no answer may run by now: it is as good as a new one.
+    // An earlier start that got no response may have succeeded. If so, use the running task.
     if (entry.taskLeft) await this.#lookFirst(entry);
     if (entry.alive) return { pid: entry.state.pid, startedAtMs: entry.state.startedAtMs };
     if (entry.taskLeft) await this.#parts.table.dropTask(entry, 'kill');
@@ -79,7 +79,7 @@ export class Starter {
         await this.#parts.store.resizeTask(id, size.width, size.height);
       }
       if (entry.alive) return { pid, startedAtMs: entry.state.startedAtMs };
-      // A call to containerd cannot be taken back, so it is waited for and undone.
+      // A containerd call cannot be cancelled, so an aborted start waits for the call and then rolls back.
       signal.throwIfAborted();
       const startedAtMs = this.#parts.clock.now();
       await this.#parts.store.startTask(id);
@@ -94,8 +94,8 @@ export class Starter {
   }
 
   /**
-   * At each start but that of a container just made: it may have been changed, and so may the host. Gives the end of what its
-   * mounts need until they are made.
+   * Rebuilds the OCI spec, because the container or the host may have changed. This is skipped for the first start
+   * after creation. Returns a function that releases the temporary subpath mounts once the container has mounted them.
    */
   async #specify(entry: Entry): Promise<() => Promise<void>> {
     if (entry.isSpecified) {
@@ -131,7 +131,9 @@ export class Starter {
     }
   }
 
-  /** Gives its pid. The entry is alive when there was a running task already, which is taken over. */
+  /**
+   * Creates the task and returns its PID. If a task is already running, it is adopted and the entry is marked alive.
+   */
   async #createTask(entry: Entry, mounts: readonly Mount[], streams: TaskStreams): Promise<number> {
     const { id } = entry.config;
     for (let tries = 1; ; tries += 1) {
@@ -144,14 +146,14 @@ export class Starter {
         this.#parts.log.debug('container: tried again', { id, error: error.message });
         if (leftover) await this.#lookFirst(entry);
         if (entry.alive) return entry.state.pid;
-        // Of a start that was cut short, by a crash of ours or of containerd's.
+        // The task is left over from a start that was interrupted by a crash of shoald or containerd.
         await this.#parts.store.killAndDeleteTask(id);
         await this.#parts.table.endOrphan(id);
       }
     }
   }
 
-  /** Before what is left of a former task is ended: that may be a running container. */
+  /** Refreshes the container's state before a leftover task is killed, because that task may be running. */
   async #lookFirst(entry: Entry): Promise<void> {
     if (await this.#parts.table.refresh(entry)) return;
     throw new ShoalError(
@@ -161,9 +163,10 @@ export class Starter {
   }
 
   async #startFailed(entry: Entry, error: unknown, signal: AbortSignal): Promise<unknown> {
-    // containerd went away: whether the container runs is seen when it is back.
+    // containerd is down. The resync after it returns determines whether the container is running.
     if (isShoalError(error, 'unavailable')) return error;
-    // Its shim may have refused, or not answered, while containerd was away: the next start or the removal looks again.
+    // The shim may have failed or not responded while containerd was down. The next start or removal retries the
+    // cleanup.
     entry.taskLeft = await this.#parts.store.killAndDeleteTask(entry.config.id).then(
       () => false,
       () => true,

@@ -8,11 +8,11 @@ import {
 } from './cgroup.ts';
 import type { ContainerStats } from './types.ts';
 
-/** Text of each file, by the names below; a file that the host lacks is empty. */
+/** Contents of the cgroup files, keyed by the names in `STATS_FILES`. A missing file is an empty string. */
 export type StatsFiles = Readonly<Record<string, string>>;
 export type StatsFile = Readonly<{ name: string; controller: string; file: string }>;
 
-/** What is read for one container; `controller` only matters on v1. */
+/** The cgroup files to read for one container. `controller` is used only on v1. */
 export const STATS_FILES: Readonly<Record<1 | 2, readonly StatsFile[]>> = {
   1: [
     { name: 'usage', controller: 'cpuacct', file: 'cpuacct.usage' },
@@ -43,12 +43,15 @@ export const STATS_FILES: Readonly<Record<1 | 2, readonly StatsFile[]>> = {
 };
 
 export type MachineFacts = Readonly<{
-  /** Text of /proc/stat. */
+  /** Contents of /proc/stat. */
   procStat: string;
   memoryBytes: number;
 }>;
 
-/** One reading from the text of the files. A container without a memory limit has the machine's, as in Docker. */
+/**
+ * Computes one stats sample from the cgroup files. As in Docker, a container without a memory limit reports the host's
+ * memory.
+ */
 export function containerStats(
   version: 1 | 2,
   files: StatsFiles,

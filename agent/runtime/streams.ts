@@ -22,10 +22,10 @@ export type StreamParts = Readonly<{
   log: Log;
 }>;
 
-/** Docker's words: clients look for them. */
+/** Docker's error message, which clients match on. */
 const LOGS_UNREADABLE = 'configured logging driver does not support reading';
 
-/** Streams of containers: what their log helpers are started with, attached clients, terminals, logs. */
+/** Manages container I/O, which covers log helper setup, attached clients, terminal sizes and reading logs. */
 export class ContainerStreams {
   readonly #parts: StreamParts;
 
@@ -33,14 +33,18 @@ export class ContainerStreams {
     this.#parts = parts;
   }
 
-  /** The OCI runtime that gives a container its stdin, where containerd would give it none. */
+  /**
+   * Returns the OCI runtime to use. A container with stdin but no terminal gets a wrapper that provides its stdin pipe.
+   */
   runtimeFor({ id, openStdin, tty }: ContainerConfig): string {
     const { folders, logHelper, ociRuntime } = this.#parts;
     const isPiped = openStdin && !tty && logHelper.servesClients;
     return isPiped ? logHelper.runtimeWithStdin(folders.folder(id)) : ociRuntime;
   }
 
-  /** A container's streams for as long as `create` takes: then whoever has to has opened them. */
+  /**
+   * Sets up a container's streams for the duration of `create`. All processes have opened them by the time it returns.
+   */
   async during(
     config: ContainerConfig,
     create: (streams: TaskStreams) => Promise<number>,
@@ -86,7 +90,7 @@ export class ContainerStreams {
     return client;
   }
 
-  /** Clients that came before the start, before anything is printed. */
+  /** Connects the clients that attached before the start. This runs before the container can produce output. */
   async connectWaiting(entry: Entry): Promise<void> {
     const { log } = this.#parts;
     const { id } = entry.config;
@@ -113,7 +117,7 @@ export class ContainerStreams {
       throw new ShoalError('unimplemented', LOGS_UNREADABLE);
     }
     const folder = this.#parts.folders.logs(id);
-    // After `docker wait` the last lines may still be on their way into the log: they are waited for.
+    // After `docker wait` returns, the log helper may still be writing the last lines, so wait for them.
     const isWhole = () => entry.alive || entry.logsDone;
     if (!query.follow && !isWhole()) {
       return readLogFiles(folder, { ...query, follow: true }, isWhole, signal);
@@ -128,7 +132,7 @@ export class ContainerStreams {
 
   #logsOver(entry: Entry): boolean {
     if (!this.#parts.table.holds(entry)) return true;
-    // One that is not started yet may still be: only a failed start will not write.
+    // A container that has not started yet may still produce output, unless its start failed.
     const waiting = entry.state.status === 'created' && entry.state.error === '';
     return !waiting && !entry.alive && entry.logsDone;
   }

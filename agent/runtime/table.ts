@@ -19,9 +19,9 @@ export type TableOptions = Readonly<{
   store: ContainerStore;
   folders: ContainerFolders;
   cgroups: CgroupFiles;
-  /** Of a new container, relative to each hierarchy. */
+  /** Returns the cgroup path for a new container, relative to each hierarchy. */
   cgroupOf: (id: string) => string;
-  /** How many tasks are deleted at once. */
+  /** Maximum number of concurrent task deletions. */
   width: number;
   clock: Clock;
   log: Log;
@@ -37,8 +37,8 @@ const DEAD_SHIM_CODES = [KILLED, 255];
 const SHIM_DIED = 'the container was terminated because its containerd shim exited unexpectedly';
 
 /**
- * All containers of this host as containerd has them: kept true by its events, and by listing again whenever
- * the connection was lost. How a container ended is recorded here, and what is left of it cleaned up.
+ * Tracks the state of all containers on this host. It follows containerd's events and relists after every reconnection.
+ * It also records exits and cleans up exited tasks.
  */
 export class ContainerTable {
   readonly #options: TableOptions;
@@ -48,7 +48,7 @@ export class ContainerTable {
   readonly #closing = new AbortController();
   #following: Promise<void> | undefined;
   #sweeps: readonly Timer[] = [];
-  /** Those whose state containerd could not tell. */
+  /** Containers whose state containerd could not report, with their retry timers. */
   readonly #doubtful = new Map<Entry, Timer>();
 
   readonly #absence: Absence;
@@ -59,12 +59,14 @@ export class ContainerTable {
     this.#deletes = new Limiter(options.width);
   }
 
-  /** To be called before containerd is started: what ends until `open` has listed it keeps its exit code. */
+  /**
+   * Call this before starting containerd. It preserves the exit codes of containers that exit before `open` lists them.
+   */
   beginWithoutContainerd(): void {
     this.#absence.begin();
   }
 
-  /** Resolves once all containers are known. */
+  /** Resolves once all existing containers are loaded. */
   async open(signal: AbortSignal): Promise<void> {
     const listed = Promise.withResolvers<void>();
     const onAbort = () => listed.reject(signal.reason);
@@ -96,14 +98,14 @@ export class ContainerTable {
     return this.#entries.get(id);
   }
 
-  /** Throws `not-found`. */
+  /** Returns a container's entry, or throws `not-found`. */
   need(id: string): Entry {
     const entry = this.#entries.get(id);
     if (entry === undefined) throw noSuchContainer(id);
     return entry;
   }
 
-  /** Throws `not-found`, or `failed-precondition` for one that does not run. */
+  /** Returns the entry of a running container. Throws `not-found`, or `failed-precondition` if it is not running. */
   running(id: string): Entry {
     const entry = this.need(id);
     if (entry.state.status === 'running') return entry;
@@ -126,7 +128,10 @@ export class ContainerTable {
     entry.gone(noSuchContainer(id));
   }
 
-  /** Runs until `close`: subscribe, list, follow; again after each loss of the connection. */
+  /**
+   * Subscribes to events, lists all containers, and then handles events. Repeats after each disconnection until
+   * `close`.
+   */
   async #follow(onListed: () => void): Promise<void> {
     const { client, clock, log } = this.#options;
     const { signal } = this.#closing;
@@ -164,10 +169,10 @@ export class ContainerTable {
     }
     if (event.id !== event.containerId) return;
     const { pid, exitCode, atMs } = event;
-    // In turn: the end of a short life is often told before its start has been answered.
+    // Queue the event, because a short-lived container often exits before its start call returns.
     this.#inTurn(entry, async () => {
       if (!entry.alive) return;
-      // Of a shim that died and could not be asked any more.
+      // PID 0 means that the shim died and containerd could not query it.
       if (pid === 0) await this.refresh(entry);
       else if ([pid, 0].includes(entry.state.pid)) {
         const error = (await this.#isShimDead(entry, exitCode)) ? SHIM_DIED : '';
@@ -192,13 +197,13 @@ export class ContainerTable {
   async #resync(): Promise<void> {
     const { store, log } = this.#options;
     const first = this.#entries.size === 0;
-    // One that is being made now need not be listed yet.
+    // Skip busy entries, because a container that is being created may not be listed yet.
     const before = this.all().filter(({ serial }) => !serial.busy);
     const records = await store.records();
     const tasks = await store.tasks(records.keys());
     for (const entry of before) {
       const { id } = entry.config;
-      // Removed behind our back.
+      // The container was removed from containerd externally.
       if (!records.has(id) && !entry.serial.busy && !(await store.exists(id))) this.drop(entry);
     }
     const known = new Set([...records.keys(), ...this.#entries.keys()]);
@@ -209,7 +214,7 @@ export class ContainerTable {
     for (const [id, record] of records) {
       if (record === undefined) continue;
       const known = this.#entries.get(id);
-      // Removed while this was being listed, or left by a creation whose outcome was never known.
+      // The container was either removed during the listing or left by a creation with an unknown outcome.
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
       const entry = known ?? new Entry(config, this.#options.folders.readLife(id), cgroup);
@@ -217,8 +222,8 @@ export class ContainerTable {
       const { busy } = entry.serial;
       const turn = this.#inTurn(entry, async () => {
         const listed = tasks.get(id);
-        // A list lacks tasks whose shims were slow to answer. And what was listed before a start or an end that came
-        // meanwhile is old by now. Both are asked for again.
+        // The list omits tasks whose shims responded slowly, and it is stale if the container started or exited in the
+        // meantime. Query the task again in both cases.
         const certain =
           known === undefined
             ? listed !== undefined || !entry.unresolved
@@ -226,12 +231,12 @@ export class ContainerTable {
         if (certain) await this.#reconcile(entry, listed);
         else await this.refresh(entry);
       });
-      // Not waited for when something else is in progress: that may itself need what comes after us.
+      // Do not wait for a busy entry, because its current operation may be waiting for this resync.
       if (!busy) turns.push(turn);
     }
     await Promise.all(turns);
-    // Not waited for: nobody asks for them. Twice, since what was on its way when containerd died is only
-    // there a moment later.
+    // Sweep orphaned tasks in the background. The sweep runs twice, because a task that was being created when
+    // containerd died can appear a moment later.
     for (const timer of this.#sweeps) timer.cancel();
     this.#sweeps = ORPHANS_AFTER_MS.map((delayMs) =>
       this.#options.clock.after(delayMs, () => {
@@ -242,7 +247,10 @@ export class ContainerTable {
     );
   }
 
-  /** What was being created when containerd died, it neither lists nor ends nor lets be made again. */
+  /**
+   * Kills tasks that were being created when containerd died. containerd does not list or kill them, and they block a
+   * new task with the same ID.
+   */
   async #endOrphans(): Promise<void> {
     if (this.#closing.signal.aborted) return;
     const { store, log } = this.#options;
@@ -263,7 +271,9 @@ export class ContainerTable {
     }
   }
 
-  /** Ends what containerd lost of a task. Looks again: by now it may have been started, or its end been completed. */
+  /**
+   * Kills a task that containerd lost. It checks again first, because the task may have been started or deleted since.
+   */
   async endOrphan(id: string): Promise<void> {
     const { store, cgroups, log } = this.#options;
     if ((await store.task(id)) !== undefined) return;
@@ -281,7 +291,7 @@ export class ContainerTable {
     await cgroups.remove(this.#cgroupOf(id));
   }
 
-  /** Asks containerd how it fares; false when containerd cannot tell. */
+  /** Updates the entry from containerd. Returns false if containerd reports the task's state as unknown. */
   async refresh(entry: Entry): Promise<boolean> {
     const task = await this.#options.store.task(entry.config.id);
     await this.#reconcile(entry, task);
@@ -313,7 +323,7 @@ export class ContainerTable {
         } else await this.dropTask(entry);
         return;
       case undefined:
-        // Its shim was killed, or the machine went down.
+        // The shim was killed or the host went down.
         entry.taskLeft = false;
         if (entry.unresolved) {
           const end = this.#absence.endOf(entry.config.id);
@@ -329,12 +339,12 @@ export class ContainerTable {
         }
         return;
       case TaskStatus.CREATED:
-        // Never started: of a start that was cut short.
+        // The task is left over from an interrupted start and never ran.
         await this.#options.store.killAndDeleteTask(entry.config.id);
         entry.taskLeft = false;
         return;
       default:
-        // Its shim did not answer containerd within two seconds. It is taken to run as long as nothing else is known.
+        // The shim did not respond to containerd within two seconds. Assume that the container is running, and retry.
         if (entry.unresolved && !entry.alive) entry.began(0, entry.life.startedAtMs);
         this.#lookAgain(entry);
     }
@@ -353,7 +363,7 @@ export class ContainerTable {
     this.#doubtful.set(entry, this.#options.clock.after(LOOK_AGAIN_MS, look));
   }
 
-  /** Called in the entry's turn, so that the event comes before that of its end. */
+  /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
   async began(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
     const { config } = entry;
     entry.began(pid, startedAtMs);
@@ -369,7 +379,7 @@ export class ContainerTable {
     });
   }
 
-  /** How it ended is on disk before containerd may forget it, and told before the cleaning up. */
+  /** Records an exit. It saves the exit status and emits the event before it deletes the task from containerd. */
   async #finish(entry: Entry, exitCode: number, atMs: number, error = ''): Promise<void> {
     const { id } = entry.config;
     if (error !== '') this.#options.log.warn(error, { id, exitCode });
@@ -398,8 +408,8 @@ export class ContainerTable {
   }
 
   /**
-   * Gives the memory of its shim back, and waits for the log helper to have written all. `kill`: a start whose
-   * outcome was never known may have left it running.
+   * Deletes the task, which frees the shim's memory and waits for the log helper to flush. Pass `kill` if a start with
+   * an unknown outcome may have left the task running.
    */
   async dropTask(entry: Entry, how: 'ended' | 'kill' = 'ended'): Promise<void> {
     const { id } = entry.config;
@@ -415,7 +425,7 @@ export class ContainerTable {
     }
   }
 
-  /** Work that nobody waits for: its failure is logged, and the container looked at again. */
+  /** Queues background work in `entry.serial`. A failure is logged and schedules a refresh of the container. */
   #inTurn(entry: Entry, work: () => Promise<unknown>): Promise<void> {
     const done = entry.serial.run(work).then(() => undefined);
     return done.catch((error) => {
@@ -433,7 +443,7 @@ export function noSuchContainer(id: string): ShoalError {
   return new ShoalError('not-found', `No such container: ${id}`);
 }
 
-/** Whether a task's listing is what we know of its container. */
+/** Reports whether a listed task matches the entry's state. */
 function agrees(entry: Entry, task: TaskProcess | undefined): boolean {
   return task?.status === TaskStatus.RUNNING || task?.status === TaskStatus.PAUSED
     ? entry.alive && entry.state.pid === task.pid

@@ -17,11 +17,14 @@ export type ContainerMount =
       readOnly: boolean;
       propagation: string;
       recursive: boolean;
-      /** A folder is made where the source is missing. */
+      /** Creates the source as a directory if it does not exist. */
       createSource?: boolean;
-      /** Of a read-only mount; absent: `writable`. `read-only` needs Linux 5.12: only `forced` fails without it. */
+      /**
+       * Mode for submounts of a read-only mount. Defaults to `writable`. Read-only submounts require Linux 5.12. On
+       * older kernels, `read-only` is ignored and `forced` fails.
+       */
       submounts?: 'writable' | 'read-only' | 'forced';
-      /** For hosts with SELinux: its files become this container's, or those of all containers. */
+      /** On SELinux hosts, relabels the files for this container only (`private`) or for all containers (`shared`). */
       relabel?: 'private' | 'shared';
     }>
   | Readonly<{
@@ -31,9 +34,9 @@ export type ContainerMount =
       target: string;
       readOnly: boolean;
       driver: string;
-      /** The part of it that `source` ends with. */
+      /** Subdirectory of the volume to mount. `source` already includes it. */
       subpath?: string;
-      /** It stays empty where the image has files in its place. */
+      /** Does not populate an empty volume with the image's files at the target. */
       noCopy?: boolean;
     }>
   | Readonly<{
@@ -42,44 +45,44 @@ export type ContainerMount =
       readOnly: boolean;
       sizeBytes: number;
       mode: number;
-      /** Further ones, as of mount(8). */
+      /** Additional mount options, as in mount(8). */
       options?: readonly string[];
     }>
-  /** Files of another image. */
+  /** Mounts the files of another image. */
   | Readonly<{
       type: 'image';
-      /** As asked for. */
+      /** The image reference as requested. */
       image: string;
       chainId: string;
-      /** Of the image; empty: all of it. */
+      /** Path within the image to mount. Empty for the whole image. */
       subpath: string;
       target: string;
       readOnly: boolean;
-      /** On the host, while the container is there. */
+      /** Host path at which the image is mounted, if it is. */
       source?: string;
     }>;
 
-/** Limits of a container; 0 means none. */
+/** Resource limits of a container. 0 means unlimited. */
 export type ContainerResources = Readonly<{
   nanoCpus: number;
   memoryBytes: number;
   memoryReservationBytes: number;
   pids: number;
-  /** Memory and swap together; -1: as much swap as there is. Absent: twice the memory. */
+  /** Limit for memory plus swap, or -1 for unlimited swap. Defaults to twice the memory limit. */
   memorySwapBytes?: number;
   /** 0 to 100. */
   memorySwappiness?: number;
-  /** Out of memory, its processes wait instead of being killed. */
+  /** Makes processes block instead of being killed when the container runs out of memory. */
   oomKillDisable?: boolean;
-  /** Relative to other containers; 1024 is usual. */
+  /** CPU weight relative to other containers. The default is 1024. */
   cpuShares?: number;
   cpuPeriodUs?: number;
   cpuQuotaUs?: number;
   realtimePeriodUs?: number;
   realtimeRuntimeUs?: number;
-  /** Processors it may use: `0-2,4`. */
+  /** CPUs that the container can use, such as `0-2,4`. */
   cpuset?: string;
-  /** NUMA nodes whose memory it may use. */
+  /** NUMA nodes whose memory the container can use. */
   memoryNodes?: string;
   block?: BlockLimits;
 }>;
@@ -87,12 +90,12 @@ export type ContainerResources = Readonly<{
 export type ContainerNetwork =
   | Readonly<{ mode: 'none' }>
   | Readonly<{ mode: 'host' }>
-  /** A namespace wired in advance; `endpoints` is what inspect shows. */
+  /** A network namespace that is already attached to its networks. Inspect shows `endpoints`. */
   | Readonly<{
       mode: 'netns';
       path: string;
       endpoints: readonly ContainerEndpoint[];
-      /** Of a task: asked for names that are not containers'; absent: the host's own. */
+      /** A task's upstream DNS servers for external names. Defaults to the host's DNS servers. */
       nameservers?: readonly string[];
     }>;
 
@@ -103,35 +106,35 @@ export type ContainerEndpoint = Readonly<{
   gateway: string;
   macAddress: string;
   aliases: readonly string[];
-  /** Absent where the data plane has wired a task. */
+  /** Absent for task endpoints that the overlay data plane created. */
   endpointId?: string;
-  /** CIDR; empty or absent without IPv6. */
+  /** IPv6 address in CIDR notation. Empty or absent without IPv6. */
   address6?: string;
   gateway6?: string;
   dnsNames?: readonly string[];
-  /** Of a task whose service names an interface. */
+  /** Set for a task whose service specifies an interface name. */
   interfaceName?: string;
 }>;
 
-/** A port of the host that leads to one of the container. */
+/** A container port that is published on the host. */
 export type ContainerPort = Readonly<{
   protocol: string;
   target: number;
   published: number;
-  /** Of the host; absent: all. */
+  /** Host address to bind to. Defaults to all addresses. */
   hostAddress?: string;
 }>;
 
 /**
- * Everything a container is made from: complete, so that a restarted daemon needs nothing else. Kept
- * beside containerd's record of the container.
+ * The complete configuration of a container, so that a restarted daemon needs no other input. It is stored in
+ * containerd's container record.
  */
 export type ContainerConfig = Readonly<{
   /** 64 hex characters. */
   id: string;
-  /** Without a leading slash. */
+  /** Container name without a leading slash. */
   name: string;
-  /** As asked for. */
+  /** The image reference as requested. */
   image: string;
   imageId: string;
   chainId: string;
@@ -139,10 +142,10 @@ export type ContainerConfig = Readonly<{
   entrypoint: readonly string[];
   cmd: readonly string[];
   env: readonly string[];
-  /** About containers that it is linked to; its own variables win. */
+  /** Environment variables that describe linked containers. `env` takes precedence. */
   linkEnv?: readonly string[];
   workingDir: string;
-  /** name|uid[:group|gid] as given; resolved against the image's /etc/passwd at creation. */
+  /** `name|uid[:group|gid]` as requested. It is resolved against the container's /etc/passwd. */
   user: string;
   groups: readonly string[];
   tty: boolean;
@@ -154,7 +157,9 @@ export type ContainerConfig = Readonly<{
   stopSignal: string;
   stopGraceMs: number;
   mounts: readonly ContainerMount[];
-  /** Written to a tmpfs of the host and bound read-only (secrets) or to the container's own layer (configs). */
+  /**
+   * Secrets and configs, which are bind-mounted read-only. On the host, secrets are on a tmpfs and configs are on disk.
+   */
   files: readonly ContainerFile[];
   resources: ContainerResources;
   capabilityAdd: readonly string[];
@@ -165,40 +170,43 @@ export type ContainerConfig = Readonly<{
   security?: ContainerSecurity;
   namespaces?: ContainerNamespaces;
   devices?: ContainerDevices;
-  /** Where its cgroup lies: a path from each hierarchy's root, or a slice of systemd's. Absent: with all others. */
+  /** Parent cgroup, as a path from the root of each hierarchy or as a systemd slice. Defaults to the shared parent. */
   cgroupParent?: string;
-  /** Size of /dev/shm. Absent: 64 MiB. */
+  /** Size of /dev/shm. Defaults to 64 MiB. */
   shmBytes?: number;
-  /** Most that its own layer may hold. Absent: as much as the disk. */
+  /** Size limit of the writable layer. Unlimited by default. */
   storageBytes?: number;
-  /** Its NIS domain. */
+  /** NIS domain name. */
   domainname?: string;
-  /** For the OCI runtime and its hooks. */
+  /** Annotations for the OCI runtime and its hooks. */
   annotations?: Readonly<Record<string, string>>;
   network: ContainerNetwork;
-  /** For people to see; the data plane has them open. Absent in containers that earlier versions made. */
+  /**
+   * Published ports, for display only. The data plane does the publishing. Absent in containers from earlier versions.
+   */
   ports?: readonly ContainerPort[];
-  /** Lines of /etc/resolv.conf and /etc/hosts. */
+  /** Contents of /etc/resolv.conf and /etc/hosts. */
   resolvConf: string;
   hosts: string;
-  /** Absent in containers that earlier versions made: json-file. */
+  /** Absent in containers from earlier versions, which use json-file. */
   logDriver?: LogDriverName;
-  /** As given, where they say more than how much is kept. */
+  /** Log driver options as requested. Set only if they go beyond the rotation limits. */
   logOptions?: Readonly<Record<string, string>>;
-  /** Log rotation: bytes per file and how many files are kept. */
+  /** Log rotation limits, as bytes per file and number of files. */
   logMaxBytes: number;
   logMaxFiles: number;
   /** Rotated files are compressed. */
   logCompress?: boolean;
   /**
-   * As much waits for the disk, what is more is lost: the container never waits for its log. Absent: it does, and loses nothing.
+   * Buffer size for non-blocking logging. Output that does not fit is dropped. If absent, the container blocks until
+   * its output is written and nothing is lost.
    */
   logBufferBytes?: number;
-  /** Absent: it is a task's. */
+  /** Absent if the container belongs to a task. */
   standalone?: StandaloneRecord;
 }>;
 
-/** The data is not part of the stored configuration: only where it goes. */
+/** Location and permissions of a secret or config. The contents are not part of the stored configuration. */
 export type ContainerFile = Readonly<{
   kind: 'secret' | 'config';
   /** Absolute path in the container. */
@@ -213,32 +221,37 @@ export type ContainerState = Readonly<{
   pid: number;
   exitCode: number;
   oomKilled: boolean;
-  /** 0 when it has not. */
+  /** Start and exit times are 0 until the event has happened. */
   startedAtMs: number;
   finishedAtMs: number;
   error: string;
 }>;
 
-/** Keeps a container's volumes mounted while it is made or started; once it runs, its state says that they are used. */
+/**
+ * Keeps a container's volumes mounted during creation and start. After that, the running state marks them as in use.
+ */
 export interface VolumeHolder {
-  /** Mounts what is not mounted yet. To be released when the work is done. */
+  /** Mounts the container's volumes if necessary. Call the returned function when the operation is complete. */
   hold(config: ContainerConfig): Promise<() => Promise<void>>;
-  /** Unmounts what no container uses any more. */
+  /** Unmounts volumes that no container uses. */
   settle(): Promise<void>;
 }
 
-/** Reads logs while they are written, to send them elsewhere. */
+/** Follows container logs to forward them to a log driver. */
 export interface LogFollower {
-  /** `folder`: the container's, with `logs` in it. Also called for those that an earlier daemon has made. */
+  /**
+   * Starts following a log. `folder` is the container's directory, which contains `logs`. This is also called for
+   * containers that existed before the daemon started.
+   */
   follow(config: ContainerConfig, folder: string): void;
-  /** Resolves when the folder may go. */
+  /** Stops following a log. Resolves when the container's directory can be deleted. */
   release(id: string): Promise<void>;
 }
 
 export type Container = Readonly<{ config: ContainerConfig; state: ContainerState }>;
 
 export type RuntimeEvent =
-  /** With the configuration: it may be gone by the time the event is read. */
+  /** Includes the configuration, because the container may be removed before the event is read. */
   | Readonly<{
       kind: 'exit';
       id: string;
@@ -248,9 +261,11 @@ export type RuntimeEvent =
       atMs: number;
       config: ContainerConfig;
     }>
-  /** A start comes before the exit of the same life, however short that is. */
+  /** A start event always precedes the exit event of the same run, however short the run is. */
   | Readonly<{ kind: 'start' | 'oom'; id: string; config: ContainerConfig }>
-  /** containerd came back: list again, events may have been missed. */
+  /**
+   * Events may have been missed, for example because containerd restarted. The listener must list the containers again.
+   */
   | Readonly<{ kind: 'resync' }>;
 
 export type ExecConfig = Readonly<{
@@ -268,12 +283,15 @@ export type ExecConfig = Readonly<{
 /** A process started in a running container. */
 export interface ExecProcess {
   readonly pid: number;
-  /** Chunks in the order they came; stream 1 stdout, 2 stderr (a tty has only 1). Ends when the process has. */
+  /**
+   * Yields output chunks in order until the process exits. Stream 1 is stdout and 2 is stderr. A terminal has only
+   * stream 1.
+   */
   output(): AsyncIterable<Readonly<{ stream: 1 | 2; data: Uint8Array }>>;
   writeStdin(data: Uint8Array): Promise<void>;
   closeStdin(): Promise<void>;
   resize(width: number, height: number): Promise<void>;
-  /** The exit code, once all output was read. */
+  /** Resolves with the exit code after all output has been read. */
   wait(): Promise<number>;
   kill(signal: number): Promise<void>;
 }
@@ -290,32 +308,32 @@ export type ContainerEnd = Readonly<{
 export type PortLink = Readonly<{
   output(): AsyncIterable<Uint8Array>;
   write(data: Uint8Array): Promise<void>;
-  /** No more input comes; output may go on. */
+  /** Closes the sending side. The server can continue to send output. */
   end(): void;
-  /** Cuts both ways. */
+  /** Closes both directions. */
   close(): void;
 }>;
 
 /**
- * Streams of a container's first process, as `ExecProcess` has them. Their output ends with the process, or with the signal.
- * `closeStdin` is the end of this client's input; the process sees one only with `stdinOnce`.
+ * Streams of a container's init process. The output ends when the process exits or the abort signal fires. `closeStdin`
+ * ends this client's input, but the process sees EOF only with `stdinOnce`.
  */
 export type AttachedStreams = Omit<ExecProcess, 'wait' | 'kill'> &
   Readonly<{
-    /** What is in the log since then comes here too; 0 as long as the container has not started. */
+    /** Time from which logged output is also delivered to this client. 0 until the container has started. */
     attachedAtMs: number;
   }>;
 
-/** Which streams; `stdin` does nothing for a container without `openStdin`. */
+/** Selects the streams to attach to. `stdin` has no effect on a container without `openStdin`. */
 export type StreamChoice = Readonly<{
   stdin: boolean;
   stdout: boolean;
   stderr: boolean;
-  /** The process's stdin ends with this client's input, also when the client just goes away. */
+  /** Closes the process's stdin when this client ends its input or disconnects. */
   stdinOnce?: boolean;
 }>;
 
-/** What may be changed of a container that is there. */
+/** Settings that can be changed on an existing container. */
 export type ContainerChange = Partial<
   Pick<
     ContainerConfig,
@@ -334,12 +352,12 @@ export type ContainerChange = Partial<
 /** One line (or part of a line longer than 16 KiB) of a container's log. */
 export type LogLine = Readonly<{
   stream: 1 | 2;
-  /** RFC 3339, nine digits, UTC. */
+  /** RFC 3339 timestamp in UTC with nine fractional digits. */
   at: string;
   data: Uint8Array;
-  /** It goes on in the next one. */
+  /** Whether the line continues in the next entry. */
   partial: boolean;
-  /** The program ended without a newline after it. */
+  /** Whether the process exited without terminating this line with a newline. */
   isOpen?: boolean;
 }>;
 
@@ -347,9 +365,9 @@ export type LogQuery = Readonly<{
   stdout: boolean;
   stderr: boolean;
   follow: boolean;
-  /** Lines from the end; negative: all. */
+  /** Number of lines to return from the end of the log. Negative for all lines. */
   tail: number;
-  /** Unix nanoseconds as strings would lose nothing, but milliseconds with a fraction suffice here. 0: no bound. */
+  /** Time bounds in fractional Unix milliseconds, which is precise enough here. 0 means unbounded. */
   sinceMs: number;
   untilMs: number;
 }>;
@@ -359,7 +377,7 @@ export type ContainerStats = Readonly<{
   cpuTotalNs: number;
   cpuKernelNs: number;
   cpuUserNs: number;
-  /** CPU time of the whole machine, ns. */
+  /** Total CPU time of the host in nanoseconds. */
   systemCpuNs: number;
   onlineCpus: number;
   throttledPeriods: number;
@@ -402,60 +420,72 @@ export type ContainerStats = Readonly<{
 }>;
 
 /**
- * Containers on this host. Containers outlive this process: what it says after a restart comes from
- * containerd. Errors are ShoalError: `not-found`, `failed-precondition` (wrong state), `invalid-argument`
- * (the process cannot be started: message as runc's, ends in ": unknown"), `unavailable` (containerd away).
+ * Manages the containers on this host. Containers outlive shoald, which recovers their state from containerd after a
+ * restart.
+ *
+ * Methods throw `ShoalError` with these codes:
+ * - `not-found` if the container does not exist.
+ * - `failed-precondition` if the container is in the wrong state.
+ * - `invalid-argument` if the process cannot start. The message uses runc's wording and ends in ": unknown".
+ * - `unavailable` if containerd is down.
  */
 export interface Runtime {
-  /** Makes the container (record, snapshot, mounts), nothing runs. `files` in the order of config.files. */
+  /**
+   * Creates the container's record, snapshot and mounts without starting it. `files` is in the order of `config.files`.
+   */
   create(
     config: ContainerConfig,
     image: Image,
     files: readonly Uint8Array[],
     signal: AbortSignal,
   ): Promise<void>;
-  /** `change`: as by `configure`, in one go. */
+  /** Starts a container. `change` is applied as by `configure`, in the same operation. */
   start(
     id: string,
     signal: AbortSignal,
     change?: ContainerChange,
   ): Promise<{ pid: number; startedAtMs: number }>;
-  /** A signal to the first process, by number. No error when it has ended already. */
+  /** Sends a signal to the init process. Succeeds if the process has already exited. */
   kill(id: string, signal: number): Promise<void>;
-  /** Removes it, its snapshot, its secret files and its log; kills it first when `force`. No error when it is gone. */
+  /** Removes a container with its snapshot, secrets and log. `force` kills it first. Succeeds if it does not exist. */
   remove(id: string, options: { force: boolean }): Promise<void>;
-  /** All containers, each with what is known of its end. */
+  /** Returns all containers with their current state. */
   list(): Promise<readonly Container[]>;
   get(id: string): Promise<Container | undefined>;
-  /** Resolves when the container has ended; at once when it has already. */
+  /** Resolves when the container exits, or immediately if it has already exited. */
   wait(id: string, signal: AbortSignal): Promise<ContainerEnd>;
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   exec(id: string, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess>;
-  /** The first process's streams. May be called before `start`: then nothing it prints is missed. */
+  /** Attaches to the streams of the init process. Call this before `start` to receive all output. */
   attach(id: string, streams: StreamChoice, signal: AbortSignal): Promise<AttachedStreams>;
-  /** Of the first process's terminal; before the start it is the size to begin with. */
+  /** Resizes the container's terminal. Before the start, this sets the initial size. */
   resize(id: string, width: number, height: number): Promise<void>;
   pause(id: string): Promise<void>;
   unpause(id: string): Promise<void>;
-  /** Changes limits of a container that may run. */
+  /** Changes the resource limits of a running or stopped container. */
   update(id: string, resources: ContainerResources): Promise<void>;
-  /** Replaces parts of the stored configuration. What the container's processes see of it changes at its next start. */
+  /**
+   * Replaces parts of the stored configuration. Changes that are visible inside the container apply at its next start.
+   */
   configure(id: string, change: ContainerChange): Promise<void>;
   /**
-   * Calls `use` with a folder that shows the container's files, its volumes too, whether or not it runs; writable unless
-   * its root is read-only. Links in it are the container's own: an absolute one followed by the system leads into the host.
+   * Calls `use` with a directory that contains the file system of a running or stopped container, including its
+   * volumes. The directory is writable unless the container's root is read-only.
+   *
+   * The container controls the symlinks in it. If the kernel follows an absolute symlink, it resolves against the
+   * host's root.
    */
   withRoot<T>(id: string, use: (root: string) => Promise<T>): Promise<T>;
   /**
-   * Lines that were read at once come together: one by one they would cost several times the CPU. Throws
-   * `unimplemented` at once where the log driver keeps nothing.
+   * Yields log lines in batches, because yielding them one by one would cost several times the CPU. Throws
+   * `unimplemented` immediately if the log driver stores no logs.
    */
   logs(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]>;
   stats(id: string): Promise<ContainerStats | undefined>;
-  /** Bytes in the container's own layer: what it wrote over its image. Reads the whole layer. */
+  /** Returns the size of the container's writable layer. This walks the whole layer. */
   writtenBytes(id: string): Promise<number>;
-  /** Where its log (`logs/log`), `hosts`, `hostname` and `resolv.conf` lie on the host. */
+  /** Returns the host directory that contains the container's `logs/log`, `hosts`, `hostname` and `resolv.conf`. */
   folderOf(id: string): string;
-  /** Pids of its processes, as this host counts them. */
+  /** Returns the host PIDs of the container's processes. */
   processes(id: string): Promise<readonly number[]>;
 }

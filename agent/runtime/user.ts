@@ -1,7 +1,7 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { OciUser } from './oci.ts';
 
-/** Text of an image's /etc/passwd and /etc/group; empty where it has none. */
+/** Contents of an image's /etc/passwd and /etc/group. A missing file is an empty string. */
 export type UserFiles = Readonly<{
   passwd: string;
   group: string;
@@ -14,9 +14,9 @@ type Entry = Readonly<{ name: string; id: number; fields: readonly string[] }>;
 const MAX_ID = 2 ** 31 - 1;
 
 /**
- * Who a process runs as: `name|uid[:group|gid]`, as Docker reads it. A number need not be in the files. A
- * user without an explicit group also gets the groups that list it as a member. `groups` are more names or
- * numbers. Throws `invalid-argument` with Docker's words.
+ * Resolves `name|uid[:group|gid]` as Docker does. Numeric IDs do not have to exist in the files. Without an explicit
+ * group, the user also gets every group that lists it as a member. `groups` lists additional group names or IDs. Throws
+ * `invalid-argument` with Docker's message for an unknown name.
  */
 export function resolveUser(user: string, groups: readonly string[], files: UserFiles): OciUser {
   const [userPart = '', groupPart] = split(user);
