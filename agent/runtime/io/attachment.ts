@@ -7,14 +7,14 @@ import type { AttachedStreams, StreamChoice } from '../types.ts';
 import { connectToLogHelper } from './log-helper-watch.ts';
 import { roomIn } from './writable.ts';
 
-/** First byte to the log helper: see `logger/attach.c`. */
+/** Flags in the first byte that a client sends to the log helper. See `logger/attach.c`. */
 const STDIN = 1;
 const STDOUT = 2;
 const STDERR = 4;
 const ENDS_STDIN = 8;
 const WAITED_FOR = 16;
 
-/** One client of a container's streams, by the socket of its log helper. */
+/** A client attached to a container's streams through the log helper's socket. */
 export class Attachment implements AttachedStreams {
   readonly pid = 0;
   readonly resize: AttachedStreams['resize'];
@@ -22,7 +22,7 @@ export class Attachment implements AttachedStreams {
   readonly #ready = Promise.withResolvers<void>();
   #socket: Socket | undefined;
   #attachedAtMs = 0;
-  /** Beyond it the log helper keeps what the container prints. */
+  /** When this buffer is full, the socket is paused and the log helper buffers further output. */
   readonly #held = new HeldOutput({
     pause: () => this.#socket?.pause(),
     resume: () => this.#socket?.resume(),
@@ -44,8 +44,9 @@ export class Attachment implements AttachedStreams {
   }
 
   /**
-   * Resolves once nothing is missed any more. `waitedFor`: the container stands still while this client does not read;
-   * one that is not waited for is cut off when it falls behind. Throws `failed-precondition` where there is no socket.
+   * Connects to the log helper and resolves once the client will receive all further output. With `waitedFor`, the
+   * container blocks while this client is not reading. Otherwise, the client is disconnected when it falls behind.
+   * Throws `failed-precondition` if the helper has no socket.
    */
   async connect(folder: string, waitedFor: boolean): Promise<void> {
     if (this.#finished) return;
@@ -91,7 +92,7 @@ export class Attachment implements AttachedStreams {
     this.#socket?.end();
   }
 
-  /** What was received can still be read. */
+  /** Closes the connection. Output that was already received can still be read. */
   end(): void {
     this.#finished = true;
     this.#socket?.destroy();

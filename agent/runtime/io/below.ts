@@ -1,14 +1,17 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync, readlinkSync } from 'node:fs';
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** Names a file without opening it; Linux has it, Node does not know it. */
+/** Linux flag that opens a reference to a file without read or write access. Node does not define it. */
 const O_PATH = 0o10000000;
 const MAX_LINKS = 40;
 
 /**
- * Opens a path below `root`, whose files a container may change at any moment, so that it can be looked at or mounted, and
- * not read. Each step starts from the opened folder before it: a link put in the way later leads nowhere. One that leads out
- * throws `invalid-argument`, or counts from `root` when that `isRoot` of the container. Other errors are the system's.
+ * Opens a path under `root` with O_PATH, even while a container modifies the files. The descriptor can be used for stat
+ * or mount, but not for reading. Each component is opened relative to the previous descriptor, so a symlink that is
+ * swapped in later has no effect.
+ *
+ * If `isRoot` is set, `root` is the container's root and symlinks resolve against it. Otherwise, a path that escapes
+ * `root` throws `invalid-argument`. System errors are passed through.
  */
 export function openBelow(root: string, path: string, { isRoot }: { isRoot: boolean }): number {
   const opened = [openSync(root, O_PATH | constants.O_DIRECTORY)];
@@ -47,7 +50,10 @@ export function openBelow(root: string, path: string, { isRoot }: { isRoot: bool
   }
 }
 
-/** Text of a file as a running container has it; empty when there is none, or none of a usual size. */
+/**
+ * Reads a file from a running container's root. Returns an empty string unless it is a regular file of at most
+ * `maxBytes`.
+ */
 export function readBelow(root: string, path: string, maxBytes: number): string {
   let file: number;
   try {

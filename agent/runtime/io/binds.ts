@@ -9,18 +9,18 @@ import type { ContainerMount } from '../types.ts';
 import { dockerFolderAdvice } from './docker-folder.ts';
 
 const run = promisify(execFile);
-/** For trees of millions of files. */
+/** Timeout for relabeling, which allows for trees with millions of files. */
 const RELABEL_MS = 300_000;
-/** The release that brought mount_setattr(2). */
+/** The Linux release that added mount_setattr(2). */
 const READ_ONLY_SUBMOUNTS_SINCE = '5.12';
 
 type Bind = Extract<ContainerMount, { type: 'bind' }>;
 type Contexts = Readonly<{ own: SelinuxContexts; ofAll: SelinuxContexts }>;
 
 /**
- * Makes ready what a container binds from the host, and gives its mounts as they can be made. Throws `invalid-argument`
- * for a source that is missing and shall not be made, or that must keep its SELinux context, and where later mounts would
- * not reach the container as it asks.
+ * Prepares the sources of a container's bind mounts and returns the mounts, adjusted to what the host supports. Throws
+ * `invalid-argument` if a source is missing and `createSource` is not set, if a system directory would be relabeled, or
+ * if the host mount does not support the requested propagation.
  */
 export async function prepareBinds(
   mounts: readonly ContainerMount[],
@@ -28,7 +28,7 @@ export async function prepareBinds(
   kernelVersion: string,
 ): Promise<readonly ContainerMount[]> {
   const prepared: ContainerMount[] = [];
-  // One after the other: a later source may lie in one that is made for an earlier mount.
+  // Prepare them in order, because a source may be inside a directory that is created for an earlier mount.
   for (const mount of mounts) {
     prepared.push(
       mount.type === 'bind' ? await prepareBind(onKernel(mount, kernelVersion), selinux) : mount,
@@ -71,6 +71,6 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
     const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
     await run('chcon', ['--recursive', '--', files, source], { timeout: RELABEL_MS });
   }
-  // A file has none below it, and crun would take its place for a folder.
+  // A file has no submounts, and with `rro` crun would treat its mount point as a directory.
   return statSync(source).isDirectory() ? mount : { ...mount, submounts: 'writable' };
 }

@@ -4,18 +4,18 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { OciSpec } from '../oci.ts';
 import { type FileText, type ShimEndpoint, shimEndpoint } from '../shim-endpoint.ts';
 
-/** A task's folder in containerd's state. */
+/** A task's bundle directory in containerd's state directory. */
 export type Bundle = Readonly<{ id: string; path: string; shim: ShimEndpoint }>;
 
-/** Folder in containerd's state that has a folder for each namespace. */
+/** Subdirectory of containerd's state directory that contains one directory per namespace. */
 export const TASKS = 'io.containerd.runtime.v2.task';
 
-/** Tasks of one namespace. Throws when its folder cannot be read: that it has none would be a guess. */
+/** Lists the bundles of one namespace. Throws if the directory is unreadable, rather than assuming that it is empty. */
 export function bundlesIn(folder: string): Bundle[] {
   return foldersIn(folder).map((id) => bundleIn(folder, id));
 }
 
-/** Also of a task that is not there: then it has no shim. */
+/** Reads one bundle. If the task does not exist, the result has no shim. */
 function bundleIn(folder: string, id: string): Bundle {
   const path = join(folder, id);
   const file = (name: string) => fileText(join(path, name));
@@ -23,19 +23,19 @@ function bundleIn(folder: string, id: string): Bundle {
 }
 
 type Tasks = Readonly<{
-  /** containerd's state folder; undefined where it is not known. */
+  /** containerd's state directory, or undefined if it is unknown. */
   state: string | undefined;
   namespace: string;
 }>;
 
-/** Where the shim of a task answers. */
+/** Returns the endpoint of a task's shim. */
 export function shimOf(id: string, { state, namespace }: Tasks): ShimEndpoint {
   return state === undefined
     ? { kind: 'unknown', why: 'the state folder of containerd is not known' }
     : bundleIn(join(state, TASKS, namespace), id).shim;
 }
 
-/** How a task was specified when it started; undefined where that is not known. */
+/** Returns the OCI spec that a task was started with, or undefined if it cannot be read. */
 export function specOf(id: string, { state, namespace }: Tasks): OciSpec | undefined {
   if (state === undefined) return undefined;
   const file = fileText(join(state, TASKS, namespace, id, 'config.json'));
@@ -44,7 +44,7 @@ export function specOf(id: string, { state, namespace }: Tasks): OciSpec | undef
     : undefined;
 }
 
-/** Tasks of all namespaces. */
+/** Lists the bundles of all namespaces. */
 export function allBundles(state: string): Bundle[] {
   const tasks = join(state, TASKS);
   return foldersIn(tasks).flatMap((namespace) => bundlesIn(join(tasks, namespace)));
@@ -52,7 +52,7 @@ export function allBundles(state: string): Bundle[] {
 
 function foldersIn(folder: string): string[] {
   try {
-    // Those with a dot are being removed by containerd.
+    // containerd prefixes a bundle's name with a dot while it removes the bundle.
     return readdirSync(folder).filter((name) => !name.startsWith('.'));
   } catch (error) {
     if (isMissing(error)) return [];

@@ -8,7 +8,7 @@ import { containerStats, STATS_FILES } from '../stats.ts';
 import type { ContainerStats } from '../types.ts';
 import { killProcess, textOf } from './processes.ts';
 
-/** Containers whose files are kept open; about ten descriptors each. */
+/** Maximum number of containers whose cgroup files are kept open. Each needs about ten descriptors. */
 const MAX_OPEN = 256;
 const NET_DEV = 'netDev';
 const REMOVE_MS = 500;
@@ -19,14 +19,14 @@ export function cgroupMounts(): CgroupMounts {
 }
 
 /**
- * The cgroup files of containers. Reads are synchronous on purpose: cgroupfs never waits for a disk, and a
- * read through an open descriptor costs a hundredth of a promise-based readFile (measured, 200 containers:
- * 2 to 4 ms against 130 ms).
+ * Reads and writes the cgroup files of containers. Reads are synchronous on purpose, because cgroupfs never waits for a
+ * disk. A read from an open descriptor is also far cheaper than a promise-based readFile (2 to 4 ms instead of 130 ms
+ * for 200 containers).
  */
 export class CgroupFiles {
   readonly version: 1 | 2;
   readonly #mounts: CgroupMounts;
-  /** By container; the one asked for longest ago is first. */
+  /** Open descriptors by cgroup path, least recently used first. */
   readonly #open = new Map<string, Map<string, number>>();
   readonly #buffer = Buffer.allocUnsafe(64 << 10);
   #procStat = openSync('/proc/stat', 'r');
@@ -36,7 +36,7 @@ export class CgroupFiles {
     this.version = mounts.version;
   }
 
-  /** Undefined when the cgroup is gone. `pid` is the container's first process. */
+  /** Returns a stats sample, or undefined if the cgroup no longer exists. `pid` is the container's init process. */
   stats(path: string, pid: number, nowMs: number): ContainerStats | undefined {
     const fds = this.#descriptors(path, pid);
     const texts: Record<string, string> = {};
@@ -58,7 +58,7 @@ export class CgroupFiles {
     }
   }
 
-  /** How many processes of the cgroup the kernel killed for lack of memory; 0 when it is gone. */
+  /** Returns the number of OOM kills in the cgroup, or 0 if it no longer exists. */
   oomKills(path: string): number {
     const file = this.version === 1 ? 'memory.oom_control' : 'memory.events';
     try {
@@ -68,15 +68,18 @@ export class CgroupFiles {
     }
   }
 
-  /** To be called when a container ends: its descriptors would keep the dead cgroup in memory. */
+  /**
+   * Closes a cgroup's descriptors. Call this when the container exits, because they would keep the dead cgroup in
+   * memory.
+   */
   forget(path: string): void {
     for (const fd of this.#open.get(path)?.values() ?? []) closeSync(fd);
     this.#open.delete(path);
   }
 
   /**
-   * Removes a cgroup from every hierarchy, and ends what is still in it: an OCI runtime that is killed in the
-   * middle of a creation leaves a process that nobody else knows.
+   * Removes a cgroup from every hierarchy and kills any processes in it. An OCI runtime that is killed during a
+   * creation leaves behind an untracked process.
    */
   async remove(path: string, withinMs = REMOVE_MS): Promise<void> {
     let left = this.#roots();
@@ -116,7 +119,7 @@ export class CgroupFiles {
       try {
         fds.set(name, openSync(file, 'r'));
       } catch {
-        // A controller that this host lacks counts as zero.
+        // A controller that the host lacks reads as zero.
       }
     };
     for (const { name, controller, file } of STATS_FILES[this.version]) {
@@ -135,7 +138,7 @@ export class CgroupFiles {
   }
 }
 
-/** True when the cgroup is gone; else its processes are killed, and it can be removed once they have ended. */
+/** Returns true if the cgroup is removed. Otherwise, kills its processes so that a later attempt can remove it. */
 function removeOrEnd(folder: string): boolean {
   try {
     rmdirSync(folder);
@@ -144,14 +147,15 @@ function removeOrEnd(folder: string): boolean {
     if ((error as NodeJS.ErrnoException).code !== 'EBUSY') return true;
   }
   for (const line of textOf(join(folder, 'cgroup.procs')).split('\n')) {
-    // 0 is a process outside of our pid namespace: as an argument of kill it would mean ourselves.
+    // PID 0 represents a process outside this PID namespace. Passing it to kill would signal shoald's own process
+    // group.
     const pid = Number(line);
     if (pid > 0) killProcess(pid);
   }
   return false;
 }
 
-/** Mount points of all v1 hierarchies, named ones too: runc makes a container's cgroup in each. */
+/** Returns the mount points of all hierarchies on a v1 host, including named ones. runc creates a cgroup in each. */
 function cgroupV1Roots(): string[] {
   return readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')

@@ -9,7 +9,7 @@ const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 const PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
 const WITHIN_MS = 30_000;
 
-/** What of the two this host has switched on. */
+/** Reports whether AppArmor is enabled and whether SELinux is enforcing. */
 export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
   return {
     apparmor: readOr('/sys/module/apparmor/parameters/enabled').startsWith('Y'),
@@ -17,7 +17,9 @@ export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
   };
 }
 
-/** The profile that containers get; undefined where AppArmor is off, or cannot be used, which is logged once. */
+/**
+ * Provides the default AppArmor profile. If AppArmor is enabled but the profile cannot be loaded, this is logged once.
+ */
 export class ApparmorHost {
   readonly #log: Log;
   readonly #isOn = hostConfinement().apparmor;
@@ -62,7 +64,7 @@ function loadProfile(): void {
     tunables: existsSync('/etc/apparmor.d/tunables/global'),
     base: existsSync('/etc/apparmor.d/abstractions/base'),
   });
-  // Without its cache: /etc may be read-only.
+  // Skip the parser's cache, because /etc may be read-only.
   execFileSync('apparmor_parser', ['--skip-cache', '--replace'], {
     input: text,
     env: { ...process.env, PATH },
@@ -71,13 +73,13 @@ function loadProfile(): void {
   });
 }
 
-/** Contexts for containers where SELinux is enforcing and its policy knows them. */
+/** Returns the base contexts for containers if SELinux is enforcing and its policy defines them. */
 export function selinuxHost(log: Log): SelinuxContexts | undefined {
   if (!hostConfinement().selinux) return undefined;
   const policy = /^SELINUXTYPE=(\S+)/m.exec(readOr('/etc/selinux/config'))?.[1] ?? 'targeted';
   const contexts = selinuxContexts(readOr(`/etc/selinux/${policy}/contexts/lxc_contexts`));
   try {
-    // The kernel refuses a context that its policy does not have.
+    // This write validates the context. The kernel rejects one that the policy does not define.
     for (const context of [contexts.process, contexts.files])
       writeFileSync('/sys/fs/selinux/context', context);
     return contexts;
@@ -90,7 +92,7 @@ export function selinuxHost(log: Log): SelinuxContexts | undefined {
   }
 }
 
-/** Lets containers use what is made in these folders from now on: it inherits their context. */
+/** Labels directories so that containers can access files that are later created in them, which inherit the label. */
 export function openToContainers(
   { files }: SelinuxContexts,
   folders: readonly string[],
@@ -113,6 +115,6 @@ function readOr(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
-    return ''; // the kernel has no such feature
+    return ''; // The kernel does not have this feature.
   }
 }

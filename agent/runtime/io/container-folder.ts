@@ -25,9 +25,11 @@ const TMPFS_MAGIC = 0x01021994;
 const SMALL_LOG_BYTES = 16 << 20;
 
 /**
- * The files beside a container: `<state>/containers/<id>/` (network files, configs, log, life) and
- * `<run>/secrets/<id>/`, which must be in memory. Small files are written synchronously: they only go to the
- * page cache, and each trip through the thread pool would cost more than the write.
+ * Manages per-container files on the host. `<state>/containers/<id>/` holds the network files, configs, logs and
+ * `life.json`. `<run>/secrets/<id>/` holds secrets and must be in memory.
+ *
+ * Small files are written synchronously. They only go to the page cache, so using the thread pool would cost more than
+ * the write.
  */
 export class ContainerFolders {
   readonly #stateDir: string;
@@ -37,18 +39,18 @@ export class ContainerFolders {
     this.#stateDir = join(stateDir, 'containers');
     this.#runDir = join(runDir, 'secrets');
     mkdirSync(this.#stateDir, { recursive: true, mode: 0o711 });
-    // Closed whatever the modes of the files in it say: these are for the users inside of the containers, and the
-    // ids of containers, which are the paths, are no secret on a host.
+    // Only root can enter this directory. The modes of the secret files are meant for users inside the containers, and
+    // any user on the host can learn the container IDs that form the paths.
     mkdirSync(this.#runDir, { recursive: true, mode: 0o700 });
     chmodSync(this.#runDir, 0o700);
   }
 
-  /** What lies in these is mounted into containers. */
+  /** Directories whose contents are mounted into containers. */
   get roots(): readonly string[] {
     return [this.#stateDir, this.#runDir];
   }
 
-  /** On disk. */
+  /** Returns a container's on-disk directory. */
   folder(id: string): string {
     return join(this.#stateDir, id);
   }
@@ -70,7 +72,10 @@ export class ContainerFolders {
     };
   }
 
-  /** Throws `failed-precondition` when there are secrets and the run folder is not in memory. */
+  /**
+   * Creates a container's files. Throws `failed-precondition` if it has secrets and the run directory is not on a
+   * tmpfs.
+   */
   make(config: ContainerConfig, data: readonly Uint8Array[]): void {
     const paths = this.paths(config);
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
@@ -79,14 +84,17 @@ export class ContainerFolders {
     if (config.files.some((file) => file.kind === 'secret')) this.#makeSecretFolder(config.id);
     config.files.forEach((file, index) => {
       const path = paths.files[index] ?? '';
-      // Closed to others until its owner is set.
+      // Keep the file private until its owner is set.
       writeFileSync(path, data[index] ?? new Uint8Array(), { mode: 0o600 });
       chownSync(path, file.uid, file.gid);
       chmodSync(path, file.mode);
     });
   }
 
-  /** In place: a container that runs has these files mounted, and sees the new text. */
+  /**
+   * Writes hostname, hosts and resolv.conf in place, so that a running container sees the change through its bind
+   * mounts.
+   */
   writeNames(config: ContainerConfig): void {
     const { hostname, hosts, resolvConf } = this.paths(config);
     writeFileSync(hostname, hostnameText(config));
@@ -97,20 +105,20 @@ export class ContainerFolders {
   /** Rewrites resolv.conf in place, unless the container has modified it. */
   replaceResolvConf(config: ContainerConfig, text: string): void {
     const path = this.paths(config).resolvConf;
-    // The container decides how large the file is, so its size is checked before it is read.
+    // The container controls the size of the file, so check the size before reading it.
     const size = statSync(path, { throwIfNoEntry: false })?.size;
     if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
     writeFileSync(path, text);
   }
 
-  /** Makes the folder of a new container and its configs survive a power loss. */
+  /** Syncs a new container's directory and configs to disk. */
   async sync({ id, files }: ContainerConfig): Promise<void> {
     const hasConfigs = files.some(({ kind }) => kind !== 'secret');
     const syncOwn = hasConfigs ? syncTree : syncDirectory;
     await Promise.all([syncOwn(this.folder(id)), syncDirectory(this.#stateDir)]);
   }
 
-  /** Writes the files that follow from the configuration again if a power loss has emptied or removed them. They are never synced. */
+  /** Recreates generated files that a power loss has emptied or removed. These files are never synced. */
   restore(config: ContainerConfig): void {
     const { hostname, hosts, resolvConf } = this.paths(config);
     const mountId = join(this.folder(config.id), MOUNT_ID_FILE);
@@ -124,15 +132,17 @@ export class ContainerFolders {
 
   async remove(id: string): Promise<void> {
     for (const folder of [join(this.#stateDir, id), join(this.#runDir, id)]) {
-      // Ten small files go sooner than the thread pool is asked; a large log would hold everything up.
+      // Removing a few small files synchronously is faster than using the thread pool, but a large log would block the
+      // event loop.
       if (logBytes(folder) < SMALL_LOG_BYTES) rmSync(folder, { recursive: true, force: true });
       else await rm(folder, { recursive: true, force: true });
     }
   }
 
   /**
-   * Folders of containers that are no more: of a crash between their making and their record, or its removal. Gives
-   * those that stay, for their containers run: containerd may have lost its records, or be another one than before.
+   * Removes the directories of containers that are not in `known`, which a crash during creation or removal can leave
+   * behind. Keeps the directories of running containers and returns their IDs, because containerd may have lost its
+   * records or been replaced.
    */
   async removeOthers(known: ReadonlySet<string>): Promise<readonly string[]> {
     const names = [this.#stateDir, this.#runDir].flatMap((folder) => readdirSync(folder));

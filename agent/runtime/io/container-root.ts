@@ -8,29 +8,29 @@ import type { FileTool } from '../../file-tool/io/file-tool.ts';
 import type { OciMount } from '../oci.ts';
 
 const run = promisify(execFile);
-/** A volume's server may not answer. */
+/** Timeout for one mount. The server of a network volume may not respond. */
 const MOUNT_MS = 60_000;
 
-/** Files as the processes of a running container see them. The folder stays usable when they end. */
+/** Calls `use` with the root directory of a running container. The path stays valid if the container exits. */
 export async function withRunningRoot<T>(
   pid: number,
   use: (root: string) => Promise<T>,
 ): Promise<T> {
   const folder = openSync(`/proc/${pid}/root`, 'r');
   try {
-    // By our own pid: whoever we start may use it too.
+    // Use the PID rather than /proc/self, so that child processes can use the path too.
     return await use(`/proc/${process.pid}/fd/${folder}`);
   } finally {
     closeSync(folder);
   }
 }
 
-/** Mounts the files of containers that do not run, one folder each, for as long as somebody looks at them. */
+/** Temporarily mounts the file systems of stopped containers, each in its own directory. */
 export class RestingRoots {
   readonly #folder: string;
   readonly #tool: FileTool;
 
-  /** `folder` is this object's own. What a crash left mounted in it is taken down. */
+  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
   constructor(folder: string, tool: FileTool) {
     this.#folder = folder;
     this.#tool = tool;
@@ -42,7 +42,7 @@ export class RestingRoots {
     }
   }
 
-  /** `binds` in the order they are to be made. */
+  /** Mounts `root` and then `binds` in order, calls `use` with the result, and unmounts everything. */
   async show<T>(
     root: readonly Mount[],
     binds: readonly OciMount[],
@@ -54,7 +54,8 @@ export class RestingRoots {
     try {
       for (const mount of root) await mountLayers(mount, folder);
       for (const { source, destination, options } of binds) {
-        // By the tool: containers that run share volumes with this one, and may put links in the way.
+        // Use the file tool, because running containers that share a volume with this one can insert symlinks into the
+        // path.
         const mode = options.includes('ro') ? 'ro' : 'rw';
         await this.#tool.read(
           ['mount', folder, source, destination, mode],
@@ -64,14 +65,15 @@ export class RestingRoots {
       if (options.readOnly) await run('mount', ['-o', 'remount,bind,ro', folder]);
       return await use(folder);
     } finally {
-      // With all that is mounted below. By `--recursive` each would be looked up by its path, where a link may be by now.
+      // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain
+      // a symlink.
       if (isMounted(folder)) await run('umount', ['--lazy', folder]);
       rmdirSync(folder);
     }
   }
 }
 
-/** By paths relative to the snapshots' common folder: the kernel takes 4 KiB of options. */
+/** Mounts a snapshot at `folder`. Layer paths are made relative because the kernel limits mount options to 4 KiB. */
 export async function mountLayers({ type, source, options }: Mount, folder: string): Promise<void> {
   if (type === 'bind') {
     await run('mount', ['--bind', source, folder]);

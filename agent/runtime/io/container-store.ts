@@ -31,26 +31,26 @@ import { withShim } from './shim-client.ts';
 const RUNTIME = 'io.containerd.runc.v2';
 const SPEC_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
 const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
-/** A shim is there before its task's folder says so. */
+/** Minimum age at which a shim can count as idle. A shim starts before its address is recorded in the bundle. */
 const SHIM_GROWN_MS = 1_500;
-/** Creating takes 60 ms on an idle machine; seconds when a hundred are created at once. */
+/** Creating a task takes 60 ms on an idle host, but several seconds when 100 are created at once. */
 const CREATE_DEADLINE_MS = 120_000;
 const START_TIMEOUT_MS = 30_000;
 const LIST_DEADLINE_MS = 120_000;
-/** Tasks that are asked for at once where a list of all is too long. */
+/** Concurrency for fetching tasks individually when the full list is too large for one message. */
 const GETS_AT_ONCE = 16;
 
 export type TaskStreams = Readonly<{
   output: string;
   tty: boolean;
-  /** Path of a named pipe for a terminal; containerd has none for others beside a log helper. */
+  /** Path of the stdin FIFO for a terminal. containerd does not support a stdin FIFO with a log helper otherwise. */
   stdin: string;
 }>;
 
-/** A container of ours and its cgroup, where its record names one. */
+/** A Shoal container and its cgroup path, if the stored spec has one. */
 export type StoredContainer = Readonly<{ config: ContainerConfig; cgroup: string | undefined }>;
 
-/** Containers and their tasks as containerd keeps them; each method is a call or two. */
+/** A thin wrapper around containerd's container, snapshot and task APIs. */
 export class ContainerStore {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
@@ -60,8 +60,8 @@ export class ContainerStore {
   readonly #owner: TaskOwner;
 
   /**
-   * `runcRoot` belongs to one containerd namespace of one containerd alone; `ociRuntime` is a name in
-   * containerd's PATH or a path.
+   * `runcRoot` must be used by only one namespace of one containerd. `ociRuntime` is a path or a name in containerd's
+   * PATH.
    */
   constructor(
     client: ContainerdClient,
@@ -89,8 +89,8 @@ export class ContainerStore {
   }
 
   /**
-   * The record first, then the snapshot: the record's key is what keeps a fresh snapshot from containerd's
-   * garbage collector, which any deletion anywhere may set off.
+   * Creates the container record and then the snapshot. The record's snapshot key protects the new snapshot from
+   * containerd's garbage collector, which any deletion can trigger.
    */
   async create(
     config: ContainerConfig,
@@ -126,7 +126,7 @@ export class ContainerStore {
     return this.#makeSnapshot(config);
   }
 
-  /** Replaces its configuration, and its specification where one is given. */
+  /** Replaces the stored configuration, and the OCI spec if one is given. */
   async configure(config: ContainerConfig, spec?: OciSpec): Promise<void> {
     const value = Buffer.from(encodeConfig(config));
     const paths = [`extensions.${CONFIG_EXTENSION}`, ...(spec === undefined ? [] : ['spec'])];
@@ -140,7 +140,10 @@ export class ContainerStore {
     });
   }
 
-  /** The first process of a container that runs, which further ones take after; also while containerd is away. */
+  /**
+   * Returns the init process spec of a running container, which execs inherit from. This also works while containerd is
+   * down.
+   */
   async firstProcess(id: string): Promise<OciProcess> {
     return (specOf(id, this.#owner) ?? (await this.specification(id))).process;
   }
@@ -150,7 +153,7 @@ export class ContainerStore {
     return JSON.parse(container?.spec?.value.toString() ?? '{}') as OciSpec;
   }
 
-  /** Of a container made earlier; does what a crash kept from being done after its record was made. */
+  /** Returns the root mounts of an existing container. Finishes creating the snapshot if a crash interrupted that. */
   async mounts(config: ContainerConfig): Promise<readonly Mount[]> {
     const key = { snapshotter: this.#snapshotter, key: config.id };
     try {
@@ -171,7 +174,9 @@ export class ContainerStore {
     return mounts;
   }
 
-  /** The mark comes last: it tells that all was done. */
+  /**
+   * Prepares a new writable layer. The marker file is written last, so its presence means that the layer is complete.
+   */
   async #prepareLayer({ storageBytes }: ContainerConfig, mounts: readonly Mount[]): Promise<void> {
     if (storageBytes !== undefined) await limitLayer(this.#fileTool, mounts, storageBytes);
     markRoot(mounts);
@@ -183,14 +188,14 @@ export class ContainerStore {
   }
 
   /**
-   * Its task must be gone. containerd's garbage collector takes the snapshot within a second, with those of all others that
-   * went meanwhile: nothing refers to it any more.
+   * Deletes a container record. The task must already be deleted. containerd's garbage collector removes the
+   * unreferenced snapshot within a second, in a batch with other snapshots.
    */
   async remove(id: string): Promise<void> {
     await ignoreMissing(this.#client.call(ContainersService.delete, { id }));
   }
 
-  /** What the OCI runtime left of a container whose shim was killed. */
+  /** Removes the state that the OCI runtime leaves behind when a container's shim is killed. */
   async removeRuntimeState(id: string): Promise<void> {
     await rm(this.runtimeState(id), { recursive: true, force: true });
   }
@@ -200,37 +205,37 @@ export class ContainerStore {
     return join(this.#owner.root, id);
   }
 
-  /** Tasks of which something is there, whether or not containerd knows them. */
+  /** Lists all task bundles on disk, including those that containerd has lost track of. */
   bundles(): Bundle[] {
     return listBundles(this.#owner);
   }
 
-  /** To speak to past containerd. */
+  /** Returns the endpoint for calling a container's shim directly. */
   shimOf(id: string): ShimEndpoint {
     return shimOf(id, this.#owner);
   }
 
-  /** Resolves with a task's end, past containerd. Throws when its shim cannot tell. */
+  /** Waits for a task's exit by calling its shim directly. Throws if the shim cannot report it. */
   endOfTask(bundle: Bundle, signal: AbortSignal) {
     return endOfTask(bundle, this.#owner, signal);
   }
 
-  /** Ends what containerd has lost of a task. Throws `failed-precondition` for one that must be left alone. */
+  /** Cleans up a task that containerd has lost. Throws `failed-precondition` if it is not safe to do so. */
   endLostTask(bundle: Bundle): Promise<void> {
     return endTask(bundle, this.#owner);
   }
 
   /**
-   * Ends shims that no task refers to (any more); not those that have only just begun. Gives those that are left
-   * alone, with the reason.
+   * Terminates shims that no task refers to, except those that have just started. Returns the shims that could not be
+   * terminated, each with the reason.
    */
   async endIdleShims(): Promise<readonly Readonly<{ pid: number; why: string }>[]> {
     const isIdle = ({ ageMs, sockets }: Shim) => {
       const shims = this.bundles().map(({ shim }) => shim);
-      // Any shim may be that of a task whose folder we do not understand.
+      // If a bundle has an unknown format, any shim could belong to it.
       if (shims.some(({ kind }) => kind === 'unknown')) return false;
       const used = new Set(shims.flatMap((shim) => (shim.kind === 'socket' ? [shim.path] : [])));
-      // Each has a socket from its first moment on: without one we have failed to see it.
+      // Every shim has a socket from the start. If none was found, the lookup failed.
       return ageMs > SHIM_GROWN_MS && sockets.length > 0 && !sockets.some((path) => used.has(path));
     };
     const left: { pid: number; why: string }[] = [];
@@ -246,8 +251,8 @@ export class ContainerStore {
   }
 
   /**
-   * All records of this namespace. Those without a configuration were made by others, or by a version of ours that
-   * we do not know: their containers may run all the same.
+   * Returns all container records in the namespace. The value is undefined for a record that another client or an
+   * unknown Shoal version created. Such a container may still be running.
    */
   async records(): Promise<ReadonlyMap<string, StoredContainer | undefined>> {
     const records = new Map<string, StoredContainer | undefined>();
@@ -290,7 +295,7 @@ export class ContainerStore {
     return (await this.#client.call(TasksService.create, request, call)).pid;
   }
 
-  /** By its shim where that is known, as execs are. */
+  /** Starts a task. Like execs, this calls the shim directly if its address is known. */
   async startTask(id: string): Promise<void> {
     const shim = this.shimOf(id);
     if (shim.kind !== 'socket') {
@@ -303,7 +308,8 @@ export class ContainerStore {
         client.start(id),
       );
     } catch (error) {
-      // As containerd says it: `unavailable` would be its own absence, after which the container may run.
+      // Report `internal`, as containerd would. `unavailable` means that containerd is down and the container may be
+      // running.
       if (!isShoalError(error, 'unavailable')) throw error;
       throw new ShoalError('internal', error.message, { cause: error });
     }
@@ -327,7 +333,7 @@ export class ContainerStore {
     await this.#client.call(TasksService.resizePty, request);
   }
 
-  /** Also one that runs or was never started. */
+  /** Kills and deletes a task in any state. Returns false if there was no task. */
   async killAndDeleteTask(id: string): Promise<boolean> {
     await this.kill(id, 9);
     const wait = { containerId: id, execId: '' };
@@ -335,20 +341,20 @@ export class ContainerStore {
     return this.deleteTask(id);
   }
 
-  /** False when there was none. */
+  /** Deletes an exited task. Returns false if there was no task. */
   deleteTask(id: string): Promise<boolean> {
     return ignoreMissing(this.#client.call(TasksService.delete, { containerId: id }));
   }
 
-  /** No error when the process has ended. */
+  /** Signals the init process. Succeeds if the process has already exited. */
   async kill(id: string, signal: number): Promise<void> {
     const request = { containerId: id, execId: '', signal, all: false };
     await ignoreMissing(this.#client.call(TasksService.kill, request));
   }
 
-  /** Waits for the end of a task's first process; false when it did not end in time. */
+  /** Waits for a task's init process to exit. Returns false on timeout. */
   async ends(id: string, withinMs: number): Promise<boolean> {
-    if (withinMs <= 0) return false; // no deadline would be a wait for ever
+    if (withinMs <= 0) return false; // A deadline of 0 would wait forever.
     const request = { containerId: id, execId: '' };
     const call = this.#client.call(TasksService.wait, request, { deadlineMs: withinMs });
     try {
@@ -360,14 +366,14 @@ export class ContainerStore {
     }
   }
 
-  /** Those of `ids`, and maybe others. */
+  /** Returns the tasks of `ids`. The result can include other tasks. */
   async tasks(ids: Iterable<string>): Promise<ReadonlyMap<string, TaskProcess>> {
     try {
       const call = { deadlineMs: LIST_DEADLINE_MS };
       const { tasks } = await this.#client.call(TasksService.list, { filter: '' }, call);
       return new Map(tasks.map((task) => [task.id || task.containerId, task]));
     } catch (error) {
-      // All come in one message, and containerd sends none of more than 16 MiB: about 25,000 tasks.
+      // The list is a single message, which containerd limits to 16 MiB or about 25,000 tasks.
       if (!isShoalError(error, 'resource-exhausted')) throw error;
     }
     const found = new Map<string, TaskProcess>();
@@ -396,7 +402,7 @@ export class ContainerStore {
   }
 }
 
-/** False when what it was to change is not there. */
+/** Returns false if the call failed with `not-found`. */
 async function ignoreMissing(call: Promise<unknown>): Promise<boolean> {
   try {
     await call;

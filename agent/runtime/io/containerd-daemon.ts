@@ -9,17 +9,17 @@ import { ContainerdClient, MAX_MESSAGE_BYTES } from '../../containerd/io/contain
 import { LogHelper, link } from './log-helper.ts';
 
 export type ContainerdPaths = Readonly<{
-  /** On disk: images, snapshots, records. */
+  /** On-disk directory for images, snapshots and records. */
   root: string;
-  /** On a tmpfs, or it would speak of tasks from before a reboot: running tasks. */
+  /** Directory for running tasks. It must be on a tmpfs, or containerd would report tasks from before a reboot. */
   state: string;
   /** Path of the socket. */
   address: string;
 }>;
 
 const SHIM = 'containerd-shim-runc-v2';
-// Each would cost memory and start-up time, needs a tool that is not there, or takes a socket that belongs to the
-// machine's own containerd (nri). Names that a version does not know are no error.
+// Each of these plugins costs memory and startup time, needs a missing tool, or takes a socket that belongs to the
+// host's own containerd (nri). containerd ignores unknown names.
 const DISABLED_PLUGINS = [
   'io.containerd.grpc.v1.cri',
   'io.containerd.cri.v1.images',
@@ -35,13 +35,13 @@ const DISABLED_PLUGINS = [
   'io.containerd.internal.v1.opt',
   'io.containerd.internal.v1.tracing',
   'io.containerd.tracing.processor.v1.otlp',
-  // Restarts containers that have its label, which ours never have, and looks for them every 10 s.
+  // This plugin polls every 10 s for containers with its restart label, which Shoal never sets.
   'io.containerd.internal.v1.restart',
 ];
 
 /**
- * Prepares a private containerd (its folders and configuration) and says how to start it. It is to be
- * started in a session of its own, so that it and its containers outlive whoever started it.
+ * Creates the directories and configuration of a private containerd and returns the command that starts it. Run the
+ * command in its own session, so that containerd and its containers outlive the caller.
  */
 export function containerdCommand(
   paths: ContainerdPaths,
@@ -63,15 +63,15 @@ export function containerdCommand(
     `root = ${JSON.stringify(paths.root)}`,
     `state = ${JSON.stringify(paths.state)}`,
     `disabled_plugins = ${JSON.stringify(DISABLED_PLUGINS)}`,
-    // Garbage is looked for once a second. By default that is 50 times the duration of a collection, of 0.3 ms on a
-    // host with few images: up to 60 times a second, for as long as the daemon runs (1 % of a core).
+    // Run garbage collection once a second. The default interval is 50 times the duration of a collection, which is 0.3
+    // ms on a host with few images. That means up to 60 runs per second and a constant 1% of a core.
     '[plugins."io.containerd.gc.v1.scheduler"]',
     '  pause_threshold = 0.0',
     '[grpc]',
     `  address = ${JSON.stringify(paths.address)}`,
     `  max_send_message_size = ${MAX_MESSAGE_BYTES}`,
-    // When it starts, containerd ends each container whose shim does not answer within this time. The default of 5 s
-    // is too short for a busy machine.
+    // On startup, containerd kills every container whose shim does not respond within this time. The default of 5 s is
+    // too short for a busy host.
     '[timeouts]',
     '  "io.containerd.timeout.shim.load" = "1m"',
     '[debug]',
@@ -84,19 +84,19 @@ export function containerdCommand(
   return {
     argv: ['containerd', '--config', config],
     env: {
-      // The shim finds runc, and containerd the shim, through PATH; Debian has runc in /usr/sbin.
+      // containerd finds the shim through PATH, and so does the shim with runc. Debian installs runc in /usr/sbin.
       PATH: `${programs}:${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`,
-      // As its shims have it: 1.8 MiB less after an image's import, 2.8 with 50 containers.
+      // Use the same setting as the shims. It saves 1.8 MiB after an image import and 2.8 MiB with 50 containers.
       GOGC: process.env.GOGC ?? '40',
     },
   };
 }
 
-/** Resolves with containerd's version once it serves. Throws `unavailable` when the signal aborts first. */
+/** Waits until containerd serves requests and returns its version. Throws `unavailable` if `signal` aborts first. */
 export async function waitReady(address: string, signal: AbortSignal): Promise<string> {
   let last: unknown;
   while (!signal.aborted) {
-    // A connection is tried first: grpc-js backs off for longer than containerd takes to start (30 ms).
+    // Probe the socket first, because grpc-js backs off for longer than the 30 ms that containerd takes to start.
     if (await accepts(address)) {
       const client = new ContainerdClient({ address, namespace: 'default' });
       try {
@@ -117,7 +117,7 @@ export async function waitReady(address: string, signal: AbortSignal): Promise<s
   );
 }
 
-/** Whether something listens on a unix socket. */
+/** Reports whether a Unix socket accepts connections. */
 export function accepts(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(address);

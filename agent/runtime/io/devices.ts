@@ -7,7 +7,7 @@ import { CDI_FOLDERS, type CdiSpec } from '../cdi.ts';
 import type { HostDevices } from '../devices.ts';
 import type { OciDevice } from '../oci.ts';
 
-/** Terminals, and what belongs to one process or to another manager of containers. */
+/** Entries of /dev to skip. They are terminals, per-process files, or files of other container managers. */
 const LEFT_OUT = new Set(['pts', 'shm', 'fd', 'mqueue', 'console', '.lxc', '.lxd-mounts', '.udev']);
 
 export const hostDevices: HostDevices = {
@@ -15,13 +15,13 @@ export const hostDevices: HostDevices = {
     try {
       return devicesIn(realpathSync(path), '', new Set());
     } catch {
-      return undefined; // nothing is there
+      return undefined; // The path does not exist.
     }
   },
   all: () => devicesIn('/dev', '/dev', LEFT_OUT),
 };
 
-/** What vendors have written for this host's devices. A file that cannot be read is left out, and logged. */
+/** Reads the host's CDI specification files. Unreadable files are logged and skipped. */
 export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS): CdiSpec[] {
   return folders.flatMap((folder) =>
     namesIn(folder)
@@ -44,7 +44,7 @@ export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS)
   );
 }
 
-/** `path` for the device at `real` itself. */
+/** Returns the devices at or under the host path `real`. In the result, `path` replaces `real` as the prefix. */
 function devicesIn(real: string, path: string, leftOut: ReadonlySet<string>): OciDevice[] {
   const stat = lstatSync(real, { throwIfNoEntry: false });
   if (stat?.isDirectory()) {
@@ -57,7 +57,7 @@ function devicesIn(real: string, path: string, leftOut: ReadonlySet<string>): Oc
 
 function device(stat: Stats, path: string): OciDevice {
   const { rdev, mode, uid, gid } = stat;
-  // As glibc packs them: 12 bits of the major number lie between two parts of the minor one.
+  // In glibc's encoding, 12 bits of the major number are between the two parts of the minor number.
   const low = rdev % 2 ** 32;
   const high = Math.floor(rdev / 2 ** 32);
   return {
@@ -75,6 +75,6 @@ function namesIn(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch {
-    return []; // it is not there
+    return []; // The directory does not exist.
   }
 }

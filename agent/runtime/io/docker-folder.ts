@@ -1,17 +1,17 @@
-// The parts of Docker's data folder that containers look for.
+// Emulates the parts of Docker's data directory that containers commonly mount.
 import { existsSync, lstatSync, mkdirSync, symlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 
 const DOCKER_FOLDER = '/var/lib/docker';
-/** In the folder of each container. */
+/** Name of a file in each container's directory. See `linkLayerRecords`. */
 export const MOUNT_ID_FILE = 'mount-id';
 
 type Bind = Readonly<{ source: string; readOnly: boolean }>;
 
 /**
- * The source of a bind that asks for Docker's data on a host without it: monitors read the whole folder, and backups and
- * dashboards its volumes, which lie alike in `own`. A writable bind of the whole folder stays as it is: an engine in a container
- * would overwrite our state.
+ * Redirects a bind mount of Docker's data directory to Shoal's (`own`) on a host without Docker. Monitoring tools read
+ * the whole directory. Backup tools and dashboards read the volumes, which have the same layout in `own`. A writable
+ * bind of the whole directory is not redirected, because an engine in a container would overwrite Shoal's state.
  */
 export function dockerFolderSource(
   { source, readOnly }: Bind,
@@ -24,7 +24,7 @@ export function dockerFolderSource(
   return posix.join(own, rest);
 }
 
-/** Advice for a missing source that only Docker has; empty for all others. */
+/** Returns a hint for a missing bind source that only Docker provides, or an empty string for any other source. */
 export function dockerFolderAdvice(source: string): string {
   const rest = posix.relative(DOCKER_FOLDER, source);
   if (rest === '') return ": bind it read-only to get Shoal's data folder";
@@ -33,8 +33,9 @@ export function dockerFolderAdvice(source: string): string {
 }
 
 /**
- * cAdvisor reports no container unless it can read `image/DRIVER/layerdb/mounts/ID/mount-id` below `DockerRootDir`. The link is
- * relative, because it reads the host's files below `/rootfs`.
+ * Links Docker's layer record path to the container directories. cAdvisor reports a container only if it can read
+ * `image/DRIVER/layerdb/mounts/ID/mount-id` under `DockerRootDir`. The link is relative because cAdvisor sees the
+ * host's files under `/rootfs`.
  */
 export function linkLayerRecords(own: string, containerFolders: string): void {
   const records = `${own}/image/overlayfs/layerdb`;

@@ -1,11 +1,11 @@
 import { existsSync, realpathSync } from 'node:fs';
 
-/** Where clients of Docker, and half of all stack files, expect the daemon. */
+/** Socket paths that Docker clients and many stack files expect. */
 const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
 
 /**
- * The source of a bind that asks for the daemon's socket: `kept`, which outlives a restart of shoald, or `own` where it
- * is missing. Another daemon's socket, and every other source, stays as it is.
+ * Redirects a bind mount of the daemon's socket to `kept`, which survives a restart of shoald, or to `own` if `kept`
+ * does not exist. Returns any other source unchanged, including the socket of another daemon.
  */
 export function engineSocketSource(
   source: string,

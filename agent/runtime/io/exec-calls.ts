@@ -7,11 +7,11 @@ import type { ShimEndpoint } from '../shim-endpoint.ts';
 import { accepts } from './containerd-daemon.ts';
 import { ShimClient } from './shim-client.ts';
 
-/** A further process of a container. */
+/** Identifies an exec process. */
 export type ExecName = Readonly<{ containerId: string; execId: string }>;
 
 export type ExecRequest = Readonly<{
-  /** Paths of named pipes; all empty means no streams at all. */
+  /** Paths of the FIFOs. If all are empty, the process has no streams. */
   stdin: string;
   stdout: string;
   stderr: string;
@@ -19,18 +19,18 @@ export type ExecRequest = Readonly<{
   spec: Any;
 }>;
 
-/** What can be asked about a further process, from its making to its end. */
+/** Lifecycle operations of one exec process. */
 export interface ExecCalls {
   add(request: ExecRequest): Promise<void>;
-  /** Gives its pid. */
+  /** Starts the process and returns its PID. */
   start(): Promise<number>;
-  /** Resolves with its exit code; undefined when it went with its shim. */
+  /** Resolves with the exit code, or with undefined if the process died with its shim. */
   wait(): Promise<number | undefined>;
   kill(signal: number): Promise<void>;
   resize(width: number, height: number): Promise<void>;
   closeStdin(): Promise<void>;
   delete(): Promise<void>;
-  /** No call comes after it. */
+  /** Releases the connection. No calls are allowed afterwards. */
   close(): void;
 }
 
@@ -38,8 +38,8 @@ const TIMEOUT_MS = 30_000;
 const ASK_AGAIN_MS = 100;
 
 /**
- * By the container's shim itself where it is known. containerd would carry each of the four calls there, and ask it for the
- * process's state before three of them: a third of the CPU that an exec costs.
+ * Returns the operations for an exec, which call the shim directly if its address is known. containerd would proxy all
+ * four calls and query the process state before three of them, which is a third of an exec's CPU cost.
  */
 export function execCalls(client: ContainerdClient, shim: ShimEndpoint, name: ExecName): ExecCalls {
   return shim.kind === 'socket'
@@ -126,7 +126,7 @@ class CallsByContainerd implements ExecCalls {
         return end.exitStatus;
       } catch (error) {
         if (!isShoalError(error, 'unavailable')) return undefined;
-        // containerd is being restarted: the process lives on beside its shim.
+        // containerd is restarting. The process keeps running under its shim.
         await delay(ASK_AGAIN_MS);
       }
     }
@@ -149,6 +149,6 @@ class CallsByContainerd implements ExecCalls {
   }
 
   close(): void {
-    // The connection is everyone's.
+    // The containerd connection is shared, so it stays open.
   }
 }

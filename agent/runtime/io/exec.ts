@@ -14,11 +14,11 @@ import { roomIn } from './writable.ts';
 
 const KILLED = 128 + SIGKILL;
 
-/** Between two looks at output that goes on after the process's end; what happens to it is seen at once. */
+/** Polling interval for output after the process has exited. Reads and EOF wake the loop immediately. */
 const LOOK_MS = 50;
-/** After the process's end, how long its pipes may stay silent before they are cut: a child may hold them. */
+/** Time after the exit for which the pipes can be idle before they are closed. A child process may keep them open. */
 const LINGER_MS = 1_000;
-/** After the process's end, how long its output waits for somebody to begin reading it. */
+/** Time after the exit for which the output is kept if no reader has started. */
 const UNREAD_MS = 10_000;
 const MAX_ERROR_BYTES = 100;
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
@@ -26,9 +26,8 @@ const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process'
 export type ExecStreams = Readonly<{ stdin: boolean; stdout: boolean; stderr: boolean }>;
 
 /**
- * Runs a further process in a running container. Throws `internal` with the OCI runtime's text when it
- * cannot be started; nothing is left behind then. When `signal` aborts later, the process goes on and its
- * output is thrown away.
+ * Starts an exec process in a running container. If it cannot start, cleans up and throws `internal` with the OCI
+ * runtime's message. If `signal` aborts later, the process keeps running and its output is discarded.
  */
 export async function startExec(
   client: ContainerdClient,
@@ -48,7 +47,8 @@ export async function startExec(
     const onAbort = () => exec.discard();
     if (signal.aborted) onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
-    // Else a signal that lives on, as a task's does beside its health checks, would keep each of them in memory.
+    // Remove the listener. Otherwise, a long-lived signal such as a task's would keep every health check exec in
+    // memory.
     const forget = () => signal.removeEventListener('abort', onAbort);
     exec.wait().then(forget, forget);
     return exec;
@@ -66,7 +66,7 @@ class Exec implements ExecProcess {
   readonly #paths: { stdin?: string; stdout?: string; stderr?: string } = {};
   readonly #readers: Array<{ stream: 1 | 2; path: string; socket: Socket; ended: boolean }> = [];
   #stdin: Promise<Socket> | undefined;
-  /** Beyond it the process waits. */
+  /** When this buffer is full, the pipes are paused and the process blocks. */
   readonly #held = new HeldOutput({
     pause: () => this.#each((socket) => socket.pause()),
     resume: () => {
@@ -74,7 +74,7 @@ class Exec implements ExecProcess {
       this.#moved?.();
     },
   });
-  /** Told of each change of the output while somebody waits for its end. */
+  /** Wakes `#change` when output is read or a stream ends. */
   #moved: (() => void) | undefined;
   #lastDataAtMs = 0;
   #exit: Promise<number> | undefined;
@@ -99,7 +99,7 @@ class Exec implements ExecProcess {
     this.#program = process.args[0] ?? '';
     const { stdin = '', stdout, stderr } = this.#paths;
     const attached = stdout !== undefined || stderr !== undefined || stdin !== '';
-    // One stream empty and another not is refused; all empty means no streams at all.
+    // The shim rejects a mix of empty and non-empty output paths. If all paths are empty, the process has no streams.
     const silent = attached ? '/dev/null' : '';
     await this.#calls.add({
       stdin,
@@ -111,14 +111,14 @@ class Exec implements ExecProcess {
     try {
       this.pid = await this.#calls.start();
     } catch (error) {
-      // One that was only slow may run by now. What these two say would hide why it failed.
+      // A start that timed out may have succeeded since. Ignore cleanup errors, which would hide the original error.
       await this.#calls.kill(SIGKILL).catch(() => undefined);
       await this.#calls.delete().catch(() => undefined);
       throw error;
     }
     if (this.#paths.stdin !== undefined) {
       this.#stdin = openWriter(this.#paths.stdin);
-      // Whoever writes learns of it; a process that ended before it read is no error.
+      // Writers see a failure to open the pipe. It is not an error if the process exits without reading its input.
       this.#stdin.then((socket) => socket.on('error', () => undefined)).catch(() => undefined);
     }
     this.#exit = this.#run();
@@ -142,7 +142,7 @@ class Exec implements ExecProcess {
     }
   }
 
-  /** Output from now on is thrown away. */
+  /** Discards all further output. */
   discard(): void {
     this.#held.discard();
   }
@@ -150,17 +150,17 @@ class Exec implements ExecProcess {
   async writeStdin(data: Uint8Array): Promise<void> {
     const socket = await this.#stdin;
     if (socket === undefined || socket.destroyed) return;
-    // A process that reads slowly slows its writer down; one that has ended lets go of it.
+    // Apply backpressure until the process reads the data or exits.
     if (!socket.write(data)) await roomIn(socket);
   }
 
   async closeStdin(): Promise<void> {
-    // The end of the pipe is the end of the stream; CloseIO would overtake what is still in it.
+    // Close the pipe first, because CloseIO would overtake the data that is still in it.
     const socket = await this.#stdin;
     if (socket === undefined || socket.destroyed) return;
     await new Promise<void>((resolve) => socket.once('close', resolve).end(() => socket.destroy()));
-    // The shim holds a writing end of its own, so that the stream outlives whoever feeds it; this closes that
-    // one. What is in the pipe is still read first.
+    // The shim holds its own write end so that stdin outlives the client. This call closes that end. The process still
+    // reads the remaining data first.
     await ignoreEnded(this.#calls.closeStdin());
   }
 
@@ -202,7 +202,7 @@ class Exec implements ExecProcess {
     return plain === undefined || data.length > MAX_ERROR_BYTES ? data : Buffer.from(plain);
   }
 
-  /** Until its exit code is known and its output was read. */
+  /** Returns the exit code after the process has exited and its output has been read. */
   async #run(): Promise<number> {
     try {
       const code = (await this.#calls.wait()) ?? KILLED;
@@ -219,15 +219,15 @@ class Exec implements ExecProcess {
       const isOver = this.#drained();
       if (isOver) this.#held.finish();
       const closed = this.#close();
-      // Nobody has to wait until the shim has forgotten a process whose output was read to its end.
+      // If all output has been read, the caller does not need to wait for the shim to delete the process.
       if (isOver)
-        closed.catch(() => undefined); // a pipe that stays goes at the next start
+        closed.catch(() => undefined); // A leftover FIFO is removed when shoald next starts.
       else await closed;
     }
   }
 
   async #close(): Promise<void> {
-    // Makes the shim close its ends, so that the readers see theirs.
+    // Deleting the process makes the shim close its write ends, so that the readers see EOF.
     await this.#calls.delete().catch(() => undefined);
     this.#calls.close();
     const untilMs = performance.now() + LINGER_MS;
@@ -237,7 +237,7 @@ class Exec implements ExecProcess {
     await this.#release();
   }
 
-  /** Resolves when its output was read or has ended, at the latest after the time given. */
+  /** Resolves when output is read, a stream ends, or `withinMs` has passed. */
   async #change(withinMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, withinMs);
@@ -268,7 +268,7 @@ class Exec implements ExecProcess {
   }
 }
 
-/** The process has ended, and its shim may have forgotten it. */
+/** Ignores the errors that a call returns after the process has exited and been deleted from its shim. */
 async function ignoreEnded(call: Promise<void>): Promise<void> {
   try {
     await call;

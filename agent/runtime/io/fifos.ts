@@ -8,18 +8,20 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 
-/** How many are made by one mkfifo: Node has no call for it, and a process costs a millisecond. */
+/** Number of FIFOs per mkfifo invocation. Node has no mkfifo API, and spawning a process costs a millisecond. */
 const BATCH = 24;
 const OPEN_TRIES = 1000;
 const OPEN_DELAY_MS = 10;
 
-/** Named pipes for the streams of processes, made in batches and used again where that is safe. */
+/** A pool of FIFOs for process streams. They are created in batches and reused when that is safe. */
 export class Fifos {
   readonly #folder: string;
   readonly #spare: string[] = [];
   #making: Promise<void> | undefined;
 
-  /** `folder` is emptied: pipes of an earlier process of ours have nobody at our end any more. */
+  /**
+   * Empties `folder`, because FIFOs from a previous shoald process are no longer connected to anything on this side.
+   */
   constructor(folder: string) {
     this.#folder = folder;
     rmSync(folder, { recursive: true, force: true });
@@ -37,7 +39,9 @@ export class Fifos {
     }
   }
 
-  /** `drained`: its end was seen, so nobody has it open and nothing is in it. */
+  /**
+   * Returns a FIFO to the pool or deletes it. `drained` means that it reached EOF, so it is empty, closed and reusable.
+   */
   async give(path: string, drained: boolean): Promise<void> {
     if (drained && this.#spare.length < BATCH) this.#spare.push(path);
     else await rm(path, { force: true });
@@ -57,15 +61,15 @@ export class Fifos {
 }
 
 /**
- * Our reading end. To be opened before the writer's, whose blocking open waits for it. Without O_NONBLOCK and
- * a socket around it each pipe would hold a thread of the pool: four of them stop all file access.
+ * Opens the read end of a FIFO. Call this before the writer opens its end, because that blocks until there is a reader.
+ * The non-blocking socket avoids the thread pool, where four blocked reads would stall all file access.
  */
 export function openReader(path: string): Socket {
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   return new Socket({ fd, readable: true, writable: false });
 }
 
-/** Our writing end; waits up to ten seconds until the reader has opened its own. */
+/** Opens the write end of a FIFO. Waits up to ten seconds for the reader to open its end. */
 export async function openWriter(path: string): Promise<Socket> {
   for (let tries = 0; ; tries += 1) {
     try {
@@ -79,11 +83,11 @@ export async function openWriter(path: string): Promise<Socket> {
   }
 }
 
-/** Wakes a reader that waits in vain for a writer: opens and closes the writing end. */
+/** Unblocks a reader that is waiting for a writer, by opening and closing the write end. */
 export function endReader(path: string): void {
   try {
     closeSync(openSync(path, constants.O_WRONLY | constants.O_NONBLOCK));
   } catch {
-    // ENXIO: there is no reader any more, which is what was wanted.
+    // ENXIO means that there is no reader to unblock.
   }
 }

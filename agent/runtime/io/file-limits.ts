@@ -9,7 +9,7 @@ const TYPE = 'RLIMIT_NOFILE';
 
 export type FileLimits = Readonly<{ soft: number; hard: number }>;
 
-/** How many files a process may have open; undefined when it has ended. */
+/** Returns a process's limits on open files, or undefined if it has exited. */
 export function fileLimits(pid: number): FileLimits | undefined {
   const [, soft, hard] =
     /^Max open files\s+(\d+)\s+(\d+)/m.exec(textOf(`/proc/${pid}/limits`)) ?? [];
@@ -17,9 +17,9 @@ export function fileLimits(pid: number): FileLimits | undefined {
 }
 
 /**
- * A further process with the soft limit of its container. runc before 1.2 starts it with the hard one in its place, a
- * million at times, and programs that close or list all descriptors then take seconds. It cannot where both are the
- * same; `restoreHardLimit` gives the other one back.
+ * Returns an exec spec with both open-file limits set to the container's soft limit. runc before 1.2 raises an exec's
+ * soft limit to the hard limit, which can be a million. Programs that close or list all descriptors then take seconds.
+ * Call `restoreHardLimit` after the start.
  */
 export function withSoftLimit(process: OciProcess, { soft }: FileLimits): OciProcess {
   const others = (process.rlimits ?? []).filter(({ type }) => type !== TYPE);

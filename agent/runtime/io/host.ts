@@ -16,10 +16,10 @@ import { hostDevices, readCdiSpecs } from './devices.ts';
 import { namesIn, textOf } from './processes.ts';
 import { hasSystemd } from './systemd.ts';
 
-// Static first: an image need not have the libc that the plain one wants.
+// Prefer static builds, because an image may not have the libc that the dynamic build needs.
 const INITS = ['/usr/bin/tini-static', '/usr/libexec/docker/docker-init', '/usr/bin/tini'];
 
-/** What this host is. `initPath` may be given; else the first tini that is installed. */
+/** Detects the host's properties. `initPath` defaults to the first installed tini. */
 export function hostFacts(
   mounts: CgroupMounts,
   options: Readonly<{
@@ -52,7 +52,7 @@ const CGROUP_LOOK: CgroupLook = {
   groups: namesIn,
 };
 
-/** Which limits this host's cgroups can enforce. */
+/** Returns the limits that this host's cgroups can enforce. */
 export function hostLimits(mounts: CgroupMounts): CgroupLimits {
   return cgroupLimits(mounts, CGROUP_LOOK);
 }
@@ -64,7 +64,7 @@ export function limitFacts(mounts: CgroupMounts): LimitFacts {
     hasSlices: mounts.version === 2 && hasSystemd(),
     abilities: cgroupAbilities(mounts, CGROUP_LOOK),
     processors: readOr('/sys/devices/system/cpu/online', '0'),
-    // A kernel without NUMA has one.
+    // A kernel without NUMA support has a single node.
     memoryNodes: readOr('/sys/devices/system/node/online', '0'),
   };
 }

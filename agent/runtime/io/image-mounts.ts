@@ -10,20 +10,26 @@ import { isMounted, mountLayers } from './container-root.ts';
 
 const run = promisify(execFile);
 
-/** Files of images that containers have mounted: a view of the image for each, mounted on the host while the container is there. */
+/**
+ * Manages mounts of type `image`. Each is a read-only snapshot view that stays mounted on the host until the container
+ * is removed.
+ */
 export class ImageMounts {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
   readonly #folder: string;
 
-  /** `folder` is this object's own. */
+  /** Takes exclusive ownership of `folder`. */
   constructor(client: ContainerdClient, snapshotter: string, folder: string) {
     this.#client = client;
     this.#snapshotter = snapshotter;
     this.#folder = folder;
   }
 
-  /** The container's mounts, those of images with the places of the whole images on the host. */
+  /**
+   * Mounts the images and returns the container's mounts, with each image mount's `source` set to the image's root on
+   * the host.
+   */
   async make({ id, mounts }: ContainerConfig): Promise<readonly ContainerMount[]> {
     return Promise.all(
       mounts.map(async (mount, index) => {
@@ -57,13 +63,13 @@ export class ImageMounts {
 
   async #view(key: string, parent: string) {
     const snapshotter = this.#snapshotter;
-    // No container's record refers to it.
+    // No container record refers to the view, so protect it from garbage collection.
     const labels = { 'containerd.io/gc.root': 'mounted into a container' };
     try {
       const view = { snapshotter, key, parent, labels };
       return (await this.#client.call(SnapshotsService.view, view)).mounts;
     } catch (error) {
-      // Of an earlier start, before the machine went down.
+      // The view is left over from a start before the last reboot.
       if (!isShoalError(error, 'already-exists')) throw error;
       return (await this.#client.call(SnapshotsService.mounts, { snapshotter, key })).mounts;
     }

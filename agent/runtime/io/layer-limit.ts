@@ -2,20 +2,22 @@ import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { FileTool } from '../../file-tool/io/file-tool.ts';
 
-/** Docker's words: people look for them. */
+/** Docker's error message, which users search for. */
 const UNSUPPORTED =
   "--storage-opt is supported only for overlay over xfs with 'pquota' mount option";
-/** Quotas go by numbers of projects. Those that people give out by hand are small. */
+/** First XFS quota project ID. It is far above the small IDs that administrators assign manually. */
 const FIRST_PROJECT = 0x5348_0000;
 
-/** Limits what a new container writes to its own layer. `mounts` are of its snapshot, in which nothing is yet. */
+/**
+ * Sets a size limit on a new container's writable layer. `mounts` belong to its snapshot, which must still be empty.
+ */
 export async function limitLayer(
   tool: FileTool,
   mounts: readonly Mount[],
   bytes: number,
 ): Promise<void> {
   const folders = writtenFolders(mounts);
-  // containerd numbers snapshots, and gives no number twice.
+  // containerd never reuses snapshot numbers, so they make unique project IDs.
   const [, number] = /\/snapshots\/(\d+)(?:\/|$)/.exec(folders[0] ?? '') ?? [];
   if (number === undefined) throw new ShoalError('invalid-argument', UNSUPPORTED);
   const project = String(FIRST_PROJECT + Number(number));
@@ -27,7 +29,10 @@ export async function limitLayer(
   }
 }
 
-/** What is written there ends up in the layer: overlayfs makes files in its work folder, and moves them. */
+/**
+ * Returns the directories that the quota must cover. overlayfs creates files in its work directory and then moves them
+ * to the layer.
+ */
 function writtenFolders(mounts: readonly Mount[]): string[] {
   return mounts.flatMap(({ type, source, options }) =>
     type === 'bind'

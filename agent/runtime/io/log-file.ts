@@ -6,16 +6,16 @@ import { createGunzip } from 'node:zlib';
 
 export const BLOCK_BYTES = 64 << 10;
 const FIRST_LINE_TIME = 30;
-/** Before the name in a gzip file. */
+/** Size of the gzip header before the file name field. */
 const GZIP_HEAD = 10;
 
-/** One of a container's log files, opened: it stays readable when it is moved, compressed or deleted. */
+/** An open log file. It stays readable after it is rotated, compressed or deleted. */
 export class LogFile {
-  /** Of the file as it was written: free for another one as soon as nobody has it open. */
+  /** Inode of the uncompressed file. It can be reused once that file is deleted and closed. */
   readonly inode: number;
   readonly #folder: string;
   readonly #opened: FileHandle;
-  /** Of a compressed one; then `opened` is not the text itself. */
+  /** Timestamp of the first line. It is set only for a compressed file, in which case `#opened` contains gzip data. */
   readonly #firstAt: string | undefined;
   #text: Promise<FileHandle> | undefined;
 
@@ -26,14 +26,14 @@ export class LogFile {
     this.#firstAt = firstAt;
   }
 
-  /** Undefined when there is none. `path` is without the `.gz`. */
+  /** Opens `path`, or `path.gz` if that does not exist. Returns undefined if neither exists. */
   static async open(path: string): Promise<LogFile | undefined> {
     const folder = dirname(path);
     const plain = await open(path, 'r').catch(() => undefined);
     if (plain !== undefined) return new LogFile(folder, plain, (await plain.stat()).ino);
     const packed = await open(`${path}.gz`, 'r').catch(() => undefined);
     if (packed === undefined) return undefined;
-    // As `logger/files.c` writes it.
+    // `logger/files.c` stores the inode and the first timestamp in the gzip name field.
     const head = Buffer.alloc(GZIP_HEAD + 64);
     await packed.read(head, 0, head.length, 0);
     const name = head.toString('latin1', GZIP_HEAD, head.indexOf(0, GZIP_HEAD));
@@ -41,28 +41,31 @@ export class LogFile {
     return new LogFile(folder, packed, Number(inode), firstAt);
   }
 
-  /** Its text. A compressed file is unpacked at the first call, into a file without a name. */
+  /**
+   * Returns a handle to the uncompressed contents. The first call decompresses a gzip file into an unlinked temporary
+   * file.
+   */
   text(): Promise<FileHandle> {
     if (this.#firstAt === undefined) return Promise.resolve(this.#opened);
     this.#text ??= unpacked(this.#opened, this.#folder);
     return this.#text;
   }
 
-  /** Whether it has this path, uncompressed. */
+  /** Reports whether this file is uncompressed and currently at `path`. */
   async isAt(path: string): Promise<boolean> {
     if (this.#firstAt !== undefined) return false;
     return (await stat(path).catch(() => undefined))?.ino === this.inode;
   }
 
-  /** Whether `other`, opened later, is the same file, which may have been compressed meanwhile. */
+  /** Reports whether `other`, which was opened later, is the same file. It may have been compressed in the meantime. */
   async isSameAs(other: LogFile): Promise<boolean> {
     if (this.inode !== other.inode) return false;
-    // As long as this one is open, no other file has its inode.
+    // While this file is open, no other file can have its inode.
     if (other.#firstAt === undefined) return this.#firstAt === undefined;
     return (await this.firstAt()) === other.#firstAt;
   }
 
-  /** The time of its first line; empty if it has none. */
+  /** Returns the timestamp of the first line, or an empty string if the file is empty. */
   async firstAt(): Promise<string> {
     return this.#firstAt ?? (await firstTime(this.#opened));
   }
@@ -87,7 +90,7 @@ async function unpacked(packed: FileHandle, folder: string): Promise<FileHandle>
   const path = join(folder, `.unpacked-${randomUUID()}`);
   const text = await open(path, 'wx+', 0o600);
   try {
-    await rm(path, { force: true }); // the container may be removed at this moment, and its folder with it
+    await rm(path, { force: true }); // The container's directory may be removed concurrently.
     await pipeline(bytesOf(packed), createGunzip(), async (chunks: AsyncIterable<Uint8Array>) => {
       for await (const chunk of chunks) await text.write(chunk);
     });
@@ -112,7 +115,7 @@ export async function readBlock(
   position: number,
   length = BLOCK_BYTES,
 ): Promise<Uint8Array> {
-  // Not shared between reads: lines that were handed out are views of it.
+  // Allocate a buffer per read, because returned lines are views into it.
   const buffer = Buffer.allocUnsafe(length);
   const { bytesRead } = await handle.read(buffer, 0, length, position);
   return buffer.subarray(0, bytesRead);

@@ -9,10 +9,9 @@ const POLL_MIN_MS = 20;
 const POLL_MAX_MS = 200;
 
 /**
- * The lines of a container's rotated files in `folder`, those of one read together: none, when all it read is not
- * wanted. When following it ends once `ended` says that
- * nothing more will be written and all is read. `tail` counts lines before streams and times are chosen,
- * as Docker does.
+ * Reads a container's rotated log files and yields one batch of lines per read. A batch is empty if no line matched the
+ * query. With `follow`, it returns once `ended` reports that the log is complete and everything has been read. As in
+ * Docker, `tail` is applied before the stream and time filters.
  */
 export async function* readLogFiles(
   folder: string,
@@ -29,7 +28,7 @@ export async function* readLogFiles(
     let pollMs = POLL_MIN_MS;
     for (;;) {
       signal.throwIfAborted();
-      // Asked before the read: what is written before the end is then surely read.
+      // Check before reading, so that this read includes everything written before the log ended.
       const over = ended();
       const [file] = files;
       const block = file === undefined ? undefined : await readBlock(await file.text(), position);
@@ -50,7 +49,7 @@ export async function* readLogFiles(
       if (!query.follow) return;
       const newer = await openFiles(folder, file);
       if (newer.length > 0) {
-        // The present file may have got lines between its last read and its rotation: it is read once more.
+        // Read the current file once more, because lines may have been appended between the last read and the rotation.
         files = [...files, ...newer];
         if (file !== undefined) continue;
       }
@@ -80,11 +79,11 @@ function wantedLines(
 }
 
 /**
- * Opens the log files, the oldest first; with `after` only those newer than that one. Opened from the newest
- * on: a rotation meanwhile moves files toward those still to be opened, so that none is missed.
+ * Opens the log files and returns them oldest first. With `after`, returns only newer files. Files are opened from
+ * newest to oldest, so a concurrent rotation moves them to names that are still to be opened and none is missed.
  */
 export async function openFiles(folder: string, after: LogFile | undefined): Promise<LogFile[]> {
-  // The usual answer of a follower's check, and the cheapest.
+  // Fast path for a follower when the log has not rotated.
   if (await after?.isAt(join(folder, 'log'))) return [];
   const oldest = oldestLogFile(await readdir(folder).catch(() => []));
   const files: LogFile[] = [];
@@ -95,7 +94,7 @@ export async function openFiles(folder: string, after: LogFile | undefined): Pro
       await file.close();
       break;
     }
-    // Moved there since it was opened.
+    // Skip a file that was already opened and has since been rotated to this name.
     if ((await Promise.all(files.map((each) => each.isSameAs(file)))).includes(true)) {
       await file.close();
     } else files.unshift(file);

@@ -10,31 +10,33 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 
-/** Names by which `logger/` knows what it is called for, and what lies beside them. */
+/**
+ * File names in a container's directory that `logger/` uses to select its mode and to find the OCI runtime and stdin.
+ */
 const WITH_STDIN = 'with-stdin';
 const OCI_RUNTIME = 'oci-runtime';
 const STDIN = 'stdin';
 const ANONYMOUS = 'anonymous';
 
 export type KeptLog = Readonly<{
-  /** Of a file; 0: it never rotates. */
+  /** Maximum size of a file. 0 disables rotation. */
   maxBytes: number;
-  /** 0: nothing is written. */
+  /** Maximum number of files. 0 disables logging. */
   maxFiles: number;
-  /** Rotated files are. */
+  /** Whether rotated files are compressed. */
   compress: boolean;
-  /** Lines that wait for the disk; 0: the container does. */
+  /** Buffer size for non-blocking logging. With 0, the container blocks on the disk. */
   bufferBytes: number;
 }>;
 
-/** The program that writes logs and serves attached clients, one process beside each container. */
+/** Describes the log helper binary, which runs once per container to write logs and serve attached clients. */
 export class LogHelper {
   readonly path: string;
-  /** Its shell version, and earlier ones, write logs only. */
+  /** Whether the helper supports attaching. The shell script and earlier versions only write logs. */
   readonly servesClients: boolean;
   /** Whether the helper can wrap crun on any host. Earlier versions can only on hosts with both cgroup versions. */
   readonly wrapsCrun: boolean;
-  /** Likewise: compresses files, and has a buffer. */
+  /** Whether the helper supports compression and buffering. */
   readonly #keepsFiles: boolean;
   readonly #createsPipes: boolean;
 
@@ -46,7 +48,10 @@ export class LogHelper {
     this.servesClients = this.#keepsFiles || isCapable(path, 'attach');
   }
 
-  /** The command line's one argument: their order would be random. */
+  /**
+   * Returns the helper's `binary://` URI. All options share one query parameter, because containerd passes parameters
+   * in random order.
+   */
   uri(folder: string, { maxBytes, maxFiles, compress, bufferBytes }: KeptLog): string {
     const path = this.path.split('/').map(encodeURIComponent).join('/');
     const more = this.#keepsFiles ? [compress ? 1 : 0, bufferBytes] : [];
@@ -54,7 +59,7 @@ export class LogHelper {
     return `binary://${path}?to=${encodeURIComponent(to)}`;
   }
 
-  /** To be named as OCI runtime of a container that has a stdin and no terminal; `linkStdin` makes it. */
+  /** Returns the OCI runtime path for a container that has stdin but no terminal. `linkStdin` creates this path. */
   runtimeWithStdin(folder: string): string {
     return join(folder, WITH_STDIN);
   }
@@ -71,7 +76,7 @@ export class LogHelper {
   }
 }
 
-/** Whether it is the program, and of a version that can do this. */
+/** Reports whether the helper is a compiled binary that supports the feature `what`. */
 function isCapable(path: string, what: string): boolean {
   try {
     const file = openSync(path, 'r');
@@ -82,7 +87,7 @@ function isCapable(path: string, what: string): boolean {
     execFileSync(path, [what], { stdio: 'ignore' });
     return true;
   } catch {
-    return false; // The first container says so where it is missing.
+    return false; // If the helper is missing, the first container start reports that.
   }
 }
 

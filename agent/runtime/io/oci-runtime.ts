@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { CgroupMounts } from '../cgroup.ts';
 import { type LogHelper, link } from './log-helper.ts';
 
-/** What Debian 12 has. Earlier ones lack options that containerd's shim gives them. */
+/** Minimum crun version, as shipped in Debian 12. Earlier versions lack options that containerd's shim passes. */
 const OLDEST = [1, 8] as const;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
@@ -27,7 +27,7 @@ export function chooseOciRuntime(
   return path;
 }
 
-/** Empty where there is none. */
+/** Returns crun's major and minor version, or an empty array if crun is not installed. */
 function crunVersion(): number[] {
   try {
     const text = execFileSync('crun', ['--version'], { env: { PATH }, stdio: 'pipe' }).toString();
@@ -37,7 +37,10 @@ function crunVersion(): number[] {
   }
 }
 
-/** crun refuses hosts of version 1 that have controllers in a tree of version 2 too: our helper hides that one from it. */
+/**
+ * Reports whether a cgroup v1 host also has controllers in a v2 hierarchy. crun rejects such hosts unless the wrapper
+ * hides it.
+ */
 function isMixed(): boolean {
   try {
     return readFileSync('/sys/fs/cgroup/unified/cgroup.controllers', 'utf8').trim() !== '';

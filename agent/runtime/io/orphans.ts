@@ -22,12 +22,12 @@ import {
 import { type ShimClient, withShim } from './shim-client.ts';
 import { toMs } from './task-events.ts';
 
-/** Whose tasks they are; `state` is containerd's state folder, where it is known. */
+/** Identifies the containerd and namespace that tasks belong to. `state` is containerd's state directory, if known. */
 export type TaskOwner = Readonly<{
   address: string;
   namespace: string;
   state: string | undefined;
-  /** The OCI runtime and its state folder for this namespace. */
+  /** The OCI runtime, and its state directory for this namespace. */
   command: string;
   root: string;
 }>;
@@ -39,13 +39,13 @@ const TIMEOUT_MS = 10_000;
 const SHIM_TIMEOUT_MS = 5_000;
 
 /**
- * All tasks of which something is there, whether or not containerd knows them. A few milliseconds. Throws when a
- * folder cannot be read: a list that lacks tasks would have their shims ended.
+ * Lists all task bundles, including those that containerd has lost track of. This takes a few milliseconds. Throws if a
+ * directory is unreadable, because an incomplete list would cause the shims of the missing tasks to be killed.
  */
 export function listBundles(owner: TaskOwner): Bundle[] {
   const folders = new Set(
     owner.state === undefined
-      ? // A shim works in its first task's folder.
+      ? // A shim's working directory is the bundle of its first task.
         shimProcesses(owner).map(({ pid }) => dirname(workingFolder(pid)))
       : [join(owner.state, TASKS, owner.namespace)],
   );
@@ -64,7 +64,7 @@ export function listShims(owner: TaskOwner): Shim[] {
   }));
 }
 
-/** The end of a task, from its shim. Throws when it cannot be told. */
+/** Waits for a task's exit by calling its shim. Throws if the shim cannot report it. */
 export async function endOfTask(
   { id, shim }: Bundle,
   owner: TaskOwner,
@@ -78,9 +78,9 @@ export async function endOfTask(
 }
 
 /**
- * Ends a task that containerd does not know, and removes what it left. containerd forgets a container that was
- * being created when it died: it would neither show nor end it, and refuse to make it again. Throws
- * `failed-precondition` for what is no such creation: that is left alone.
+ * Kills and cleans up a task that containerd has lost. If containerd dies while it creates a task, it neither lists nor
+ * kills that task, and it refuses to create it again. Throws `failed-precondition` without changing anything if the
+ * task is not such an interrupted creation.
  */
 export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
   const { id, path, shim } = bundle;
@@ -91,15 +91,15 @@ export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
   if (running !== undefined) {
     throw new ShoalError('failed-precondition', `its process ${running} was started, and runs`);
   }
-  // The process that is about to become its shim, or to make the container, must not go on behind us.
+  // Stop the process that is becoming the shim or creating the container, so that it cannot continue after the cleanup.
   if (shim.kind === 'none') {
     const own = shimProcesses(owner).filter((shim) => shim.id === id);
     await killTree(own.map(({ pid }) => pid));
   } else await withShim(optionsOf(shim, owner), (client) => endInShim(client, id));
   const options = { timeout: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
-  // Each may have nothing to do.
+  // The following steps can fail because there is nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
-  // As containerd noted it: containers of an earlier version may have another one.
+  // Use the OCI runtime that containerd recorded, because containers from an earlier version may use a different one.
   const command = textOf(join(path, 'runtime')).trim() || owner.command;
   await run(command, remove, options).catch(() => undefined);
   await run('umount', ['-l', join(path, 'rootfs')], options).catch(() => undefined);
@@ -109,8 +109,9 @@ export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
 }
 
 /**
- * Ends a shim that no task refers to: politely, which it refuses while it has containers, then with all it
- * started, unless it is wanted again by then. Throws `failed-precondition` when a container runs in it.
+ * Terminates a shim that no task refers to. It first requests a shutdown, which the shim refuses if it has containers.
+ * If the shim is still alive and idle, it kills the shim and its descendants. Throws `failed-precondition` if a
+ * container runs in the shim.
  */
 export async function endShim(
   { pid, id, sockets }: Shim,
@@ -131,7 +132,7 @@ export async function endShim(
   await killTree([pid]);
 }
 
-/** Shims by their sockets alone have no known version. */
+/** Returns the client options for a shim. The version is unknown if only the socket path was found. */
 function optionsOf(shim: Readonly<{ path: string; version?: number }>, { namespace }: TaskOwner) {
   return { ...shim, namespace, timeoutMs: SHIM_TIMEOUT_MS };
 }
@@ -140,7 +141,7 @@ async function endInShim(shim: ShimClient, id: string): Promise<void> {
   try {
     await shim.kill(id, '', SIGKILL);
   } catch (error) {
-    // Its creation may have failed, or its process have ended: then there is only something to delete.
+    // If the creation failed or the process has exited, the kill fails but the task must still be deleted.
     if (isShoalError(error, 'unavailable')) return;
   }
   for (let turn = 0; turn < 50; turn += 1) {
@@ -154,14 +155,16 @@ async function endInShim(shim: ShimClient, id: string): Promise<void> {
   await shim.shutdown(id).catch(() => undefined);
 }
 
-/** First the processes, then what they started: else they would go on with their next step. */
+/** Kills processes and their descendants. Parents are killed first so that they cannot proceed to their next step. */
 async function killTree(pids: readonly number[]): Promise<void> {
   const tree = [...pids, ...descendants(pids)];
   for (const pid of tree) killProcess(pid);
   for (let turn = 0; turn < 50 && tree.some((pid) => isAlive(pid)); turn += 1) await delay(20);
 }
 
-/** Whether a process is a container's own program: until its start, the OCI runtime waits in its place. */
+/**
+ * Reports whether a process runs the container's command. Until the task starts, the process is still the OCI runtime.
+ */
 function isStarted(pid: number, owner: TaskOwner): boolean {
   const program = linkOf(`/proc/${pid}/exe`);
   // runc runs from a copy of itself: "/memfd:runc_cloned:/proc/self/exe (deleted)".
@@ -176,7 +179,7 @@ function shimProcesses(owner: TaskOwner): { pid: number; id: string }[] {
     const option = (name: string) => args[args.indexOf(name, 1) + 1];
     const ours = option('-namespace') === owner.namespace && option('-address') === owner.address;
     const id = option('-id');
-    // Helpers that containerd runs to clean up are no shims.
+    // Skip the short-lived `delete` invocations that containerd runs for cleanup.
     if (!ours || id === undefined || args.includes('delete') || !isNeighbour(pid)) return [];
     return [{ pid, id }];
   });

@@ -3,12 +3,12 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { PortLink } from '../types.ts';
 import { roomIn } from './writable.ts';
 
-/** A server that does not take a connection from its own host by then hangs. */
+/** Connection timeout. A server that takes longer to accept a loopback connection is assumed to hang. */
 const CONNECT_WITHIN_MS = 10_000;
 
 /**
- * Connects to a port on the loopback address of the process's network namespace, by a small process for each connection
- * (`../port-link/`): Node cannot enter a namespace. Throws ShoalError `failed-precondition` when nothing listens there.
+ * Connects to a loopback port in the network namespace of `pid`. Node cannot enter a namespace, so each connection uses
+ * a small child process (`../port-link/`). Throws `failed-precondition` if nothing listens on the port.
  */
 export async function linkToPort(program: string, pid: number, port: number): Promise<PortLink> {
   const argv = [`/proc/${pid}/ns/net`, String(port)];
@@ -18,7 +18,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   stderr.on('data', (part) => {
     complaint.text += part;
   });
-  stdin.on('error', () => undefined); // the end of the output says that it is over
+  stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
   const late = setTimeout(() => {
     complaint.text = `no answer within ${CONNECT_WITHIN_MS / 1_000} seconds`;
     child.kill('SIGKILL');
@@ -54,7 +54,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
     close: () => {
       stdin.destroy();
       stdout.destroy();
-      child.kill(); // it may wait for a server that takes nothing
+      child.kill(); // The child may be blocked on a server that does not read.
     },
   };
 }

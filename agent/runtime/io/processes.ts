@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** Processes of this pid namespace, by /proc. */
+/** Returns the PIDs listed in /proc. */
 export function processIds(): number[] {
   return readdirSync('/proc').map(Number).filter(Number.isInteger);
 }
 
-/** Undefined for one that has ended. */
+/** Returns a process's arguments, or undefined if it has exited. */
 export function commandLine(pid: number): string[] | undefined {
   const text = textOf(`/proc/${pid}/cmdline`);
   return text === '' ? undefined : text.split('\0');
@@ -15,7 +15,10 @@ export function workingFolder(pid: number): string {
   return linkOf(`/proc/${pid}/cwd`).replace(/ \(deleted\)$/, '');
 }
 
-/** Other hosts on this machine are in pid namespaces of their own, and their paths are the same as ours. */
+/**
+ * Reports whether a process is in shoald's PID namespace. Other nodes on the same machine use the same paths but other
+ * namespaces.
+ */
 export function isNeighbour(pid: number): boolean {
   return linkOf(`/proc/${pid}/ns/pid`) === linkOf('/proc/self/ns/pid');
 }
@@ -35,14 +38,14 @@ export function descendants(roots: readonly number[]): number[] {
   return found;
 }
 
-/** A process that has ended but was not waited for yet counts as gone. */
+/** Reports whether a process is running. A zombie counts as exited. */
 export function isAlive(pid: number): boolean {
   return /^State:\s+[^ZX]/m.test(textOf(`/proc/${pid}/status`));
 }
 
 /**
- * A signal to the process of a container, whose id is in its cgroup's path: so it is no other that got its number. False when
- * it is not there, or not seen from here.
+ * Signals a container's process. To guard against PID reuse, the container ID must appear in the process's cgroup path.
+ * Returns false if the process does not exist or is not visible.
  */
 export function signalMember(pid: number, id: string, signal: number): boolean {
   if (pid === 0 || !textOf(`/proc/${pid}/cgroup`).includes(id)) return false;
@@ -58,18 +61,18 @@ export function killProcess(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }
 
-/** When a process began; `nowMs` when it cannot be told. */
+/** Returns a process's start time, or `nowMs` if it cannot be determined. */
 export function processStartMs(pid: number, nowMs: number): number {
-  const ticks = Number(statFields(pid)[19]); // of 10 ms, since the machine's start
+  const ticks = Number(statFields(pid)[19]); // In 10 ms ticks since boot.
   const uptimeMs = Number(textOf('/proc/uptime').split(' ')[0]) * 1000;
   return Number.isFinite(ticks) && uptimeMs > 0 ? Math.round(nowMs - uptimeMs + ticks * 10) : nowMs;
 }
 
-/** Paths of the unix sockets that a process listens on or is connected through. */
+/** Returns the paths of the Unix sockets that a process has open. */
 export function socketPaths(pid: number): string[] {
   const byInode = new Map<string, string>();
   for (const line of textOf('/proc/net/unix').split('\n')) {
@@ -106,7 +109,10 @@ export function linkOf(path: string): string {
   }
 }
 
-/** /proc/PID/stat from the third field (the state) on: the command before it may hold blanks. */
+/**
+ * Returns the fields of /proc/PID/stat, starting at the third (the state). The command name before it can contain
+ * spaces.
+ */
 function statFields(pid: number): string[] {
   const stat = textOf(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');

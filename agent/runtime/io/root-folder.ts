@@ -15,10 +15,10 @@ import { layerFolders } from '../../containerd/io/snapshot-files.ts';
 import { containerContexts, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerConfig } from '../types.ts';
 
-/** By this empty file in its root, programs know that they are in a container. */
+/** An empty marker file in the root directory, which programs use to detect that they run in a container. */
 const MARK = '.dockerenv';
 
-/** Adds /etc/mtab and then the mark to the layer of a new container. */
+/** Adds /etc/mtab and then the marker file to a new container's layer. */
 export function markRoot(mounts: readonly Mount[]): void {
   const [own, ...lower] = layerFolders(mounts);
   if (own === undefined) return;
@@ -26,7 +26,7 @@ export function markRoot(mounts: readonly Mount[]): void {
   try {
     closeSync(openSync(join(own, MARK), 'wx', 0o755));
   } catch (error) {
-    // Of the image, where the snapshotter copies what is below.
+    // The file can already exist if the image has it and the snapshotter copies the lower layers.
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
 }
@@ -48,13 +48,16 @@ function linkMountTable(own: string, lower: readonly string[]): void {
   if (original !== undefined) utimesSync(etc, original.atime, original.mtime);
 }
 
-/** Whether a container's layer has the mark: a crash may have come before. Also true where there is no place for one. */
+/**
+ * Reports whether a container's layer has the marker file, which is missing after a crash during creation. Also true if
+ * there is no layer.
+ */
 export function isMarked(mounts: readonly Mount[]): boolean {
   const [own] = layerFolders(mounts);
   return own === undefined || existsSync(join(own, MARK));
 }
 
-/** The mounts with the container's own SELinux context for all files in them. */
+/** Returns the root mounts with a `context` option that gives all files the container's SELinux label. */
 export function labelledMounts(
   mounts: readonly Mount[],
   ofHost: SelinuxContexts | undefined,

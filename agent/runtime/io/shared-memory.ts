@@ -9,26 +9,26 @@ const run = promisify(execFile);
 const OF_HOST = '/dev/shm';
 const USUAL_BYTES = 64 * 1024 * 1024;
 
-/** What containers share as /dev/shm: a tmpfs of the host for each that others may join. */
+/** Manages shared /dev/shm mounts. Each container with a shareable IPC namespace gets a tmpfs on the host. */
 export class SharedMemory {
   readonly #folder: string;
 
-  /** `folder` is this object's own. */
+  /** Takes exclusive ownership of `folder`. */
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Undefined: the container has one of its own. */
+  /** Returns the host directory to mount as /dev/shm, or undefined if the container has a private one. */
   source({ id, namespaces: { ipc } = {} }: Pick<ContainerConfig, 'id' | 'namespaces'>) {
     if (ipc === 'host') return OF_HOST;
     const owner = ipc === 'shareable' ? id : /^container:(.+)$/.exec(ipc ?? '')?.[1];
     if (owner === undefined) return undefined;
     const place = join(this.#folder, owner);
-    // One that shares the host's has none there.
+    // If the other container has no tmpfs, it uses the host's IPC namespace.
     return owner === id || existsSync(place) ? place : OF_HOST;
   }
 
-  /** To be called before each start: what a former life left in it goes. */
+  /** Mounts a new tmpfs and discards the contents of the previous run. Call this before each start. */
   async make(
     { id, shmBytes }: Pick<ContainerConfig, 'id' | 'shmBytes'>,
     usualBytes = USUAL_BYTES,
@@ -40,7 +40,7 @@ export class SharedMemory {
     await run('mount', ['-t', 'tmpfs', 'shm', place, '-o', options]);
   }
 
-  /** Those that joined it keep it. */
+  /** Unmounts a container's tmpfs from the host. Containers that share it keep their mounts. */
   async remove(id: string): Promise<void> {
     const place = join(this.#folder, id);
     if (!existsSync(place)) return;

@@ -13,19 +13,19 @@ import {
 } from '../../../shared/gen/containerd/shim.ts';
 import { TtrpcConnection } from './ttrpc.ts';
 
-/** By version: 2 is of containerd 1.x, 3 of 2.x. */
+/** ttrpc service names by shim API version. containerd 1.x uses version 2, and containerd 2.x uses version 3. */
 const SERVICES = new Map([
   [3, 'containerd.task.v3.Task'],
   [2, 'containerd.task.v2.Task'],
 ]);
 
 export type ShimClientOptions = Readonly<{
-  /** Of its socket. */
+  /** Path of the shim's socket. */
   path: string;
-  /** Undefined: not known; it is found out. */
+  /** Shim API version. If undefined, it is detected on the first call. */
   version?: number;
   namespace: string;
-  /** Of each call but `wait`. */
+  /** Timeout for every call except `wait`. */
   timeoutMs: number;
 }>;
 
@@ -41,7 +41,10 @@ export async function withShim<T>(
   }
 }
 
-/** A shim, spoken to past containerd over one connection, until `close`. An empty `execId` is a container's first process. */
+/**
+ * Calls a shim directly over one connection, bypassing containerd. An empty `execId` refers to the container's init
+ * process.
+ */
 export class ShimClient {
   readonly #connection: TtrpcConnection;
   readonly #timeoutMs: number;
@@ -58,13 +61,13 @@ export class ShimClient {
     this.#connection.close();
   }
 
-  /** Gives its pid. */
+  /** Starts a process and returns its PID. */
   async start(id: string, execId = ''): Promise<number> {
     const request = ShimStartRequest.encode({ id, execId }).finish();
     return ShimStartResponse.decode(await this.#call('Start', request)).pid;
   }
 
-  /** Adds a process, which is then started. */
+  /** Creates an exec process. Call `start` to run it. */
   async exec(request: ShimExecRequest): Promise<void> {
     await this.#call('Exec', ShimExecRequest.encode(request).finish());
   }
@@ -78,13 +81,13 @@ export class ShimClient {
     await this.#call('CloseIO', ShimCloseIORequest.encode(request).finish());
   }
 
-  /** Waits for a creation in progress. */
+  /** Signals a process. If the task is being created, the shim waits for that first. */
   async kill(id: string, execId: string, signal: number): Promise<void> {
     const request = { id, execId, signal, all: false };
     await this.#call('Kill', ShimKillRequest.encode(request).finish());
   }
 
-  /** Throws `failed-precondition` while its processes still run. */
+  /** Deletes a process. Throws `failed-precondition` if it is still running. */
   async delete(id: string, execId = ''): Promise<void> {
     try {
       await this.#call('Delete', ShimDeleteRequest.encode({ id, execId }).finish());
@@ -94,12 +97,12 @@ export class ShimClient {
     }
   }
 
-  /** Ends the shim, unless it has containers. */
+  /** Asks the shim to exit. It keeps running if it has containers. */
   async shutdown(id: string): Promise<void> {
     await this.#call('Shutdown', ShimShutdownRequest.encode({ id, now: false }).finish());
   }
 
-  /** Resolves once a process has ended, however long that takes. */
+  /** Waits without a timeout for a process to exit. */
   async wait(id: string, execId = '', signal?: AbortSignal): Promise<ShimWaitResponse> {
     const request = ShimWaitRequest.encode({ id, execId }).finish();
     return ShimWaitResponse.decode(await this.#call('Wait', request, { timeoutMs: 0, signal }));

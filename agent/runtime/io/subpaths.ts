@@ -20,20 +20,24 @@ import { isMounted } from './container-root.ts';
 const run = promisify(execFile);
 
 /**
- * Parts of volumes and images that containers mount. Whoever writes to a volume could put a link there that leads to the
- * host's files. So the part is looked up without following any out, and mounted in a place of ours, which the container gets.
+ * Mounts subpaths of volumes and images safely. Anyone who can write to a volume could replace the subpath with a
+ * symlink to host files. The subpath is therefore opened without following links that escape it, and bind-mounted at a
+ * private path that the container then mounts.
  */
 export class Subpaths {
   readonly #folder: string;
 
-  /** `folder` is this object's own. What a crash left mounted in it is taken down. */
+  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
   constructor(folder: string) {
     this.#folder = folder;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     for (const name of readdirSync(folder)) takeDown(join(folder, name));
   }
 
-  /** The container's mounts with sources that stay what they are until `release`. A container that has them mounted keeps them. */
+  /**
+   * Returns the container's mounts with each subpath pinned until `release`. A container that has mounted them is
+   * unaffected by `release`.
+   */
   async hold({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
     mounts: readonly ContainerMount[];
     release: () => Promise<void>;
@@ -51,7 +55,7 @@ export class Subpaths {
           continue;
         }
         const place = join(this.#folder, `${id}-${index}`);
-        // Of a start whose end failed.
+        // The mount is left over from an earlier start whose cleanup failed.
         if (existsSync(place)) takeDown(place);
         await show(whole, place, places);
         held.push({ ...mount, source: place } as ContainerMount);

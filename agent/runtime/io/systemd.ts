@@ -8,10 +8,10 @@ export function hasSystemd(): boolean {
   return existsSync('/run/systemd/system');
 }
 
-/** Whether systemd is about to power the machine off, or to boot it again. */
+/** Reports whether systemd is shutting down or rebooting the host. */
 export async function isGoingDown(): Promise<boolean> {
   if (!hasSystemd()) return false;
-  // It fails in every state but one, and says which all the same.
+  // The command fails in every state except "running", but it always prints the state.
   const { stdout = '' } = await promisify(execFile)('systemctl', ['is-system-running'], {
     timeout: TIMEOUT_MS,
   }).catch((error: { stdout?: string }) => error);

@@ -10,8 +10,9 @@ import { accepts } from './containerd-daemon.ts';
 const SHIM = 'containerd-shim-runc-v2';
 
 /**
- * Throws `failed-precondition` when the containerd in `path` would end containers that run: it does so at its start
- * with those whose shims it cannot speak to, and loses them without a shim program. `state` is its state folder.
+ * Throws `failed-precondition` if starting the containerd on the search path `path` would harm running containers. On
+ * startup, containerd kills containers whose shim version it does not support, and it loses all containers if the shim
+ * binary is missing. `state` is containerd's state directory.
  */
 export async function checkTakeover(state: string, path: string): Promise<void> {
   const alive = [];

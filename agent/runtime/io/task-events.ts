@@ -5,9 +5,9 @@ import type { Timestamp } from '../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../containerd/io/containerd.ts';
 
 export type TaskEvent =
-  /** From here on nothing is missed: what was before is to be listed now. */
+  /** The subscription is active and no later event will be missed. The receiver should list the current state. */
   | Readonly<{ kind: 'subscribed' }>
-  /** `id` is the container's for its first process, else an exec's. */
+  /** `id` is the container ID for the init process and the exec ID otherwise. */
   | Readonly<{
       kind: 'exit';
       containerId: string;
@@ -22,8 +22,8 @@ const MARK_TOPIC = '/shoal/mark';
 const MARK_INTERVAL_MS = 25;
 
 /**
- * Ends of processes as containerd tells them; throws when the connection breaks. containerd does not say when
- * a subscription has begun, so we publish marks of our own until one comes back.
+ * Yields containerd's exit and OOM events. Throws if the connection breaks. containerd does not confirm a subscription,
+ * so this publishes marker events until it receives one.
  */
 export async function* taskEvents(
   client: ContainerdClient,
@@ -36,7 +36,7 @@ export async function* taskEvents(
   const publish = () =>
     client
       .call(EventsService.publish, { topic: MARK_TOPIC, event: { typeUrl: 'mark', value: mark } })
-      .catch(() => undefined); // the subscription itself fails too, and says so
+      .catch(() => undefined); // The subscription fails too and reports the error.
   const timer = setInterval(publish, MARK_INTERVAL_MS);
   let subscribed = false;
   try {
@@ -62,7 +62,10 @@ export async function* taskEvents(
   }
 }
 
-/** Whole milliseconds; 0 for a time that was not given (Go's zero time is before 1970). */
+/**
+ * Converts a timestamp to whole Unix milliseconds. Returns 0 for an unset time, including Go's zero time, which is
+ * before 1970.
+ */
 export function toMs(time: Timestamp | undefined): number {
   return time === undefined || time.seconds <= 0
     ? 0

@@ -6,24 +6,25 @@ import { containerdError } from '../../containerd/io/containerd.ts';
 const HEADER_BYTES = 10;
 const REQUEST = 1;
 const RESPONSE = 2;
-/** The protocol's own limit for a message; more is not a shim. */
+/** The protocol's maximum message size. A peer that sends more is not a shim. */
 const MAX_ANSWER_BYTES = 4 << 20;
 
 export type TtrpcCall = Readonly<{
   service: string;
   method: string;
   payload: Uint8Array;
-  /** The other side gives up by then too; 0: never. */
+  /** Timeout, which is also sent to the server. 0 means no timeout. */
   timeoutMs: number;
-  /** Gives up the call, not what the other side does about it. */
+  /** Aborts the call locally. The server continues to process it. */
   signal?: AbortSignal | undefined;
 }>;
 
 type Waiter = Readonly<{ resolve: (payload: Uint8Array) => void; fail: (error: unknown) => void }>;
 
 /**
- * Calls by ttrpc (containerd/ttrpc, PROTOCOL.md), several at a time over one connection. It is opened by the first one, and
- * again by the first after a loss. Errors are as those of containerd, `unavailable` when nobody answers.
+ * A ttrpc client (see PROTOCOL.md in containerd/ttrpc) that multiplexes calls over one connection. It connects on the
+ * first call and reconnects on the next call after a failure. Errors are mapped like containerd's, with `unavailable`
+ * if the peer does not respond.
  */
 export class TtrpcConnection {
   readonly #path: string;
@@ -32,7 +33,7 @@ export class TtrpcConnection {
   #isClosed = false;
   #socket: Socket | undefined;
   #received: Buffer = Buffer.alloc(0);
-  /** Of the last call; a client's are odd. */
+  /** Stream ID of the last call. Clients use odd IDs. */
   #stream = -1;
 
   constructor(path: string, namespace: string) {
@@ -75,7 +76,7 @@ export class TtrpcConnection {
     });
   }
 
-  /** Calls that wait, and those to come, fail with `cancelled`. */
+  /** Closes the connection. Pending and future calls fail with `cancelled`. */
   close(): void {
     this.#isClosed = true;
     this.#lost(this.#socket, closed);

@@ -12,7 +12,7 @@ const MAX_CACHED = 64;
 const MAX_FILE_BYTES = 1 << 20;
 const MAX_LINKS = 16;
 
-/** /etc/passwd and /etc/group of images, read from their snapshots once per chain of layers. */
+/** Reads /etc/passwd and /etc/group from image snapshots and caches them by chain ID. */
 export class ImageUserFiles {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
@@ -42,11 +42,11 @@ export class ImageUserFiles {
       snapshotter,
       key,
       parent: chainId,
-      // Without this the garbage collector may take the view before it is read.
+      // Without this label, the garbage collector could remove the view before it is read.
       labels: { 'containerd.io/gc.root': 'reading user files' },
     };
     const { mounts } = await this.#client.call(SnapshotsService.view, view).catch((error) => {
-      // Left by a process that died in between.
+      // The view is left over from a process that crashed.
       if (!isShoalError(error, 'already-exists')) throw error;
       return this.#client.call(SnapshotsService.mounts, { snapshotter, key });
     });
@@ -62,7 +62,7 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
   return { passwd: readIn(layers, '/etc/passwd'), group: readIn(layers, '/etc/group') };
 }
 
-/** Those of a container that runs, and that may change them while they are looked up. */
+/** Reads the user files of a running container. This is safe even if the container modifies the paths concurrently. */
 export function runningUserFiles(root: string): UserFiles {
   const read = (path: string) => readBelow(root, path, MAX_FILE_BYTES);
   return { passwd: read('/etc/passwd'), group: read('/etc/group') };
@@ -87,7 +87,7 @@ export function mountedPasswd(
   return directory ? readBelow(directory, 'passwd', MAX_FILE_BYTES) : undefined;
 }
 
-/** A file of the union of `layers`, empty when there is none. */
+/** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */
 function readIn(layers: readonly string[], path: string): string {
   const found = follow(layers, path);
   return found?.kind === 'file' && found.sizeBytes <= MAX_FILE_BYTES
@@ -95,21 +95,24 @@ function readIn(layers: readonly string[], path: string): string {
     : '';
 }
 
-/** Where a folder of the union of `layers` really is in it, without links on the way; undefined when there is none. */
+/**
+ * Resolves the symlinks in a directory path within the union of `layers`. Returns undefined if there is no such
+ * directory.
+ */
 export function folderIn(layers: readonly string[], path: string): string | undefined {
   const found = follow(layers, path);
   return found?.kind === 'folder' ? found.inside : undefined;
 }
 
-/** As `folderIn`, for a file too. */
+/** Like `folderIn`, but also accepts a file. */
 export function placeIn(layers: readonly string[], path: string): string | undefined {
   return follow(layers, path)?.inside;
 }
 
 /**
- * Links are followed by hand, component by component, because an absolute one must not lead out of the image into the
- * host. Opaque folders are not seen (that takes extended attributes, which Node cannot read): a file below one may come
- * from a lower layer.
+ * Resolves a path in the union of `layers`, one component at a time, so that an absolute symlink cannot escape to the
+ * host. Opaque directories are not detected, because Node cannot read extended attributes. A file in such a directory
+ * may therefore come from a lower layer.
  */
 function follow(layers: readonly string[], path: string): (Found & { inside: string }) | undefined {
   let left = path.split('/').filter(Boolean);
@@ -154,14 +157,14 @@ function find(layers: readonly string[], relative: string): Found | undefined {
     if (stat.isSymbolicLink()) return { kind: 'link', path, sizeBytes: 0 };
     if (stat.isDirectory()) return { kind: 'folder', path, sizeBytes: 0 };
     if (stat.isFile()) return { kind: 'file', path, sizeBytes: stat.size };
-    return undefined; // a whiteout (character device 0:0), or nothing to read a user from
+    return undefined; // A whiteout (character device 0:0) or another special file.
   }
   return undefined;
 }
 
 /**
- * Whether a layer has the folders above a path as folders. Anything else in their place hides this and all
- * lower layers; a link among them, followed by the system, could even lead into the host.
+ * Checks that all parents of a path are directories in this layer. Any other file type hides the path in this layer and
+ * all lower ones. If the kernel followed a symlink in a parent, it could escape to the host.
  */
 function parentsIn(layer: string, relative: string): 'folders' | 'absent' | 'hidden' {
   const parts = relative.split('/').slice(0, -1);

@@ -13,16 +13,17 @@ import { folderIn } from './user-files.ts';
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
 
 const run = promisify(execFile);
-/** Beside a volume's files while they are copied. Found there later, they did not all come. */
+/** Staging directory next to a volume's data. If it exists later, the copy was interrupted. */
 const COPYING = '.copying';
 
 /**
- * Mounts layers by relative paths, for the kernel takes 4 KiB of options; in a mount namespace of its own, so that nothing
- * stays whatever happens. What is in the volume is never replaced. Its folder gets owner and mode as in the image.
+ * Script that copies an image directory into a volume. It runs in its own mount namespace, so no mounts can leak. Layer
+ * paths are relative because the kernel limits mount options to 4 KiB. Existing files in the volume are never replaced.
+ * The volume's root gets the owner and mode from the image.
  *
- * Containers that share the volume may put links in the way. So files are moved in whole, which needs the same file system,
- * or unpacked by the file tool; and nothing but the folder itself is described again. Files are synced before they are moved in,
- * because a volume that is not empty is never filled again.
+ * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place, or unpacked
+ * by the file tool if the volume is on another file system. Afterwards, only the attributes of the root directory are
+ * changed. Files are synced before they are moved, because a non-empty volume is never populated again.
  */
 const COPY = `set -e
 cd "$1"
@@ -46,22 +47,26 @@ cp -a --attributes-only "$6/." "$5/"
 rm -rf "$6"`;
 
 /**
- * Fills empty volumes with what the image has in their place, as Docker does: a program that is not root could not write to
- * them otherwise. One volume at a time, since tasks that start together share them.
+ * Populates empty volumes with the image's files at the mount target, as Docker does. Without this, a non-root process
+ * could not write to them. Volumes are populated one at a time, because tasks that start together can share them.
  */
 export class VolumeContents {
   readonly #view: string;
   readonly #tool: string;
   readonly #turns = new Limiter(1);
 
-  /** `folder` is this object's own, and stays empty; `tool` is the path of the file tool. */
+  /**
+   * Takes exclusive ownership of `folder`, which is only used as a mount point. `tool` is the path of the file tool.
+   */
   constructor(folder: string, tool: string) {
     this.#view = folder;
     this.#tool = tool;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
-  /** `root`: of the container that is about to mount them. */
+  /**
+   * Populates the empty volumes among `mounts`. `root` is the root file system of the container that will mount them.
+   */
   async fill(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
     const fresh = mounts.filter((mount) => mount.type === 'volume').filter(mayBeFilled);
     if (fresh.length === 0) return;

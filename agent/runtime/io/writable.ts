@@ -1,6 +1,9 @@
 import type { Writable } from 'node:stream';
 
-/** When a stream that was full has room again, or is closed. No listener stays: a stream may be full a million times. */
+/**
+ * Resolves when the stream drains or closes. Removes both listeners, because this can be called millions of times per
+ * stream.
+ */
 export function roomIn(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

@@ -1,7 +1,9 @@
-/* Stands before containerd's shim in the PATH, as a link with its name. containerd starts the shim's program twice for each
- * task: to learn which shim it gets, also where that one is there already, and after its end, to clean up what a shim that
- * died would have left. Where nothing is to do this says so, for a tenth of the CPU. All else goes to the shim itself, the
- * next of that name in the PATH. */
+/* Wraps containerd's shim. A link with the shim's name precedes the real shim in the PATH.
+ * 
+ * containerd runs the shim binary twice per task. `start` returns the shim's address, even if that shim is already
+ * running. `delete` runs after the task exits, to clean up in case the shim died. When there is nothing to do, this
+ * wrapper answers directly at a tenth of the CPU cost. It passes all other calls to the next binary of that name in the
+ * PATH. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <errno.h>
@@ -22,7 +24,8 @@ const char *option(char **argv, const char *name) {
   return NULL;
 }
 
-/* The task's folder has nothing mounted, and the OCI runtime, whose folder is in options.json, has forgotten it. */
+/* Reports whether the bundle's rootfs is unmounted and the OCI runtime has no state for the task. options.json names
+ * the runtime's state directory. */
 static int is_clean(char **argv) {
   const char *bundle = option(argv, "-bundle"), *id = option(argv, "-id"), *space = option(argv, "-namespace");
   char path[2 * PATH_MAX], text[4096], root[PATH_MAX], *at;
@@ -43,7 +46,7 @@ static int is_clean(char **argv) {
   return access(path, F_OK) != 0;
 }
 
-/* Text of a file, with a 0 at its end; -1 where there is none. */
+/* Reads a file into a NUL-terminated string. Returns its length, or -1 on error. */
 ssize_t text_of(const char *path, char *text, size_t size) {
   int file = open(path, O_RDONLY | O_CLOEXEC);
   ssize_t length = file < 0 ? -1 : read(file, text, size - 1);
@@ -58,7 +61,7 @@ static void write_text(const char *path, const char *text) {
   if (file >= 0) close(file);
 }
 
-/* Whether a shim answers at the address in a text: unix:///PATH. */
+/* Reports whether a shim accepts connections at the unix:///PATH address in `text`. */
 static int answers(const char *text) {
   struct sockaddr_un name = {.sun_family = AF_UNIX};
   const char *at = strstr(text, "unix://");
@@ -69,9 +72,9 @@ static int answers(const char *text) {
   return is_there;
 }
 
-/* Tasks of one group share a shim. What its program said when it started the shim is kept in a file (one of SLOTS, so that
- * they do not add up): it holds for the next task too, as long as that shim answers. Gives the file for the group of the task
- * in the current folder, or 0. */
+/* Tasks in a group share a shim. The output of the shim's `start` command is cached in a file and stays valid for later
+ * tasks while that shim runs. Groups are hashed to SLOTS files, so that the files do not accumulate. group_file() finds
+ * the group and cache file of the task in the current directory. It returns 0 if the task has no group. */
 enum { SLOTS = 256 };
 static int group_file(char *path, size_t size, char *group, size_t group_size) {
   static char spec[1 << 19];
@@ -90,8 +93,8 @@ static int group_file(char *path, size_t size, char *group, size_t group_size) {
   return 1;
 }
 
-/* True when the group's shim is there and was named. A file has a line with the group, one with the task's `address`, and
- * the answer. */
+/* Prints the cached response and returns 1 if the group's shim is running. The cache file contains a line with the
+ * group, a line with the task's `address` file, and the response. */
 static int name_shim(const char *path, const char *group) {
   char text[4096], *address, *answer;
   if (text_of(path, text, sizeof text) <= 0 || (address = strchr(text, '\n')) == NULL) return 0;
@@ -103,7 +106,7 @@ static int name_shim(const char *path, const char *group) {
   return write(1, answer, strlen(answer)) == (ssize_t)strlen(answer);
 }
 
-/* Runs the shim's program as a child, to keep its answer. */
+/* Runs the real shim as a child process and caches its response. */
 static int start_shim(const char *program, char **argv, const char *path, const char *group) {
   char answer[2048], address[512], text[4096], fresh[PATH_MAX];
   int ends[2], status = 0;

@@ -1,9 +1,15 @@
-/* Clients attached to a container. They connect to the unix socket `attach`; the first byte of a client says what it
- * wants (the flags below), what follows is for the container's stdin. It gets frames: stream (1 stdout, 2 stderr), three
- * zeros, the length as four bytes, data. Frame 0 comes first and has the time: what is in the log from then on comes here too.
- * A client that is waited for loses nothing: the container stands still while it does not read. Any other one is cut off
- * when it is HELD bytes behind. A client that WATCHES also gets this process's pid and stdin descriptor in frame 0, and an
- * empty frame 3 when the container's output has ended. The container's stdin is the pipe behind the link `stdin`; without one it has none. */
+/* Serves clients that attach to a container through the Unix socket `attach`.
+ * 
+ * A client's first byte contains the flags below. All further bytes go to the container's stdin, which is the pipe that
+ * the link `stdin` points to. Without that link, the container has no stdin.
+ * 
+ * The client receives frames. Each has a stream byte (1 stdout, 2 stderr), three zero bytes, a four-byte length and the
+ * data. The first frame has stream 0 and contains a timestamp. The client receives all output that is logged from that
+ * time on.
+ * 
+ * A WAITED_FOR client never loses output, because the container blocks while the client is not reading. Any other
+ * client is disconnected when it falls HELD bytes behind. A WATCHES client also receives this process's PID and stdin
+ * descriptor in the first frame, and an empty frame with stream 3 when the container's output ends. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <errno.h>
@@ -20,13 +26,13 @@
 enum { STDIN = 1, STDOUT = 2, STDERR = 4, ENDS_STDIN = 8, WAITED_FOR = 16, WATCHES = 32, GREETED = 128 };
 enum { HEAD = 8, HELD = 1 << 20 };
 struct client {
-  int fd, flags, ended; /* ended: it sends nothing more */
-  char *held;           /* frames it has not taken yet: from `from` to `to` */
+  int fd, flags, ended; /* `ended` is set when the client's input has ended. */
+  char *held;           /* Unsent frames, between the offsets `from` and `to`. */
   size_t from, to;
 };
 static struct client clients[CLIENTS];
 static int count, listener = -1, input = -1, input_ends;
-static char typed[65536]; /* for the container, which has not taken it yet */
+static char typed[65536]; /* Input that the container has not read yet. */
 static size_t typed_from, typed_to;
 
 /* If the link `stdin` reads "anonymous", creates a pipe and points the link at it. Opening /dev/stdin blocks after the end of the input
@@ -58,7 +64,7 @@ void attach_open(int inherited_input) {
   input = inherited_input >= 0 ? inherited_input : open_input();
 }
 
-/* Gives what was typed to the container; once all is there, its stdin ends if it shall. */
+/* Writes pending input to the container, and then closes its stdin if that was requested. */
 static void pass_on(void) {
   while (input >= 0 && typed_from < typed_to) {
     ssize_t n = write(input, typed + typed_from, typed_to - typed_from);
@@ -168,7 +174,7 @@ void attach_polls(struct pollfd *polls) {
     short events = 0;
     if (i < count && may_speak(c)) events |= POLLIN;
     if (i < count && c->from < c->to) events |= POLLOUT;
-    /* Without events it is asked only whether a client has gone that has nothing more to say. */
+    /* A client whose input has ended is polled even without events, to detect that it disconnects. */
     polls[2 + i] = (struct pollfd){i < count && (events != 0 || c->ended) ? c->fd : -1, events, 0};
   }
 }
@@ -191,8 +197,8 @@ void attach_serve(const struct pollfd *polls) {
   }
 }
 
-/* The container has ended. A process of its own gives clients what they have not taken yet: containerd waits for this one,
- * and ends it after a while. */
+/* Called when the container's output has ended. Forks a child to deliver the remaining output to slow clients, because
+ * containerd waits for this process and eventually kills it. */
 void attach_finish(void) {
   struct pollfd polls[CLIENTS];
   int behind = 0;

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the log helper: build.sh [FOLDER], default node_modules/.cache/shoal. The result is FOLDER/shoal-logger:
-# a static program, or the shell version where there is no C compiler. Does nothing when it is up to date.
+# Usage: build.sh [FOLDER]. Builds the log helper as FOLDER/shoal-logger, by default in node_modules/.cache/shoal.
+# The result is a static binary, or the shell script if there is no C compiler. Does nothing if it is up to date.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 out=${1:-$here/../../../node_modules/.cache/shoal}

@@ -1,6 +1,10 @@
-/* The log's files: FOLDER/log is written, log.1 and up are older. They may be compressed: log.1.gz is two gzip members in one,
- * an empty one whose name says which file this was (its inode and the time of its first line), and the text.
- * With a buffer, a process of its own writes: where the disk is slower than the container, what does not fit in is lost. */
+/* Writes and rotates the log files. FOLDER/log is the current file, and log.1 and higher are older.
+ * 
+ * A compressed file such as log.1.gz has two gzip members. The first is empty, and its name field identifies the
+ * original file by its inode and first timestamp. The second contains the log.
+ * 
+ * With a buffer, a separate process writes the files. If the disk is too slow, lines that do not fit in the buffer are
+ * dropped. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <fcntl.h>
@@ -15,7 +19,7 @@ static char path[4096];
 static int max_files, compresses, file = -1, writer = -1;
 static long long max_bytes, size;
 static pid_t compressor, writing;
-/* Lines for the writing process: from `from` to `to`. */
+/* Lines buffered for the writer process, between the offsets `from` and `to`. */
 static char *waiting;
 static size_t from, to, room;
 
@@ -35,13 +39,13 @@ static void await_end(pid_t *process) {
   *process = 0;
 }
 
-/* Beside the log, which goes on. Without gzip the file stays as it is. */
+/* Compresses log.1 in a child process while logging continues. Without gzip, the file stays uncompressed. */
 static void compress(void) {
   char plain[4200], packed[4200], part[4200], head[128] = "\x1f\x8b\x08\x08\0\0\0\0\0\xff", time[TIME + 1] = "";
   struct stat s;
   int status = 1, in, out;
   if ((compressor = fork()) != 0) return;
-  /* Clients' sockets end when the log helper closes them, and not with this process. */
+  /* Close inherited descriptors, so that client connections end when the log helper closes them. */
   for (int fd = 3; fd < 256; fd++) close(fd);
   nice(10);
   in = open(name(plain, 1, ""), O_RDONLY);
@@ -49,7 +53,7 @@ static void compress(void) {
   out = open(part, O_WRONLY | O_CREAT | O_TRUNC, 0640);
   if (in < 0 || out < 0 || fstat(in, &s) != 0 || pread(in, time, TIME, 0) != TIME) _exit(1);
   size_t length = 10 + (size_t)sprintf(head + 10, "%llu %s", (unsigned long long)s.st_ino, time) + 1;
-  head[length] = 3; /* no data: then its checksum and length are 0 */
+  head[length] = 3; /* An empty deflate block. The checksum and length after it are 0. */
   if (write(out, head, length + 10) == (ssize_t)length + 10 && dup2(in, 0) == 0 && dup2(out, 1) == 1) {
     if (fork() == 0) _exit((execlp("gzip", "gzip", "-c", NULL), 127));
     wait(&status);
@@ -69,11 +73,11 @@ static void rotate(void) {
     if (i > 1) rename(name(old, i - 1, ".gz"), name(new, i, ".gz"));
   }
   close(file);
-  open_log(); /* an old file that could not be moved is appended to: rather too big than lost */
+  open_log(); /* If the rename failed, this appends to the old file. An oversized file is better than lost output. */
   if (compresses && max_files > 1) compress();
 }
 
-/* Lines that a full disk refuses are lost, and one that it cut is taken back, so that none is torn. */
+/* Appends lines to the log. If the disk is full, the rest is dropped and a partially written line is truncated away. */
 static void write_lines(const char *lines, size_t length) {
   size_t done = 0;
   if (file < 0) open_log();
@@ -134,7 +138,7 @@ static void pass_on(void) {
   from = to = 0;
 }
 
-/* A line that is longer than the whole buffer goes in when nothing else waits, as with Docker. */
+/* Buffers a line, or drops it if it does not fit. As in Docker, an empty buffer accepts a line of any length. */
 static void hold(const char *line, size_t length) {
   if (to > from && to - from + length > room) return;
   if (waiting == NULL) waiting = malloc(room + MOST_LINE);
@@ -165,19 +169,19 @@ void files_serve(const struct pollfd *poll) {
   if (poll->revents != 0) pass_on();
 }
 
-/* In a process that goes on beside the log helper: the lines end with that one. */
+/* Closes the writer's pipe in a forked child, so that the writer sees EOF when the log helper finishes. */
 void files_leave(void) {
   if (writer >= 0) close(writer);
 }
 
-/* Returns once all is on the disk: who waits for this process's end finds the log complete. */
+/* Returns once all lines are written, so that the log is complete when this process exits. */
 void files_finish(void) {
   if (writer >= 0) {
     fcntl(writer, F_SETFL, 0);
     pass_on();
     close(writer);
   }
-  for (int fd = 3; fd < 256; fd++) close(fd); /* clients need not wait for it */
+  for (int fd = 3; fd < 256; fd++) close(fd); /* Clients do not need to wait for the disk. */
   await_end(&writing);
   await_end(&compressor);
 }

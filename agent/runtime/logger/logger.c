@@ -1,10 +1,19 @@
-/* Writes what a container prints into rotated files, and to attached clients; containerd starts it as a `binary://`
- * logger. Fd 3 is the container's stdout, 4 its stderr, 5 is closed when ready. Arguments: KEY VALUE with VALUE
- * = MAXBYTES,MAXFILES,[COMPRESS,BUFFER,]FOLDER (bytes 0: no rotation; files 0: no log; compress 1: rotated files; buffer 0: the
- * container waits for the disk). Lines: TIME stdout|stderr F|P|E TEXT, P when the line goes on in the next one (longer than
- * 16 KiB), E when the stream ended before the line did. `files.c` keeps the files; clients attach in FOLDER/..
- * A helper that replaces a dead one can have a third argument, `stdin`: fd 6 is then the container's stdin.
- * Ends when both streams have; ignores SIGTERM, which containerd sends while output is still in the pipes. */
+/* Writes a container's output to rotated files and to attached clients. containerd starts this as a `binary://` logger.
+ * Fd 3 is the container's stdout and fd 4 is its stderr. The helper closes fd 5 when it is ready.
+ * 
+ * The arguments are KEY VALUE, where VALUE is MAXBYTES,MAXFILES,[COMPRESS,BUFFER,]FOLDER:
+ * - MAXBYTES 0 disables rotation.
+ * - MAXFILES 0 disables the log.
+ * - COMPRESS 1 compresses rotated files.
+ * - BUFFER 0 makes the container block on the disk.
+ * A helper that replaces a dead one can have the third argument `stdin`. Fd 6 is then the container's stdin.
+ * 
+ * Each log line is `TIME stdout|stderr F|P|E TEXT`. F marks a full line. P marks a line longer than 16 KiB that
+ * continues in the next entry. E marks a line that had no newline when the stream ended. `files.c` manages the files,
+ * and clients attach through a socket in the parent of FOLDER.
+ * 
+ * The helper exits when both streams end. It ignores SIGTERM, which containerd sends while output is still in the
+ * pipes. */
 #include "parts.h"
 #include <signal.h>
 #include <stdio.h>
@@ -37,7 +46,7 @@ static void emit(const char *when, int stream, const char *text, size_t len, cha
   out_len += len + 1;
 }
 
-static int drain(int stream) { /* returns 0 at the end of the stream */
+static int drain(int stream) { /* Returns 0 at the end of the stream. */
   char when[TIME + 1], *line = held[stream], *end, *stop;
   ssize_t n = read(3 + stream, line + held_len[stream], LINE - held_len[stream]);
   if (n > 0 && !has_output) n = (ssize_t)plain_exec_error(line, (size_t)n), has_output = 1;
@@ -68,7 +77,7 @@ int main(int argc, char **argv) {
   if (strcmp(name, "with-stdin") == 0) return run_with_stdin(argv);
   if (strcmp(name, "crun") == 0) return run_crun(argv);
   if (strncmp(name, "containerd-shim-", 16) == 0) return run_shim(argv);
-  /* "Can you?": earlier versions answer 2. */
+  /* Feature probe. Earlier versions exit with status 2. */
   if (argc == 2 && (!strcmp(argv[1], "attach") || !strcmp(argv[1], "files") || !strcmp(argv[1], "crun") || !strcmp(argv[1], "pipes")))
     return 0;
   if (argc < 3 || sscanf(argv[2], "%lld,%d,%n", &max_bytes, &max_files, &at) < 2 || at == 0) return 2;
@@ -84,7 +93,7 @@ int main(int argc, char **argv) {
     attach_polls(p + 3);
     if (poll(p, 3 + ATTACH_POLLS, -1) < 0) continue;
     files_serve(p + 2);
-    attach_serve(p + 3); /* first: who has come before the output was there gets it */
+    attach_serve(p + 3); /* Serve clients first, so that a client that connected before this output receives it. */
     for (int i = 0; i < 2; i++)
       if (p[i].revents != 0 && !drain(i)) fds[i] = -1, open_streams--;
   }

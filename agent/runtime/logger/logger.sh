@@ -1,6 +1,7 @@
 #!/bin/bash
-# The log helper where no C compiler is: same files and arguments as logger.c, without partial lines
-# (a line is held until it ends) and with microseconds; old files are not compressed, and the container waits for the disk. Costs two bash processes per container.
+# Fallback log helper for hosts without a C compiler. It uses the same files and arguments as logger.c and needs two bash
+# processes per container. It buffers a line until it is complete, has microsecond timestamps, does not compress rotated
+# files, and always blocks the container on the disk.
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 LC_ALL=C
 export PATH LC_ALL

@@ -1,4 +1,4 @@
-/* The parts of the log helper for each other. */
+/* Declarations shared by the source files of the log helper. */
 #include <poll.h>
 #include <stddef.h>
 #include <sys/types.h>
@@ -6,25 +6,25 @@
 enum { CLIENTS = 64, ATTACH_POLLS = CLIENTS + 2, TIME = 30, MOST_LINE = 16384 + 64 };
 
 /* logger.c */
-void now_text(char *text); /* TIME characters and a 0 */
+void now_text(char *text); /* Writes TIME characters and a NUL. */
 
 /* files.c */
 void files_open(const char *folder, long long bytes, int files, int compress_old, long long buffer);
-void files_write(const char *lines, size_t length); /* whole ones */
+void files_write(const char *lines, size_t length); /* Accepts complete lines only. */
 void files_poll(struct pollfd *poll);
 void files_serve(const struct pollfd *poll);
 void files_leave(void);
 void files_finish(void);
 
 /* attach.c */
-void attach_open(int inherited_input); /* in the current directory; -1 opens the link `stdin` */
+void attach_open(int inherited_input); /* Listens in the current directory. -1 opens the link `stdin`. */
 void attach_polls(struct pollfd *polls);
 void attach_serve(const struct pollfd *polls);
-int attach_waits(void); /* 1 while the container must not print more */
+int attach_waits(void); /* Returns 1 while the container's output must not be read. */
 void attach_send(int stream, const char *data, size_t length);
 void attach_finish(void);
 
-/* The program under other names: with-stdin.c, with-crun.c, as-shim.c */
+/* Entry points for the binary's other names, in with-stdin.c, with-crun.c and as-shim.c. */
 int run_with_stdin(char **argv);
 int run_crun(char **argv);
 int run_shim(char **argv);

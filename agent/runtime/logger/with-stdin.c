@@ -1,6 +1,8 @@
-/* Stands in for the OCI runtime of a container that has a stdin but no terminal: containerd connects such a one to nothing
- * beside a log helper. Called by a link `with-stdin` in the container's folder, where `stdin` links to a pipe and the link
- * `oci-runtime` has the runtime's name or path. */
+/* Wraps the OCI runtime for a container that has stdin but no terminal. containerd does not connect the stdin of such a
+ * container if it uses a log helper.
+ * 
+ * This runs through the link `with-stdin` in the container's directory. In the same directory, the link `stdin` points
+ * to a pipe, and the link `oci-runtime` contains the name or path of the real runtime. */
 #define _GNU_SOURCE
 #include "parts.h"
 #include <fcntl.h>
@@ -18,7 +20,8 @@ int run_with_stdin(char **argv) {
   if (length <= 0) return perror(path), 127;
   runtime[length] = 0;
   snprintf(path, sizeof path, "%.*s/stdin", folder, argv[0]);
-  /* Missing once the container is made. Not waited for: the log helper has its end open already, or has died. */
+  /* The link exists only until the container is created. Do not block, because the log helper has either opened its end
+   * or died. */
   fd = open(path, O_RDONLY | O_NONBLOCK);
   if (fd >= 0) {
     unlink(path); /* The link contains a pid, so it must not outlive this call. */

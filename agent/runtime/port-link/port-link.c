@@ -1,6 +1,9 @@
-/* Joins stdin and stdout with a port in another network namespace: port-link NAMESPACE PORT, as /proc/PID/ns/net 80. Looks on
- * the loopback addresses, where servers also listen that only answer their own container. Writes a zero byte once it is
- * connected, or says on stderr why not. */
+/* Connects stdin and stdout to a TCP port in another network namespace.
+ * 
+ * Usage: port-link NAMESPACE PORT, for example `port-link /proc/PID/ns/net 80`.
+ * 
+ * It dials the loopback addresses, so it also reaches servers that listen only inside their container. It writes a zero
+ * byte to stdout once connected, or an error message to stderr. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
@@ -25,7 +28,7 @@ static int failed(void) {
   return 1;
 }
 
-/* Ends both directions, also while one waits for a server that takes nothing. */
+/* Shuts down both directions, which also interrupts a write to a server that does not read. */
 static void hang_up(int signal) {
   (void)signal;
   shutdown(port, SHUT_RDWR);
@@ -45,7 +48,7 @@ static int dial(int number) {
   return -1;
 }
 
-/* Copies until one side ends, or nobody is left at the other. */
+/* Copies data until `from` reaches EOF or the peer of `to` disconnects. */
 static void copy(int from, int to) {
   struct pollfd ends[] = {{.fd = from, .events = POLLIN}, {.fd = to}};
   for (;;) {
@@ -78,7 +81,7 @@ int main(int argc, char **argv) {
   signal(SIGPIPE, SIG_IGN);
   signal(SIGTERM, hang_up);
   if (write(1, "", 1) != 1) return 0;
-  /* A process for each direction: neither waits for the other. */
+  /* Use one process per direction, so that neither blocks the other. */
   switch (fork()) {
   case -1:
     return failed();
