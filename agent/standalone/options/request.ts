@@ -13,7 +13,7 @@ export type CreateRequest = Readonly<{
   config: ConfigRequest;
   hostConfig: HostConfigRequest;
   networking: NetworkingRequest;
-  /** What inspect needs to return the request as the client sent it. Absent once the request has been stored. */
+  /** The original JSON, which lets inspect return the request as it was sent. Absent once the request has been stored. */
   sent?: Readonly<{
     config: unknown;
     hostConfig: unknown;
