@@ -27,7 +27,10 @@ export function isForRegistry({ serverAddress }: RegistryAuth, domain: string): 
   return serverAddress === undefined || canonical(serverAddress) === canonical(domain);
 }
 
-/** Where to ask for a token: one for `scope` (several with spaces between them), or for none, which only proves who asks. */
+/**
+ * Returns the URL for a token request. `scope` is a space-separated list. With an empty scope, the token only proves
+ * the caller's identity.
+ */
 export function tokenUrl(
   challenge: Challenge & { scheme: 'bearer' },
   scope: string,

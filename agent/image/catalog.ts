@@ -8,20 +8,20 @@ import {
 } from './reference.ts';
 import type { ImageUser } from './types.ts';
 
-/** A name of containerd's and the image it leads to. */
+/** An image name in containerd and the image that it refers to. */
 export type NamedImage = Readonly<{
   name: string;
   targetDigest: string;
   imageId: string;
-  /** It came from the registry of its name: then name@digest names it too. */
+  /** Whether the image came from the registry in its name. If so, `repository@digest` also refers to it. */
   pulled: boolean;
 }>;
 
-/** Marks the name as one that a registry answers for. */
+/** Label for a name whose image was pulled from or pushed to the registry in that name. */
 export const PULLED_LABEL = 'shoal.pulled';
 const DANGLING = 'dangling@';
 
-/** Keeps an image that lost its last name, for as long as its containers or the user want it. */
+/** Returns the placeholder name that keeps an untagged image from being garbage collected until it is removed. */
 export function danglingName(targetDigest: string): string {
   return `${DANGLING}${targetDigest}`;
 }
@@ -32,13 +32,13 @@ export function isDangling(name: string): boolean {
 
 export type Names = Readonly<{ tags: readonly string[]; repoDigests: readonly string[] }>;
 
-/** Whether it came from nowhere else under one of its names, or has none. */
+/** Reports whether an image has no names, or at least one name that did not come from a registry. */
 export function isMadeHere(imageId: string, all: readonly NamedImage[]): boolean {
   const own = all.filter((each) => each.imageId === imageId && !isDangling(each.name));
   return own.length === 0 || own.some(({ pulled }) => !pulled);
 }
 
-/** All names of an image as `docker images` shows them. */
+/** Returns all names of an image as `docker images` shows them. */
 export function namesOf(imageId: string, all: readonly NamedImage[]): Names {
   const tags = new Set<string>();
   const repoDigests = new Set<string>();
@@ -54,8 +54,8 @@ export function namesOf(imageId: string, all: readonly NamedImage[]): Names {
 }
 
 /**
- * The image that a name, a digest, an id or the beginning of an id means; undefined when there is none.
- * Names win over ids. Throws `invalid-argument` when several ids begin so.
+ * Looks up an image by name, digest, id or id prefix. Names take precedence over ids. Returns undefined if nothing
+ * matches, and throws `invalid-argument` for an ambiguous prefix.
  */
 export function findImage(nameOrId: string, all: readonly NamedImage[]): NamedImage | undefined {
   const id = nameOrId.startsWith('sha256:') ? nameOrId.slice('sha256:'.length) : nameOrId;
@@ -81,13 +81,13 @@ function findNamed(raw: string, all: readonly NamedImage[]): NamedImage | undefi
     if (isDangling(name)) return false;
     const reference = parseReference(name);
     if (reference.domain !== wanted.domain || reference.path !== wanted.path) return false;
-    // With a digest that and no other; the tag beside it says nothing.
+    // If the reference has a digest, its tag is ignored.
     if (wanted.digest !== undefined) return targetDigest === wanted.digest;
     return reference.digest === undefined && reference.tag === (wanted.tag ?? 'latest');
   });
 }
 
-/** "No such image: x:tag", as the docker CLI and `docker service ps` show it. */
+/** Returns the error "No such image: x:tag", which the docker CLI and `docker service ps` show. */
 export function noSuchImage(nameOrId: string, cause?: unknown): ShoalError {
   return new ShoalError('not-found', `No such image: ${shownName(nameOrId)}`, { cause });
 }
@@ -102,8 +102,8 @@ function shownName(nameOrId: string): string {
 }
 
 /**
- * Images that one argument of `docker save` stands for, with the tag to save each under: a repository is all its tags,
- * an id or a digest is an image without a name. Throws `not-found`.
+ * Resolves one argument of `docker save` to images and the tags to save them under. A repository selects all of its
+ * tags, and an id or digest selects one untagged image. Throws `not-found`.
  */
 export function savedNames(
   nameOrId: string,
@@ -132,20 +132,20 @@ export function savedNames(
   return [{ found, tag: undefined }];
 }
 
-/** What removing a name (or an id) comes to. */
+/** The effects of removing a name or id. */
 export type Removal = Readonly<{
-  /** Names to take away. */
+  /** The containerd names to delete. */
   names: readonly string[];
-  /** As they are told to the user. */
+  /** The names to report to the user as untagged. */
   untagged: readonly string[];
-  /** The image itself goes; else it stays under its other names, or as a dangling one. */
+  /** Whether the image itself is deleted. Otherwise it remains under its other names or as a dangling image. */
   deletes: boolean;
   keepDangling: boolean;
 }>;
 
 /**
- * Docker's rules for `docker rmi`. `container`: one that uses the image. Throws `failed-precondition` with
- * Docker's words for what needs `force`, or is refused even then.
+ * Applies Docker's rules for `docker rmi`. `container` is a container that uses the image, if any. Throws
+ * `failed-precondition` with Docker's message if the removal requires `force` or cannot be forced.
  */
 export function planRemoval(
   nameOrId: string,
@@ -161,7 +161,7 @@ export function planRemoval(
     const others = own.filter(({ name }) => name !== found.name);
     const { digest } = parseReference(found.name);
     const untagged = [familiarName(parseReference(found.name))];
-    // A name by digest does not keep an image alone: it goes with the last tag of its repository.
+    // If the image has other names, only this one is removed. A dangling name does not count.
     const tagsLeft = others.filter(({ name }) => !isDangling(name));
     if (tagsLeft.length > 0) {
       return { names: [found.name], untagged, deletes: false, keepDangling: false };

@@ -12,11 +12,11 @@ export interface LastUsesFile {
 export type ImageCollectorDeps = Readonly<{
   images: Pick<Images, 'list' | 'remove' | 'get'>;
   settings: GarbageSettings;
-  /** Tells by which container an image is used. */
+  /** Returns a function that finds a container that uses an image. */
   users(): Promise<(imageId: string) => ImageUser | undefined>;
-  /** When somebody last asked for the image, as builds do for what they begin with. */
+  /** Returns when the image was last requested, for example as the base image of a build. */
   askedAtMs(imageId: string): number | undefined;
-  /** Names of images that tasks here need, also before their containers are made. */
+  /** Returns the images that local tasks need, including tasks that have no container yet. */
   wanted(): readonly string[];
   file: LastUsesFile;
   clock: Clock;
@@ -25,10 +25,10 @@ export type ImageCollectorDeps = Readonly<{
 
 const MOST_MS = 3_600_000;
 const LEAST_MS = 1_000;
-/** Looks in the time after which an image counts as unused. */
+/** Number of collection runs per `unusedForMs` period. */
 const LOOKS = 10;
 
-/** Removes images that nothing has used for long while they take more room than they shall. */
+/** Removes images that have been unused for a long time while the total image size exceeds the limit. */
 export class ImageCollector {
   readonly #deps: ImageCollectorDeps;
 
@@ -58,7 +58,7 @@ export class ImageCollector {
     const uses = usesAt(all, usedAtMs, await file.load(), nowMs);
     await file.save(uses);
     for (const image of garbage(all, uses, nowMs, settings)) {
-      // Asked for each: removals take a while, in which containers and tasks come.
+      // Check again for each image, because new containers and tasks can appear during the removals.
       const now = await users();
       if (now(image.id) !== undefined || (await this.#wanted()).has(image.id)) continue;
       await images.remove(image.id, { force: true, inUse: now });

@@ -3,17 +3,17 @@ import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import type { RegistryAuth } from './types.ts';
 
 /**
- * Gives credentials that are good now. `helper`: a program that speaks as docker-credential-NAME, by its short name or
- * its path; `command`: one that prints a password.
+ * A program that provides current registry credentials. A `helper` implements the docker-credential-NAME protocol and
+ * is given by short name or path. A `command` prints a password.
  */
 export type CredentialHelper =
   | Readonly<{ kind: 'helper'; name: string }>
   | Readonly<{ kind: 'command'; username: string; command: readonly string[] }>;
 
-/** Docker Hub as helpers know it. */
+/** The server URL under which credential helpers store Docker Hub. */
 const HUB_URL = 'https://index.docker.io/v1/';
 
-/** How the helper is started, and what it reads. */
+/** Returns the command line and stdin for a helper. */
 export function helperCall(
   helper: CredentialHelper,
   host: string,
@@ -24,7 +24,10 @@ export function helperCall(
   return { argv: [program, 'get'], input: host === 'docker.io' ? HUB_URL : host };
 }
 
-/** The helper for a registry: by its own name, else by a pattern like `*.amazonaws.com`, the longest first. */
+/**
+ * Returns the helper for a registry. An exact name takes precedence, followed by the longest matching pattern, such as
+ * `*.amazonaws.com`.
+ */
 export function helperFor(
   host: string,
   helpers: Readonly<Record<string, CredentialHelper>>,
@@ -37,7 +40,7 @@ export function helperFor(
   return helpers[patterns[0] ?? ''];
 }
 
-/** Its answer. Throws `unavailable`; nothing of the answer is repeated, for it may hold a secret. */
+/** Parses a helper's output. Throws `unavailable` without quoting the output, which can contain a secret. */
 export function credentialsFrom(helper: CredentialHelper, output: string): RegistryAuth {
   if (helper.kind === 'command') {
     const password = output.trim();
@@ -48,13 +51,13 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
   try {
     answer = JSON.parse(output);
   } catch {
-    // Said below.
+    // The check below reports the error.
   }
   const { Username: username, Secret: secret } = answer ?? {};
   if (typeof username !== 'string' || typeof secret !== 'string') {
     throw new ShoalError('unavailable', 'it did not print {"Username": "...", "Secret": "..."}');
   }
-  // By this name helpers mark an identity token.
+  // Helpers use this user name to mark an identity token.
   return username === '<token>'
     ? { username: '', password: '', identityToken: secret }
     : { username, password: secret, identityToken: '' };

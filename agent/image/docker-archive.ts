@@ -1,14 +1,14 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { parseJson, record, text } from './manifest.ts';
 
-/** An image of a manifest.json: paths in the archive. */
+/** One image in manifest.json. `config` and `layers` are paths in the archive. */
 export type DockerItem = Readonly<{
   config: string;
   names: readonly string[];
   layers: readonly string[];
 }>;
 
-/** Reads the manifest.json of `docker save`. An image without layers has null for them. */
+/** Parses the manifest.json of `docker save`. `Layers` is null for an image without layers. */
 export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
   const items = parseJson(bytes, 'manifest.json');
   if (!Array.isArray(items)) throw invalid('manifest.json is not a list');
@@ -23,7 +23,10 @@ export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
   });
 }
 
-/** Reads the file `repositories`, all that archives had before Docker 1.10: names by the id of their image. */
+/**
+ * Parses the `repositories` file, the only index in archives from before Docker 1.10. Returns the names keyed by image
+ * id.
+ */
 export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readonly string[]> {
   const names = new Map<string, string[]>();
   for (const [repository, tags] of Object.entries(parseJson(bytes, 'file repositories'))) {
@@ -36,7 +39,7 @@ export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readon
   return names;
 }
 
-/** One layer's description in such an archive; `parent` is empty for the lowest. */
+/** The metadata of one layer in a legacy archive. `parent` is empty for the lowest layer. */
 export type LegacyStep = Readonly<{ parent: string; raw: Readonly<Record<string, unknown>> }>;
 
 export function parseLegacyStep(bytes: Uint8Array): LegacyStep {
@@ -44,7 +47,7 @@ export function parseLegacyStep(bytes: Uint8Array): LegacyStep {
   return { parent: text(raw.parent), raw };
 }
 
-/** Today's configuration document of an image that is described layer by layer, the lowest first. */
+/** Converts the per-layer metadata of a legacy image, lowest layer first, to a current configuration document. */
 export function legacyConfig(steps: readonly LegacyStep[], diffIds: readonly string[]): object {
   const { architecture, os, created, author, config } = steps.at(-1)?.raw ?? {};
   return {

@@ -1,4 +1,4 @@
-/** An image that a node has under a name. */
+/** The result of looking up an image by name on a node. */
 export type FoundImage = Readonly<{
   digest: string;
   mediaType: string;
@@ -6,6 +6,6 @@ export type FoundImage = Readonly<{
   architecture: string;
   os: string;
   createdAt: string;
-  /** It came from the registry of its name. */
+  /** Whether the image came from the registry in its name. */
   isPulled: boolean;
 }>;

@@ -2,16 +2,16 @@ import { imageSizes } from './sizes.ts';
 import type { Image } from './types.ts';
 
 export type GarbageSettings = Readonly<{
-  /** Below this size of all images together nothing goes. */
+  /** No image is removed while the total size of all images is within this limit. */
   keepBytes: number;
-  /** Nor does what was used since. */
+  /** Minimum time that an image must be unused before it is removed. */
   unusedForMs: number;
 }>;
 
-/** By image id: when it was last seen in use, or seen at all. */
+/** Maps each image id to the time when it was last used, or first seen if it has not been used. */
 export type LastUses = ReadonlyMap<string, number>;
 
-/** `usedAtMs`: as far as it is known now. */
+/** Returns the updated last-use times. `usedAtMs` returns an image's most recent known use, if any. */
 export function usesAt(
   images: readonly Image[],
   usedAtMs: (image: Image) => number | undefined,
@@ -27,8 +27,9 @@ export function usesAt(
 }
 
 /**
- * Images to remove, the one unused for longest first, until the others fit. What was built, loaded or committed here stays:
- * this host may be the only one that has it, for a service whose tasks are elsewhere or still to come.
+ * Returns the images to remove so that the rest fit the limit, least recently used first. Images that were built,
+ * loaded or committed locally are kept. This host may have the only copy, which tasks on other nodes or future tasks
+ * need.
  */
 export function garbage(
   images: readonly Image[],
@@ -42,7 +43,7 @@ export function garbage(
     .sort((a, b) => usedAtMs(a) - usedAtMs(b) || (a.id < b.id ? -1 : 1));
   const removed = new Set<Image>();
   for (const image of candidates) {
-    // Layers that others have too make no room.
+    // Recompute the total, because removing shared layers frees no space.
     if (imageSizes(images.filter((each) => !removed.has(each))).totalBytes <= keepBytes) break;
     removed.add(image);
   }

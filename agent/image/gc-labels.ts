@@ -1,11 +1,13 @@
 import type { Descriptor, Index, Manifest } from './manifest.ts';
 
-/** On a manifest that was written on this host: no registry has promised its digest to anybody. */
+/**
+ * Label for a manifest that was created on this host. No registry has published its digest, so a push may change it.
+ */
 export const MADE_LABEL = 'shoal.made';
 
-/** Labels by which containerd's garbage collector finds what a blob refers to. */
+/** Returns the label that links a configuration to its snapshot for containerd's garbage collector. */
 export function configLabels(snapshotter: string, chainId: string): Record<string, string> {
-  // Without it the unpacked layers go as soon as the lease that made them ends.
+  // Without this label, the unpacked layers are collected as soon as their lease ends.
   return chainId === '' ? {} : { [`containerd.io/gc.ref.snapshot.${snapshotter}`]: chainId };
 }
 

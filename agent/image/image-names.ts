@@ -6,16 +6,16 @@ import type { ImageContent, ImageStore } from './io/image-store.ts';
 import type { Descriptor } from './manifest.ts';
 import { parseReference } from './reference.ts';
 
-/** How long names are believed without asking containerd. Our own changes are seen at once. */
+/** How long the list of names is cached. Changes made through this object are visible immediately. */
 const NAMES_FRESH_MS = 5_000;
 
 export type Catalog = Readonly<{
   named: readonly NamedImage[];
-  /** By the digest of what a name leads to. */
+  /** Image contents, keyed by target digest. */
   contents: ReadonlyMap<string, ImageContent>;
 }>;
 
-/** The names of this host's images in containerd, and what each leads to. */
+/** Manages the image names in containerd and resolves them to their contents. */
 export class ImageNames {
   readonly #store: ImageStore;
   readonly #clock: Clock;
@@ -29,7 +29,10 @@ export class ImageNames {
     this.#log = deps.log;
   }
 
-  /** All names and what they lead to. Contents are immutable and cached by digest; names for a few seconds. */
+  /**
+   * Returns all names and their contents. Contents are immutable and cached by digest, and names are cached for a few
+   * seconds.
+   */
   read(): Promise<Catalog> {
     const now = this.#clock.monotonicMs();
     if (this.#catalog === undefined || now - this.#catalogAtMs > NAMES_FRESH_MS) {
@@ -43,7 +46,7 @@ export class ImageNames {
     return this.#catalog;
   }
 
-  /** Gives `target` the name; the image that had it before stays, without one. */
+  /** Points a name at `target`. If the previous image has no other name, it is kept as a dangling image. */
   async set(
     name: string,
     target: Descriptor,
@@ -58,7 +61,7 @@ export class ImageNames {
       displaced !== undefined &&
       displaced.target.digest !== target.digest &&
       others.length === 0 &&
-      // After a push the same image has another manifest.
+      // After a push, the same image can have a different manifest.
       displaced.id !== (await this.#store.describe(target))?.id
     ) {
       await this.#store.setName(danglingName(displaced.target.digest), displaced.target, {});
@@ -67,7 +70,7 @@ export class ImageNames {
     this.changed();
   }
 
-  /** It has a name now, so it need not be kept as one that has none. */
+  /** Removes the dangling placeholder of an image that has been given a name. */
   async dropDangling(targetDigest: string): Promise<void> {
     const name = danglingName(targetDigest);
     const { named } = await this.read();
@@ -76,7 +79,7 @@ export class ImageNames {
     this.changed();
   }
 
-  /** What was read is not so any more. */
+  /** Invalidates the cached names. */
   changed(): void {
     this.#catalog = undefined;
   }
@@ -101,7 +104,7 @@ export class ImageNames {
   }
 }
 
-/** Others may have put names here that are no references. */
+/** Reports whether a name can be parsed. Other containerd clients can create names that are not image references. */
 function isReadable(name: string): boolean {
   if (isDangling(name)) return true;
   try {

@@ -77,12 +77,12 @@ import { matchesPlatform, noSuchPlatform, platformText } from './variants.ts';
 
 export type ImagesOptions = Readonly<{
   client: ContainerdClient;
-  /** The same as the runtime's; default `overlayfs`. */
+  /** Must match the runtime's snapshotter. Defaults to `overlayfs`. */
   snapshotter?: string;
   registries?: RegistryOptions;
-  /** Of all pulls together; without it each loads a few layers at once. */
+  /** Maximum number of concurrent layer downloads across all pulls. If unset, each pull has its own small limit. */
   maxDownloads?: number | undefined;
-  /** Layers that all pushes together send at once; default 5, as in Docker. */
+  /** Maximum number of concurrent layer uploads across all pushes. Defaults to 5, as in Docker. */
   maxUploads?: number | undefined;
   clock: Clock;
   log: Log;
@@ -92,7 +92,7 @@ const MAX_ASKED = 4_096;
 /** Maximum delay that updating a tag adds to the start of a task. */
 const CONFIRM_TAG_MS = 3_000;
 
-/** Images of this host, in containerd's content store, snapshots and image names. */
+/** Manages this host's images using containerd's content store, snapshots and image names. */
 export class ContainerdImages implements Images {
   readonly #client: ContainerdClient;
   readonly #store: ImageStore;
@@ -107,7 +107,7 @@ export class ContainerdImages implements Images {
   readonly #asked = new Map<string, number>();
   readonly #transits = new Transits();
   readonly #shared: SharedImages;
-  /** Images whose layers were seen to be unpacked. */
+  /** Ids of the images that are known to be unpacked. */
   readonly #unpacked = new Set<string>();
 
   constructor(options: ImagesOptions) {
@@ -143,7 +143,7 @@ export class ContainerdImages implements Images {
     return this.#image(found, catalog);
   }
 
-  /** When `get` or `ensure` last gave the image; undefined: not since this process began. */
+  /** Returns when `get` or `ensure` last returned the image, or undefined if neither has since the daemon started. */
   askedAtMs(imageId: string): number | undefined {
     return this.#asked.get(imageId);
   }
@@ -180,7 +180,7 @@ export class ContainerdImages implements Images {
       if (!isShoalError(error) || signal.aborted) throw error;
       this.#log.warn('image: pull failed', { image: reference, error: error.message });
       const missing = noSuchImage(reference, error);
-      // Of other nodes it also says what those had.
+      // If other nodes were queried, keep the detailed message, which includes the result of that search.
       const wasShared = neighbours !== undefined && digestOfName(reference) !== undefined;
       if (error.code === 'not-found' && !wasShared) throw missing;
       throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
@@ -235,7 +235,7 @@ export class ContainerdImages implements Images {
     return undefined;
   }
 
-  /** For other nodes. */
+  /** The interface for serving images to other nodes. */
   get shared(): SharedImages {
     return this.#shared;
   }
@@ -260,7 +260,7 @@ export class ContainerdImages implements Images {
     }
     const { content } = this.#store;
     return content.withLease('push', async (lease) => {
-      // It may be removed here in the meantime.
+      // Hold the image in case it is removed during the push.
       await content.hold(lease, 'content', image.target.digest);
       const uploads = this.#uploads;
       const work = { lease, uploads, onProgress, signal };
@@ -287,19 +287,19 @@ export class ContainerdImages implements Images {
       const isSame =
         now?.targetDigest === image.target.digest && pushed.digest === sent.target.digest;
       if (isSame && !options.byDigest && !(now.pulled && sent === image)) {
-        // From here on it is known by the digest that the registry has.
+        // Point the name at the manifest that the registry has.
         await this.#names.set(name, sent.target, { [PULLED_LABEL]: 'true' }, lease);
       }
       return pushed;
     });
   }
 
-  /** A repository, for callers that take single documents and layers. */
+  /** Opens a repository for callers that fetch individual manifests and layers. */
   source(reference: string, auth: RegistryAuth | undefined): ImageSource {
     return new Repository(parseReference(reference), auth, this.#registries);
   }
 
-  /** Sends layers without an image. */
+  /** Pushes layers that belong to no image. */
   async sendLayers(
     loose: LooseLayers,
     to: LayersTarget,
@@ -321,7 +321,7 @@ export class ContainerdImages implements Images {
     return send(repository, reference.tag ?? 'latest');
   }
 
-  /** The manifest of an image that was made here, as registries get it. */
+  /** Compresses the layers of a locally created image and returns the manifest that a registry would receive. */
   async compressed(manifest: Descriptor, lease: string, signal: AbortSignal): Promise<Descriptor> {
     const document = parseManifest(await this.#store.content.document(manifest.digest));
     if (isIndexDocument(document)) return manifest;
@@ -363,7 +363,7 @@ export class ContainerdImages implements Images {
       if (only !== undefined && loaded.length === 0) {
         throw new ShoalError('not-found', `the archive has no image for ${platformText(only)}`);
       }
-      // All names first: an archive with a wrong one leaves no other behind.
+      // Parse all names first, so that an archive with an invalid name tags nothing.
       const named = loaded.map((image) => ({ ...image, names: image.names.map(parseReference) }));
       const told: string[] = [];
       for (const { target, names, id } of named) {
@@ -412,7 +412,7 @@ export class ContainerdImages implements Images {
     return this.#byTarget(target);
   }
 
-  /** What a name has for a platform; undefined when that is not here. */
+  /** Returns the image that a name refers to for a platform, or undefined if that platform is not available locally. */
   async forPlatform(
     name: string,
     wanted: string,
@@ -430,7 +430,7 @@ export class ContainerdImages implements Images {
     return { image: imageOf(own, named), content: own };
   }
 
-  /** All that is stored of an image. */
+  /** Returns the stored manifest, configuration and layer information of an image. */
   async content(nameOrId: string): Promise<ImageContent> {
     const { named, contents } = await this.#names.read();
     const found = findImage(nameOrId, named);
@@ -439,7 +439,7 @@ export class ContainerdImages implements Images {
     return content;
   }
 
-  /** The image with this id, if all these names lead to it already. */
+  /** Returns the image with this id if all of the references already point to it. */
   async namedSo(references: readonly string[], imageId: string): Promise<Image | undefined> {
     const catalog = await this.#names.read();
     const wanted = references.map((reference) => normalisedName(parseReference(reference)));
@@ -451,7 +451,10 @@ export class ContainerdImages implements Images {
     return this.#image(first, catalog);
   }
 
-  /** Names what `make` puts into the store under its lease; without references it is known by its id alone. */
+  /**
+   * Calls `make` to write an image to the store under a lease, then tags it. Without references, the image is kept as a
+   * dangling image.
+   */
   async add(
     references: readonly string[],
     make: (store: ImageStore, lease: string) => Promise<Descriptor>,
@@ -476,7 +479,10 @@ export class ContainerdImages implements Images {
     if (found !== undefined) yield* found.data;
   }
 
-  /** Undefined when the server has what an earlier answer had, whose validators are given. */
+  /**
+   * Makes a conditional request with the validators of an earlier response. Returns undefined if the content has not
+   * changed.
+   */
   async downloadChanged(
     url: string,
     { etag, lastModified }: UrlVersion,
@@ -560,7 +566,8 @@ export class ContainerdImages implements Images {
       await this.#names.set(danglingName(content.target.digest), content.target, {});
     }
     for (const [index, each] of plan.names.entries()) {
-      // The last one waits for the garbage collector, so that what is told as deleted is.
+      // The last removal waits for garbage collection, so that only layers that are really gone are reported as
+      // deleted.
       await this.#store.removeName(each, plan.deletes && index === plan.names.length - 1);
     }
     this.#names.changed();
@@ -652,7 +659,7 @@ export class ContainerdImages implements Images {
                   : new ClusterSource({ digest, neighbours, registry, transit, clock });
               return pullImage(source, this.#store, { ...work, transit });
             });
-      // Another platform of the same index may have been read before.
+      // The cache may hold a different platform of the same index.
       this.#store.forget(pulled.target.digest);
       await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
       if (neighbours !== undefined)
@@ -710,7 +717,7 @@ export class ContainerdImages implements Images {
     return { ...this.#registries, throttling: { clock: this.#clock, onProgress } };
   }
 
-  /** An image that somebody else put here may lack its snapshots. */
+  /** Unpacks an image if necessary. An image added by another containerd client may have no snapshots. */
   async #unpack(image: Image, signal: AbortSignal): Promise<void> {
     if (this.#unpacked.has(image.id)) return;
     const { contents } = await this.#names.read();
@@ -747,7 +754,7 @@ function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
   const { parent } = content.document;
   return {
     id: content.id,
-    // It may have stayed on another host, or be gone.
+    // The parent may have been removed, or may only exist on another host.
     ...(named.some(({ imageId }) => imageId === parent) && { parent }),
     ...namesOf(content.id, named),
     isMadeHere: isMadeHere(content.id, named),

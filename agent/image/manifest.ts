@@ -9,7 +9,7 @@ export const OCI_LAYER = 'application/vnd.oci.image.layer.v1.tar';
 export const DOCKER_INDEX = 'application/vnd.docker.distribution.manifest.list.v2+json';
 export const DOCKER_MANIFEST = 'application/vnd.docker.distribution.manifest.v2+json';
 
-/** Manifests and configurations are read into memory: beyond this it is not one. */
+/** Maximum size of a manifest or configuration, which are read into memory. */
 export const MAX_DOCUMENT_BYTES = 8 << 20;
 export const MAX_LAYERS = 512;
 
@@ -23,7 +23,7 @@ export function isIndex(mediaType: string): boolean {
   return mediaType === OCI_INDEX || mediaType === DOCKER_INDEX;
 }
 
-/** Throws `invalid-argument` for what is neither a manifest nor an index: schema 1, or no manifest at all. */
+/** Parses a manifest or index. Throws `invalid-argument` for anything else, including schema 1 manifests. */
 export function parseManifest(bytes: Uint8Array): Manifest | Index {
   const json = parseJson(bytes, 'manifest') as Partial<Manifest & Index>;
   const annotated = json.annotations ? { annotations: json.annotations } : {};
@@ -44,7 +44,8 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
 }
 
 /**
- * The document's own word, where it has one: some registries send a wrong header (`said`). Throws when it is no manifest.
+ * Returns the media type of a manifest or index. The document's own field takes precedence over the Content-Type header
+ * `said`, which some registries get wrong. Throws if the document is invalid.
  */
 export function mediaTypeOf(bytes: Uint8Array, said = ''): string {
   const fallback = isIndexDocument(parseManifest(bytes)) ? OCI_INDEX : OCI_MANIFEST;
@@ -69,12 +70,12 @@ function isDescriptor(value: unknown): value is Descriptor {
   );
 }
 
-/** Those that may stand alone, for Linux. */
+/** Architectures that can be given without an operating system, which then defaults to Linux. */
 const ARCHITECTURES = new Set(
   '386 amd64 arm arm64 loong64 mips64le ppc64le riscv64 s390x'.split(' '),
 );
 
-/** `linux/arm64/v8` as given by `--platform`; what is left out is the host's. */
+/** Parses a `--platform` value such as `linux/arm64/v8`. Omitted parts default to the host's. */
 export function parsePlatform(raw: string | undefined, host: Platform): Platform {
   if (raw === undefined || raw === '') return host;
   const [os = '', architecture, variant] = raw.toLowerCase().split('/');
@@ -88,13 +89,16 @@ export function parsePlatform(raw: string | undefined, host: Platform): Platform
   return { os, architecture: toOci(architecture), ...(variant ? { variant } : {}) };
 }
 
-/** Node's and the kernel's names of architectures in OCI's words. */
+/** Converts Node's or the kernel's name of an architecture to the OCI name. */
 export function toOci(architecture: string): string {
   const names: Record<string, string> = { x64: 'amd64', x86_64: 'amd64', aarch64: 'arm64' };
   return names[architecture] ?? architecture;
 }
 
-/** The index's image for a platform: the same variant before any other. Throws `not-found` with Docker's words. */
+/**
+ * Selects the manifest for a platform from an index, preferring an exact variant match. Throws `not-found` with
+ * Docker's message.
+ */
 export function choosePlatform(index: Index, wanted: Platform): Descriptor {
   const fitting = index.manifests.filter(
     ({ platform }) =>
@@ -111,20 +115,20 @@ export function choosePlatform(index: Index, wanted: Platform): Descriptor {
   return chosen;
 }
 
-/** What an image's configuration document says, as far as we look into it. */
+/** The parts of an image configuration document that Shoal uses. */
 export type ConfigDocument = Readonly<{
   diffIds: readonly string[];
   image: Pick<
     Image,
     'architecture' | 'variant' | 'os' | 'createdAt' | 'author' | 'history' | 'config'
   >;
-  /** The image that it was committed over; empty where nothing says so. */
+  /** Id of the parent image of a committed image, or empty if none is recorded. */
   parent: string;
 }>;
 
 /**
- * Reads a configuration as far as we look into it. Fields of another type than they should have count as absent: the
- * digests of the layers say whether it belongs to them.
+ * Parses an image configuration. Fields of the wrong type are treated as absent, because the layer digests are what
+ * verify that it matches the layers.
  */
 export function parseConfig(bytes: Uint8Array): ConfigDocument {
   const raw = record(parseJson(bytes, 'image configuration'));
@@ -206,7 +210,7 @@ export function parseJson(bytes: Uint8Array, what: string): object {
     const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
     if (typeof value === 'object' && value !== null) return value;
   } catch {
-    // Said below.
+    // The error is thrown below.
   }
   throw new ShoalError('invalid-argument', `the ${what} is not JSON`);
 }

@@ -1,12 +1,12 @@
 import type { Catalog } from './image-names.ts';
 import { parseReference, type Reference } from './reference.ts';
 
-/** Each is one more scope of the token that is asked for. */
+/** Maximum number of source repositories. Each adds a scope to the token request. */
 const MAX_SOURCES = 8;
 
 /**
- * Repositories of `target`'s registry that have layers of this host's images, by the layer's digest: a push lets the
- * registry take the layer from there.
+ * Maps layer digests to other repositories on `target`'s registry that are known to have them. A push can then mount
+ * those layers instead of uploading them.
  */
 export function mountSources(
   target: Reference,

@@ -1,11 +1,11 @@
 import { cidrContains, parseCidr, parseIp } from '../../shared/model/cidr.ts';
 
-/** As in HTTP_PROXY, HTTPS_PROXY and NO_PROXY; empty: none. */
+/** The values of HTTP_PROXY, HTTPS_PROXY and NO_PROXY. An empty string means unset. */
 export type ProxySettings = Readonly<{ http: string; https: string; except: string }>;
 
 export const NO_PROXIES: ProxySettings = { http: '', https: '', except: '' };
 
-/** The usual variables; of two spellings the upper-case one counts, as for dockerd. */
+/** Reads the proxy variables. As in dockerd, the uppercase names take precedence. */
 export function proxiesOfEnvironment(
   env: Readonly<Record<string, string | undefined>>,
 ): ProxySettings {
@@ -13,19 +13,25 @@ export function proxiesOfEnvironment(
   return { http: value('HTTP_PROXY'), https: value('HTTPS_PROXY'), except: value('NO_PROXY') };
 }
 
-/** The URL of the proxy for a URL; undefined: none. Rules are Go's, so that settings made for dockerd mean the same. */
+/**
+ * Returns the proxy for a URL, or undefined for a direct connection. It follows Go's rules, so settings written for
+ * dockerd behave the same.
+ */
 export function proxyFor(url: URL, settings: ProxySettings): string | undefined {
   const proxy = url.protocol === 'https:' ? settings.https : settings.http;
   if (proxy === '' || isExcepted(url, settings.except)) return undefined;
   return proxy.includes('://') ? proxy : `http://${proxy}`;
 }
 
-/** For `docker info` and logs: without its user and password. */
+/** Masks the user name and password in a proxy URL, for `docker info` and logs. */
 export function withoutCredentials(proxy: string): string {
   return proxy.replace(/^([a-z0-9]+:\/\/)?[^@/]*@/i, '$1xxxxx:xxxxx@');
 }
 
-/** NO_PROXY: names (with all below them), `.name` (only those), addresses, subnets, each perhaps with a port, and `*`. */
+/**
+ * Reports whether NO_PROXY matches a URL. An entry can be a domain (including subdomains), `.domain` (subdomains only),
+ * an address, a subnet or `*`. Domains and addresses can have a port.
+ */
 function isExcepted(url: URL, except: string): boolean {
   const host = url.hostname.replace(/^\[|\]$/g, '').replace(/\.$/, '');
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');

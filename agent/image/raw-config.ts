@@ -10,8 +10,8 @@ export type RawImageConfig = {
   Labels?: Record<string, string>;
   StopSignal?: string;
   Healthcheck?: object;
-  /** Runs commands in shell form, left out for `/bin/sh -c`. */
+  /** The shell for shell-form commands. Defaults to `/bin/sh -c`. */
   Shell?: string[];
-  /** Instructions for images that are built on this one. */
+  /** ONBUILD triggers, which run in builds based on this image. */
   OnBuild?: string[];
 };

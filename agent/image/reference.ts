@@ -1,6 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** A name of an image, in full: `docker.io/library/web:1@sha256:...`. */
+/** A parsed, fully qualified image reference, such as `docker.io/library/web:1@sha256:...`. */
 export type Reference = Readonly<{
   domain: string;
   path: string;
@@ -18,8 +18,8 @@ const TAG = /^\w[\w.-]{0,127}$/;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
 /**
- * Reads a name as the docker CLI does: `web` is `docker.io/library/web`, and what comes before the first slash
- * is a host only if it looks like one. Throws `invalid-argument` with Docker's words.
+ * Parses an image reference like the docker CLI. `web` means `docker.io/library/web`, and the first component is a
+ * registry only if it looks like a host name. Throws `invalid-argument` with Docker's messages.
  */
 export function parseReference(raw: string): Reference {
   if (/^[0-9a-f]{64}$/.test(raw)) {
@@ -28,7 +28,7 @@ export function parseReference(raw: string): Reference {
   const at = raw.indexOf('@');
   const digest = at < 0 ? undefined : raw.slice(at + 1);
   const rest = at < 0 ? raw : raw.slice(0, at);
-  // A colon after the last slash begins a tag; before it, a port.
+  // A colon after the last slash starts a tag. An earlier colon starts a port.
   const colon = rest.indexOf(':', rest.lastIndexOf('/') + 1);
   const tag = colon < 0 ? undefined : rest.slice(colon + 1);
   const { domain, path } = splitDomain(colon < 0 ? rest : rest.slice(0, colon));
@@ -47,14 +47,14 @@ export function parseReference(raw: string): Reference {
   return { domain, path, tag, digest };
 }
 
-/** The name containerd stores an image under. A digest makes a tag beside it meaningless. */
+/** Returns the name under which containerd stores an image. If the reference has a digest, its tag is dropped. */
 export function normalisedName(reference: Reference): string {
   const name = `${reference.domain}/${reference.path}`;
   if (reference.digest !== undefined) return `${name}@${reference.digest}`;
   return `${name}:${reference.tag ?? 'latest'}`;
 }
 
-/** As people write and read it: without the default host and `library/`. */
+/** Returns the short repository name, without the default registry and `library/`. */
 export function familiarRepository({ domain, path }: Reference): string {
   if (domain !== DEFAULT_DOMAIN) return `${domain}/${path}`;
   return path.startsWith(OFFICIAL) && !path.slice(OFFICIAL.length).includes('/')
@@ -62,32 +62,35 @@ export function familiarRepository({ domain, path }: Reference): string {
     : path;
 }
 
-/** `web:1`, or `web@sha256:...` where there is a digest. */
+/** Returns the short name, such as `web:1`, or `web@sha256:...` if the reference has a digest. */
 export function familiarName(reference: Reference): string {
   const repository = familiarRepository(reference);
   if (reference.digest !== undefined) return `${repository}@${reference.digest}`;
   return `${repository}:${reference.tag ?? 'latest'}`;
 }
 
-/** Tag and digest as given, for messages. */
+/** Returns the short name with both tag and digest, for use in messages. */
 export function familiarFull(reference: Reference): string {
   const { tag, digest } = reference;
   const tagged = tag === undefined && digest !== undefined ? '' : `:${tag ?? 'latest'}`;
   return `${familiarRepository(reference)}${tagged}${digest === undefined ? '' : `@${digest}`}`;
 }
 
-/** Where a registry answers that is called so in names of images. */
+/** Returns the API host for the registry domain in an image reference. */
 export function registryName(domain: string): string {
   return domain === DEFAULT_DOMAIN ? 'registry-1.docker.io' : domain;
 }
 
-/** The registry of a login, as the docker CLI gives it: `https://index.docker.io/v1/`, `registry.example:5000`. */
+/**
+ * Returns the registry domain for a login address from the docker CLI, such as `https://index.docker.io/v1/` or
+ * `registry.example:5000`.
+ */
 export function loginDomain(address: string): string {
   const host = address.replace(/^https?:\/\//, '').replace(/\/.*/s, '');
   return ['', 'index.docker.io', 'registry-1.docker.io'].includes(host) ? DEFAULT_DOMAIN : host;
 }
 
-/** Such a registry need not prove who it is. `host` with or without a port. */
+/** Reports whether `host`, with or without a port, is a loopback address. Such registries are treated as insecure. */
 export function isLoopback(host: string): boolean {
   const name = host.replace(/:\d+$/, '');
   return name === 'localhost' || name === '[::1]' || /^127(\.\d+){3}$/.test(name);

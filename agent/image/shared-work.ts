@@ -1,7 +1,4 @@
-/**
- * One piece of work for all who want the same thing at the same time. It is given up when the last of them
- * has lost interest.
- */
+/** Deduplicates concurrent work by key, like Go's singleflight. The work is cancelled when its last caller cancels. */
 export class SharedWork<T> {
   readonly #running = new Map<
     string,
@@ -25,7 +22,7 @@ export class SharedWork<T> {
       signal.removeEventListener('abort', leave);
       running.wanted -= 1;
       if (running.wanted === 0) {
-        // Whoever comes now begins anew instead of joining what is being given up.
+        // Later callers must start new work instead of joining the cancelled one.
         if (this.#running.get(key) === running) this.#running.delete(key);
         running.giveUp.abort(signal.reason);
       }

@@ -1,9 +1,9 @@
 import type { Image } from './types.ts';
 
 export type ImageSizes = Readonly<{
-  /** All images together: a layer that several have (upon the same layers) is there once. */
+  /** Total size of all images. A layer that several images share on top of the same parents is counted once. */
   totalBytes: number;
-  /** By image id: what others have as well. */
+  /** The number of bytes that each image shares with other images, keyed by image id. */
   sharedBytes: ReadonlyMap<string, number>;
 }>;
 
@@ -22,7 +22,7 @@ export function imageSizes(images: readonly Image[]): ImageSizes {
   return { totalBytes, sharedBytes: new Map(images.map((image) => [image.id, shared(image)])) };
 }
 
-/** Each layer's size, by what it stands upon and itself. */
+/** Returns each layer's size, with a key that identifies the layer and its parents. */
 function chains({ diffIds, layerBytes }: Image): [chain: string, bytes: number][] {
   return layerBytes.map((bytes, index) => [diffIds.slice(0, index + 1).join(' '), bytes]);
 }

@@ -4,35 +4,38 @@ import type { RegistryAuth } from './types.ts';
 export type FetchedManifest = Readonly<{ descriptor: Descriptor; bytes: Buffer }>;
 
 export type BlobData = Readonly<{
-  /** Where the bytes begin: at the offset that was asked for, or before it. */
+  /** The offset at which the data starts. It can be earlier than the requested offset. */
   from: number;
   data: AsyncIterable<Uint8Array>;
-  /** To be called when the bytes are wrong or break off: others are asked then. Left out: there are none. */
+  /**
+   * Call this if the data is corrupt or truncated, so that the next request uses another source. Undefined if there is
+   * no other source.
+   */
   giveUp?: (() => void) | undefined;
 }>;
 
-/** Where a pull gets an image from: its registry, or whoever else has it. */
+/** The source of a pull, such as a registry or other nodes. */
 export interface ImageSource {
-  /** What the image's name leads to: a manifest or an index, verified where the name has a digest. */
+  /** Returns the manifest or index that the reference points to. It is verified if the reference has a digest. */
   top(signal: AbortSignal): Promise<FetchedManifest>;
   manifest(digest: string, signal: AbortSignal): Promise<FetchedManifest>;
   blob(digest: string, offset: number, signal: AbortSignal): Promise<BlobData>;
 }
 
 export type BlobSource = Readonly<{
-  /** A repository of the same registry that has the blob: it need not be sent then. */
+  /** Another repository on the same registry that has the blob, so that it can be mounted instead of uploaded. */
   mountFrom: string | undefined;
   read: (offset: number) => AsyncIterable<Uint8Array>;
   onOffset: (bytes: number) => void;
   signal: AbortSignal;
 }>;
 
-/** Where blobs and manifests are sent to: a registry's repository, or a folder of a client. */
+/** A destination for blobs and manifests, such as a registry repository or a directory on the client. */
 export interface BlobTarget {
   has(digest: string, signal: AbortSignal): Promise<boolean>;
-  /** True: it was mounted instead. */
+  /** Uploads a blob. Returns true if it was mounted instead. */
   upload(blob: Descriptor, source: BlobSource): Promise<boolean>;
-  /** Its blobs are there already. */
+  /** Uploads a manifest. Its blobs must already be uploaded. */
   putManifest(
     tagOrDigest: string,
     mediaType: string,
@@ -41,13 +44,13 @@ export interface BlobTarget {
   ): Promise<void>;
 }
 
-/** Layers that belong to no image, and a document that says what they are. */
+/** Layers that belong to no image, with a document that describes them. */
 export type LooseLayers = Readonly<{
   layers: readonly Descriptor[];
   config: Readonly<{ mediaType: string; bytes: Uint8Array }>;
 }>;
 
-/** A name in a registry, or any other place. */
+/** A registry reference or any other destination. */
 export type LayersTarget =
   | Readonly<{ reference: string; auth: RegistryAuth | undefined }>
   | BlobTarget;

@@ -1,11 +1,14 @@
-/** An image on its way to this host: others wait for it here instead of fetching it from where it comes from. */
+/**
+ * An image transfer to this host that is in progress. Other hosts wait for it instead of fetching the image from its
+ * origin.
+ */
 export class Transit {
   readonly #blobs = new Map<string, number>();
   #wake = Promise.withResolvers<void>();
   #fromOthersBytes = 0;
   isOver = false;
 
-  /** Grows as long as there is a reason to wait. */
+  /** The transfer's progress. Other hosts keep waiting as long as it increases. */
   get reachedBytes(): number {
     const own = [...this.#blobs.values()].reduce((sum, bytes) => sum + bytes, 0);
     return Math.max(own, this.#fromOthersBytes);
@@ -15,12 +18,15 @@ export class Transit {
     this.#blobs.set(digest, Math.max(bytes, this.#blobs.get(digest) ?? 0));
   }
 
-  /** How far the host is that this one waits for: never added up, so that two that wait for each other stand still. */
+  /**
+   * Records the progress of the host that this one is waiting for. The values are never summed, so two hosts that wait
+   * for each other show no progress.
+   */
   othersReached(bytes: number): void {
     this.#fromOthersBytes = Math.max(this.#fromOthersBytes, bytes);
   }
 
-  /** A blob is stored, or the image's way is over. */
+  /** Wakes the waiters after a blob has been stored or the transfer has ended. */
   changed(): void {
     this.#wake.resolve();
     this.#wake = Promise.withResolvers();
@@ -31,7 +37,7 @@ export class Transit {
   }
 }
 
-/** By the digest of the image's manifest or index. */
+/** The transfers in progress, keyed by the digest of the image's manifest or index. */
 export class Transits {
   readonly #running = new Map<string, Transit>();
 
@@ -45,7 +51,7 @@ export class Transits {
     try {
       return await work(transit);
     } finally {
-      // Another pull of the same image, by another name, may have taken its place.
+      // Another pull of the same image under a different name may have replaced this entry.
       if (this.#running.get(imageDigest) === transit) this.#running.delete(imageDigest);
       transit.isOver = true;
       transit.changed();

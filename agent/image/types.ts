@@ -23,31 +23,34 @@ export type ImageConfig = Readonly<{
 
 /** An image that is unpacked on this host. */
 export type Image = Readonly<{
-  /** Digest of its configuration, `sha256:...`: what Docker calls the image id. */
+  /** The image id, which is the `sha256:...` digest of the configuration. */
   id: string;
-  /** Of one that was committed here: the image of its container. */
+  /** For a committed image, the id of the container's image. */
   parent?: string;
-  /** `repository:tag` names it has here, in familiar form (`web:1`, not `docker.io/library/web:1`). */
+  /** The local `repository:tag` names in short form (`web:1`, not `docker.io/library/web:1`). */
   tags: readonly string[];
   /** `repository@sha256:...` names. */
   repoDigests: readonly string[];
-  /** Built, loaded, imported or committed here under one of its names, or without a name: no registry need have it. */
+  /**
+   * Whether the image is untagged or has a name that was built, loaded, imported or committed locally. Such an image
+   * may not exist in any registry.
+   */
   isMadeHere: boolean;
   architecture: string;
-  /** Of the architecture, as `v7`. */
+  /** The architecture variant, such as `v7`. */
   variant?: string;
   os: string;
   createdAt: string;
   author: string;
-  /** Of all layers. */
+  /** Total size of all layers. */
   sizeBytes: number;
   /** Digests of the uncompressed layers. */
   diffIds: readonly string[];
-  /** Bytes of each layer unpacked, in their order; of an image that is not unpacked yet, of its blobs. */
+  /** The unpacked size of each layer, in order, or the blob sizes if the image is not unpacked yet. */
   layerBytes: readonly number[];
-  /** Chain id of all layers: the parent snapshot of a container; empty for an image without layers. */
+  /** The chain ID of the top layer, which is the parent snapshot for containers. Empty if the image has no layers. */
   chainId: string;
-  /** Descriptor digest of the manifest or index that names it. */
+  /** Digest of the image's manifest or index. */
   targetDigest: string;
   history: readonly Readonly<{
     createdAt: string;
@@ -66,16 +69,16 @@ export type ImageProgress = Readonly<{
   total?: number;
 }>;
 
-/** By which a server knows whether what a URL leads to has changed. */
+/** The HTTP validators for a conditional request. */
 export type UrlVersion = Readonly<{ etag?: string; lastModified?: string }>;
 export type DownloadedUrl = Readonly<{ version: UrlVersion; data: AsyncIterable<Uint8Array> }>;
 
-/** What a registry has after a push. */
+/** The manifest or index that a push stored in the registry. */
 export type PushedImage = Readonly<{
   mediaType: string;
   digest: string;
   sizeBytes: number;
-  /** The index that the image is known by here, when not all that it names is here. */
+  /** The local index, if only one of its images was pushed. */
   partOf?: PushedImage;
 }>;
 
@@ -99,38 +102,41 @@ export type RegistryAuth = Readonly<{
   serverAddress?: string;
 }>;
 
-/** A container that was made from an image. */
+/** A container that uses an image. */
 export type ImageUser = Readonly<{ id: string; isRunning: boolean }>;
 
 export type RemovedImage = Readonly<{ untagged?: string; deleted?: string }>;
 
 export type CommitOptions = Readonly<{
-  /** The container's id, which is that of its snapshot, and the id of its image. */
+  /** The container's id, which is also the key of its snapshot. `imageId` is the container's image. */
   containerId: string;
   imageId: string;
-  /** Complete: nothing of the image's own configuration is added. */
+  /** The complete configuration. Nothing is inherited from the parent image's configuration. */
   config: RawImageConfig;
   reference: string | undefined;
   author: string;
   comment: string;
-  /** What the container ran, for the history. */
+  /** The container's command, for the history entry. */
   createdBy: string;
   signal: AbortSignal;
 }>;
 
 /**
- * Images of this host. Errors are ShoalError: `not-found` ("No such image: x:tag"; for pulls: "manifest
- * for x:tag not found", "pull access denied for x, ..."), `unauthenticated` when a registry refuses the credentials,
- * `invalid-argument` for references, `failed-precondition` for images in use, `unavailable` when a registry cannot be
- * reached.
+ * Manages this host's images. Methods throw ShoalError with these codes:
+ * - `not-found` with "No such image: x:tag", or for pulls "manifest for x:tag not found" or "pull access denied for x,
+ *   ..."
+ * - `unauthenticated` if a registry rejects the credentials
+ * - `invalid-argument` for an invalid reference
+ * - `failed-precondition` if the image is in use
+ * - `unavailable` if a registry is unreachable
  */
 export interface Images {
   list(): Promise<readonly Image[]>;
-  /** By id, unique id prefix (with or without `sha256:`), or reference in any form. */
+  /** Looks up an image by id, unique id prefix (with or without `sha256:`) or reference. */
   get(nameOrId: string): Promise<Image>;
   /**
-   * The image if it is here, else pulled. With a digest in the name that digest and no other: `neighbours` may have it,
-   * and are asked before the registry.
+   * Returns the local image, pulling it if necessary. If the reference has a digest, only that digest matches, and
+   * `neighbours` are tried before the registry.
    */
   ensure(
     reference: string,
@@ -140,7 +146,7 @@ export interface Images {
   ): Promise<Image>;
   /** Returns the index behind a name or id, or undefined if the image has a single manifest. */
   index(nameOrId: string): Promise<ImageIndex | undefined>;
-  /** What a name, and no id, stands for on this host. */
+  /** Looks up a local image by name or manifest digest, but not by image id. */
   named(name: string): Promise<FoundImage | undefined>;
   pull(
     reference: string,
@@ -151,7 +157,7 @@ export interface Images {
       signal: AbortSignal;
     },
   ): Promise<Image>;
-  /** Sends one tag to the registry of its name. `not-found` in Docker's words when it is not here. */
+  /** Pushes one tag to its registry. Throws `not-found` with Docker's message if the tag does not exist locally. */
   push(
     reference: string,
     options: {
@@ -165,36 +171,39 @@ export interface Images {
       signal: AbortSignal;
     },
   ): Promise<PushedImage>;
-  /** `docker search`, by the registry that `term` begins with, else Docker Hub. */
+  /** Implements `docker search` on the registry that `term` starts with, or on Docker Hub by default. */
   search(
     term: string,
     limit: number,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<readonly FoundRepository[]>;
-  /** `docker load`: docker-archive or OCI layout tar, plain or compressed. Returns the names (or ids) loaded. */
+  /**
+   * Implements `docker load` for a docker-archive or OCI layout, which may be compressed. Returns the loaded names, or
+   * ids for untagged images.
+   */
   load(
     tar: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
     platform?: Platform,
   ): Promise<readonly string[]>;
-  /** `docker import`: a root file system tar becomes a one-layer image. */
+  /** Implements `docker import`, which creates a single-layer image from a root file system archive. */
   import(
     tar: AsyncIterable<Uint8Array>,
     options: {
       reference: string | undefined;
       message: string;
       config: RawImageConfig;
-      /** Left out: this host's. */
+      /** Defaults to the host's platform. */
       platform?: string;
       signal: AbortSignal;
     },
   ): Promise<Image>;
-  /** `docker commit`: an image of a container's files, as they are now, over those of its image. */
+  /** Implements `docker commit`, which adds a container's current changes as a layer on top of its image. */
   commit(options: CommitOptions): Promise<Image>;
-  /** A file of the web, by the proxies that registries are reached by. Throws `unavailable` when it does not come. */
+  /** Downloads a URL through the same proxies as registry requests. Throws `unavailable` on failure. */
   download(url: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** `docker save`: a docker-archive tar. `tags` are written into it in place of those that the images have here. */
+  /** Implements `docker save`. If `tags` is given, it replaces the images' local tags in the archive. */
   save(
     names: readonly string[],
     signal: AbortSignal,
@@ -202,20 +211,20 @@ export interface Images {
     platform?: Platform,
   ): AsyncIterable<Uint8Array>;
   tag(source: string, reference: string): Promise<void>;
-  /** `inUse` tells by which container an image is used, a running one first. */
+  /** Removes a name or an image. `inUse` returns a container that uses the image, preferring a running one. */
   remove(
     name: string,
     options: { force: boolean; inUse: (imageId: string) => ImageUser | undefined },
   ): Promise<readonly RemovedImage[]>;
-  /** All tags of a repository in its registry, for `docker pull -a`. */
+  /** Lists all tags of a repository in its registry, for `docker pull -a`. */
   tags(
     repository: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<readonly string[]>;
-  /** Whether the registry at `address` (as `docker login` gives it) accepts these credentials. */
+  /** Reports whether the registry at `address`, as given to `docker login`, accepts these credentials. */
   login(address: string, auth: RegistryAuth, signal: AbortSignal): Promise<boolean>;
-  /** The manifest digest and platforms of a name in its registry, for `GET /distribution/{name}/json`. */
+  /** Returns the manifest digest and platforms of a reference in its registry, for `GET /distribution/{name}/json`. */
   resolve(
     reference: string,
     auth: RegistryAuth | undefined,

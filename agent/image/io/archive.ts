@@ -12,20 +12,20 @@ import {
   unreadableArchive,
 } from './decompress.ts';
 
-/** Old versions of Docker write four files a layer. */
+/** Maximum number of files in an archive. Old Docker versions write four files per layer. */
 const MAX_FILES = 65_536;
 const MAX_LINKS = 8;
 
-/** A file of an archive, now a blob of the store. */
+/** A file from an archive, stored as a blob. */
 export type ArchivedFile = Blob & Readonly<{ compression: Compression }>;
 
-/** The parts of the store that archives are read into. */
+/** The content store methods needed to load an archive. */
 export type BlobStore = Pick<ContentStore, 'write' | 'writeBytes' | 'document' | 'label' | 'read'>;
 
 /**
- * Reads a tar (plain or compressed) in one pass: each regular file goes into the store under `lease`, whatever
- * it is, since what it is for is only known once the manifest was read, and that may come last. What is not
- * needed goes with the lease. Never holds more than a chunk in memory.
+ * Reads a tar archive, which may be compressed, in one pass and stores every regular file as a blob under `lease`. All
+ * files are stored because the manifest that identifies them can come last. Unused blobs are released with the lease.
+ * At most one chunk is held in memory.
  */
 export async function storeArchive(
   tar: AsyncIterable<Uint8Array>,
@@ -73,7 +73,7 @@ export async function storeArchive(
   return new ArchivedFiles(files, links);
 }
 
-/** Files of an archive by path, links followed. */
+/** Looks up the files of an archive by path, following links. */
 export class ArchivedFiles {
   readonly #files: ReadonlyMap<string, ArchivedFile>;
   readonly #links: ReadonlyMap<string, string>;
@@ -94,7 +94,7 @@ export class ArchivedFiles {
     return undefined;
   }
 
-  /** Throws `invalid-argument` when it is not there. */
+  /** Returns a file, or throws `invalid-argument` if it is missing. */
   need(path: string): ArchivedFile {
     const file = this.get(path);
     if (file === undefined) {
@@ -106,7 +106,7 @@ export class ArchivedFiles {
     return file;
   }
 
-  /** By what is in it. */
+  /** Looks up a file by the digest of its content. */
   withDigest(digest: string): ArchivedFile | undefined {
     this.#byDigest ??= new Map(this.#files.values().map((file) => [file.digest, file]));
     return this.#byDigest.get(digest);

@@ -10,10 +10,13 @@ import { sha256 } from './digest.ts';
 import type { ImageContent, ImageStore } from './image-store.ts';
 import { storeManifest } from './load.ts';
 
-/** Both file systems are read as a whole. */
+/** The deadline is long because a diff reads both file systems in full. */
 const DIFF_DEADLINE_MS = 1_800_000;
 
-/** Makes an image of a container's files: its image's layers and one more. The caller names it before the lease ends. */
+/**
+ * Creates an image from the layers of a container's image plus one layer with the container's changes. The caller must
+ * name it before the lease ends.
+ */
 export async function commitContainer(
   parent: ImageContent,
   store: ImageStore,
@@ -23,7 +26,7 @@ export async function commitContainer(
   const layer = await ownLayer(parent.chainIds.at(-1) ?? '', store, options);
   signal.throwIfAborted();
   const created = new Date(options.nowMs).toISOString();
-  // What we do not know of it, such as the variant of its architecture, holds for the new one, too.
+  // Start from the parent's raw configuration to preserve other fields, such as the architecture variant.
   const old = JSON.parse(Buffer.from(await store.content.document(parent.id)).toString());
   const step = { created, created_by: createdBy, author, comment };
   const body = Buffer.from(
@@ -48,7 +51,7 @@ export async function commitContainer(
   return storeManifest(manifest, store, { lease, platform, signal });
 }
 
-/** The container's own layer, uncompressed: its digest is then the layer's identity. */
+/** Creates a layer from the container's changes. It is uncompressed, so its digest equals its diff ID. */
 async function ownLayer(
   chainId: string,
   { snapshotter }: ImageStore,
@@ -78,7 +81,10 @@ async function ownLayer(
   }
 }
 
-/** The same files without a layer to write to: two overlays must not share one, and the container may have it mounted. */
+/**
+ * Converts a mount to a read-only view of the same files. Two overlays must not share an upper directory, and the
+ * container may have it mounted.
+ */
 function readOnly(mount: Mount): Mount {
   if (mount.type !== 'overlay') {
     return { ...mount, options: [...mount.options.filter((option) => option !== 'rw'), 'ro'] };

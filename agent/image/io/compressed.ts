@@ -15,20 +15,21 @@ import type { ImageContent, ImageStore } from './image-store.ts';
 import { indexDocument, manifestDocument } from './load.ts';
 import { blobProgress, shortId } from './progress.ts';
 
-/** On a plain layer: its compressed form, which then stays as long as the layer. */
+/** Label on an uncompressed layer that points to its gzipped copy, which is then kept as long as the layer. */
 const GZIP_LABEL = 'containerd.io/gc.ref.content.gzip';
 
 export type PushWork = Readonly<{
   lease: string;
-  /** Shared by all pushes. */
+  /** Limits concurrency across all pushes. */
   uploads: Limiter;
   onProgress: (line: ImageProgress) => void;
   signal: AbortSignal;
 }>;
 
 /**
- * The same image as registries get it: layers that were made on this host are stored plain, and are compressed here. It has
- * another manifest, and the same id. An image that came with its manifest stays as it is, so that it keeps its digest.
+ * Returns the image in the form that is pushed. Locally created layers are stored uncompressed and are gzipped here,
+ * which changes the manifest but not the image id. An image whose manifest was not created locally is returned
+ * unchanged, so it keeps its digest.
  */
 export async function compressedImage(
   image: ImageContent,
@@ -59,7 +60,7 @@ export async function compressedImage(
   return { ...image, target: { ...target, digest, size: bytes.length } };
 }
 
-/** With its layers as gzip. */
+/** Returns a manifest whose uncompressed layers are replaced by gzipped copies. */
 export async function compressedManifest(
   descriptor: Descriptor,
   manifest: Manifest,
@@ -75,7 +76,7 @@ export async function compressedManifest(
   return { manifest: sent, descriptor: { ...descriptor, digest, size: bytes.length } };
 }
 
-/** Plain ones as gzip. One that fails ends the others. */
+/** Gzips the uncompressed layers. The first failure cancels the others. */
 export async function compressedLayers(
   layers: readonly Descriptor[],
   store: ImageStore,
@@ -123,7 +124,7 @@ async function gzipped(layer: Descriptor, store: ImageStore, work: PushWork): Pr
   const upload = { ref: `gzip-${randomUUID()}`, lease };
   const { digest, sizeBytes: size } = await content.write(upload, async () => ({
     from: 0,
-    // An error of the source ends the result, too: who reads that gets it.
+    // pipeline() passes an error in the source on to the reader of the gzip stream.
     data: pipeline(Readable.from(plain()), createGzip(), () => undefined),
   }));
   await content.label(layer.digest, { [GZIP_LABEL]: digest });

@@ -1,19 +1,24 @@
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 
-/** Only what comes before a request has a limit: a registry may need minutes to fetch what it is asked for. */
+/**
+ * Timeouts for establishing a connection. They do not cover the response, because a registry can need minutes to fetch
+ * content from upstream.
+ */
 export type ConnectLimits = Readonly<{ dialMs: number; handshakeMs: number }>;
-/** Go's, and so Docker's. */
+/** Go's default timeouts, which Docker also uses. */
 export const CONNECT_LIMITS: ConnectLimits = { dialMs: 30_000, handshakeMs: 10_000 };
 
 export type Target = Readonly<{ host: string; port: number; secure: boolean }>;
 
-/** A name may have addresses that do not answer: the next one is tried then. Node's 250 ms are too few for far hosts. */
+/**
+ * Time to wait before trying the next address of a host name. Node's default of 250 ms is too short for distant hosts.
+ */
 const NEXT_ADDRESS_MS = 3_000;
 const KEEP_ALIVE_MS = 30_000;
 const MAX_PROXY_ANSWER_BYTES = 16_384;
 
-/** A connection that is ready for HTTP, through `proxy` where there is one. */
+/** Opens a connection that is ready for HTTP, through `proxy` if one is given. */
 export async function openConnection(
   target: Target,
   proxy: URL | undefined,
@@ -35,12 +40,14 @@ export async function openConnection(
   }
 }
 
-/** Such a proxy passes bytes on, also those of plain HTTP; names are resolved by it. */
+/**
+ * Reports whether a proxy uses SOCKS. A SOCKS proxy tunnels all traffic, including plain HTTP, and resolves host names.
+ */
 export function isSocks({ protocol }: URL): boolean {
   return protocol === 'socks5:' || protocol === 'socks5h:';
 }
 
-/** The header that a proxy wants with each request; none without a user in its URL. */
+/** Returns the Proxy-Authorization value, or undefined if the proxy URL has no user name. */
 export function proxyAuthorization(proxy: URL): string | undefined {
   const [user, password] = userOf(proxy);
   return user === '' ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
@@ -50,7 +57,7 @@ function userOf({ username, password }: URL): readonly [user: string, password: 
   return [decodeURIComponent(username), decodeURIComponent(password)];
 }
 
-/** An error that asking again does not mend. */
+/** Returns an error that must not be retried. */
 export function finalError(message: string): Error {
   return Object.assign(new Error(message), { code: 'EFINAL' });
 }
@@ -110,7 +117,7 @@ function ready<S extends Socket>(
   });
 }
 
-/** Asks an HTTP proxy to pass everything on to `target`. */
+/** Opens a tunnel to `target` through an HTTP proxy with CONNECT. */
 async function tunnel(socket: Socket, target: Target, proxy: URL, limitMs: number): Promise<void> {
   const host = target.host.includes(':') ? `[${target.host}]` : target.host;
   const authorization = proxyAuthorization(proxy);
@@ -133,7 +140,7 @@ async function tunnel(socket: Socket, target: Target, proxy: URL, limitMs: numbe
   throw new Error(`the proxy could not connect: ${said}`);
 }
 
-/** The same of a SOCKS proxy: RFC 1928, with a password as in RFC 1929. */
+/** Opens a tunnel to `target` through a SOCKS 5 proxy (RFC 1928), with optional password authentication (RFC 1929). */
 async function socksTunnel(
   socket: Socket,
   target: Target,
@@ -154,7 +161,7 @@ async function socksTunnel(
     if (refusal !== 0) throw finalError('the proxy refused the user or the password');
   }
   const port = Buffer.of(target.port >> 8, target.port & 255);
-  // By name, also for an address: proxies read both.
+  // Always use the domain name address type. Proxies also accept IP addresses in it.
   socket.write(Buffer.concat([Buffer.of(5, 1, 0, 3), field(Buffer.from(target.host)), port]));
   const answer = await answerOf(socket, limitMs, (bytes) => {
     const [, , , kind, length] = bytes;
@@ -164,7 +171,10 @@ async function socksTunnel(
   if (answer[1] !== 0) throw new Error(`the proxy could not connect: SOCKS error ${answer[1]}`);
 }
 
-/** What a proxy says before it passes bytes on; `lengthOf` tells how much that is, once it can. */
+/**
+ * Reads one handshake response from a proxy. `lengthOf` returns the response's length once enough bytes have arrived to
+ * determine it.
+ */
 function answerOf(
   socket: Socket,
   limitMs: number,

@@ -12,24 +12,24 @@ import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
 import { BlobFiles } from './blob-files.ts';
 import { withLease } from './leases.ts';
 
-/** containerd takes at most 16 MiB a message; a megabyte keeps what is in flight small. */
+/** Size of one write message. containerd accepts up to 16 MiB, but 1 MiB keeps memory usage low. */
 const CHUNK_BYTES = 1 << 20;
-/** For somebody else who stores the same blob. */
+/** Maximum time to wait for another writer of the same blob. */
 const LOCKED_MOST_MS = 600_000;
 const LOCKED_PAUSES_MS = [20, 50, 100, 250, 500] as const;
 
 export type Blob = Readonly<{ digest: string; sizeBytes: number }>;
 export type NewBlob = Readonly<{
-  /** Names the upload: the same one goes on where it was cut off. */
+  /** Identifies the upload. Using the same ref again resumes an interrupted upload. */
   ref: string;
   lease: string;
-  /** Of a blob whose digest is not known before it was read: both are left out. */
+  /** Omit both `digest` and `sizeBytes` if the digest is not known in advance. */
   digest?: string;
   sizeBytes?: number;
   labels?: Readonly<Record<string, string>>;
 }>;
 
-/** containerd's store of blobs. */
+/** A client for containerd's content store. */
 export class ContentStore {
   readonly #client: ContainerdClient;
   readonly #files: BlobFiles;
@@ -63,19 +63,18 @@ export class ContentStore {
   }
 
   /**
-   * Puts a blob (`content`) or a snapshot (`snapshots/NAME`) under a lease, whether it is there yet or not. A
-   * call of containerd's does this with what it makes, not with what was there already: that may have been
-   * kept by nothing but a lease that has just ended. To be done before one looks whether it is there.
+   * Adds a blob (type `content`) or a snapshot (type `snapshots/NAME`) to a lease, whether or not it exists yet.
+   * containerd only adds the objects that a call creates, and an existing object may have just lost its last lease.
+   * Call this before checking whether the object exists.
    */
   async hold(lease: string, type: string, id: string): Promise<void> {
     await this.#client.call(LeasesService.addResource, { id: lease, resource: { type, id } });
   }
 
   /**
-   * Stores a blob. `open` gives its bytes, from the offset that is asked for on or from an earlier one, and
-   * tells which; it is not asked when the store has the blob already. containerd checks the digest. Throws
-   * `invalid-argument` when the bytes are others than promised: then nothing is kept of them; after any
-   * other error the upload can be taken up again.
+   * Stores a blob, and containerd verifies its digest. `open` returns the data from the requested offset or an earlier
+   * one, which it reports in `from`. It is not called if the blob already exists. If the data does not match the
+   * descriptor, it is discarded and `invalid-argument` is thrown. After any other error, the upload can be resumed.
    */
   async write(
     blob: NewBlob,
@@ -94,7 +93,7 @@ export class ContentStore {
       const hash = expected === '' ? createHash('sha256') : undefined;
       if (expected === '' || offset < total) {
         const source = await open(offset);
-        // Bytes that are there already are read and dropped.
+        // Skip the bytes that containerd already has.
         let skip = offset - source.from;
         for await (const chunk of gathered(source.data, CHUNK_BYTES)) {
           const bytes = chunk.subarray(Math.min(skip, chunk.length));
@@ -137,7 +136,7 @@ export class ContentStore {
       }
       return { digest, sizeBytes: offset };
     } catch (error) {
-      // Of the first request: the store has it. That also put it under our lease, without the labels.
+      // The initial STAT found the blob. It added the blob to the lease but did not set the labels.
       if (isShoalError(error, 'already-exists') && expected !== '') {
         await this.label(expected, labels);
         return { digest: expected, sizeBytes: total };
@@ -149,8 +148,8 @@ export class ContentStore {
   }
 
   /**
-   * Opens an upload and tells how far it is. Of two who store the same blob at a time the second is refused by containerd
-   * until the first is done: it waits, as in containerd's own client.
+   * Opens an upload and returns its current offset. containerd rejects a second writer of the same blob until the first
+   * is done, so this retries like containerd's own client.
    */
   async #begin(stat: WriteRequest, lease: string): Promise<{ upload: Upload; offset: number }> {
     const endMs = performance.now() + LOCKED_MOST_MS;
@@ -167,7 +166,7 @@ export class ContentStore {
     }
   }
 
-  /** A document that is in memory. */
+  /** Stores a blob from memory. */
   writeBytes(
     bytes: Uint8Array,
     blob: Omit<NewBlob, 'sizeBytes' | 'ref'> & { digest: string },
@@ -189,7 +188,7 @@ export class ContentStore {
     return (await this.#client.call(ContentService.info, { digest })).info?.labels ?? {};
   }
 
-  /** Its size; undefined when the store lacks it. */
+  /** Returns the size of a blob, or undefined if it is not in the store. */
   async sizeOf(digest: string): Promise<number | undefined> {
     try {
       return (await this.#client.call(ContentService.info, { digest })).info?.size;
@@ -210,7 +209,9 @@ export class ContentStore {
     }
   }
 
-  /** A manifest or configuration. Throws `not-found`, or `invalid-argument` when it is too big to be one. */
+  /**
+   * Reads a manifest or configuration into memory. Throws `not-found`, or `invalid-argument` if the blob is too large.
+   */
   async document(digest: string): Promise<Buffer> {
     const chunks: Buffer[] = [];
     let length = 0;
@@ -231,7 +232,7 @@ export class ContentStore {
 
   /** Deletes the data of an unfinished upload. If that fails, the data stays until its lease releases it. */
   async discard(ref: string): Promise<void> {
-    // containerd lets go of the upload a moment after its stream ended.
+    // containerd releases an upload shortly after its stream ends, so retry.
     for (let tries = 0; tries < 20; tries += 1) {
       const aborted = await this.#client.call(ContentService.abort, { ref }).then(
         () => true,
@@ -247,7 +248,7 @@ function isLocked(error: unknown): boolean {
   return isShoalError(error, 'unavailable') && /\bref \S+ locked\b/.test(error.message);
 }
 
-/** A stream of requests that each have one answer: waiting for it is the flow control. */
+/** A write stream in which each request gets one response. Waiting for that response provides flow control. */
 class Upload {
   readonly #stream: ReturnType<typeof openStream>;
   #waiting: PromiseWithResolvers<WriteResponse> | undefined;
@@ -283,8 +284,9 @@ function openStream(client: ContainerdClient, lease: string) {
 }
 
 /**
- * The same bytes in pieces of `leastBytes` at least, but the last: a network gives some KiB at a time, and each piece costs
- * containerd an answer. What came before an error comes before it here, too.
+ * Coalesces a stream into chunks of at least `leastBytes`, except for the last. The network delivers a few KiB at a
+ * time, and each chunk costs a round trip to containerd. Data received before an error is yielded before the error is
+ * thrown.
  */
 export async function* gathered(
   data: AsyncIterable<Uint8Array>,

@@ -4,11 +4,14 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type CredentialHelper, credentialsFrom, helperCall, helperFor } from '../credentials.ts';
 import type { RegistryAuth } from '../types.ts';
 
-/** A cloud's token server may be slow when a host has just started. */
+/** Timeout for a helper. A cloud's token server can be slow just after a host boots. */
 const HELPER_MS = 30_000;
 const MAX_OUTPUT_BYTES = 1 << 20;
 
-/** Asks the helper that the host has for a registry; undefined: it has none. Throws `unavailable` when it fails. */
+/**
+ * Runs the host's credential helper for a registry, or returns undefined if none is configured. Throws `unavailable` if
+ * the helper fails.
+ */
 export async function hostCredentials(
   host: string,
   helpers: Readonly<Record<string, CredentialHelper>>,
@@ -29,10 +32,10 @@ export async function hostCredentials(
 
 function run([program = '', ...args]: readonly string[], input: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    // Under an init system there may be no HOME, where clouds' tools look for their settings.
+    // An init system may not set HOME, which cloud tools need to find their settings.
     const env = { HOME: homedir(), ...process.env };
     const child = spawn(program, args, { env });
-    // Node keeps the timer of the option `timeout` when the program is missing.
+    // Do not use spawn's `timeout` option, because Node leaks its timer if the binary is missing.
     const late = setTimeout(() => child.kill('SIGKILL'), HELPER_MS);
     const output: Buffer[] = [];
     const complaints: Buffer[] = [];
@@ -46,7 +49,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
     child.stdout.on('data', keep(output));
     child.stderr.on('data', keep(complaints));
     child.on('error', reject);
-    // One that needs no input may close it, or be gone.
+    // A helper that needs no input may close stdin or exit early.
     child.stdin.on('error', () => undefined);
     child.stdin.end(input);
     child.on('close', (code, signal) => {
@@ -54,7 +57,8 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       const text = Buffer.concat(output).toString();
       if (code === 0) resolve(text);
       else if (signal !== null) reject(new Error(`no answer within ${HELPER_MS / 1000} s`));
-      // Helpers print their errors to either of the two; an answer with a secret ends with 0.
+      // Helpers print errors to either stream. Quoting stdout is safe, because a helper only prints a secret when it
+      // exits with 0.
       else reject(new Error(`${Buffer.concat(complaints)}${text}`.trim() || `exit code ${code}`));
     });
   });

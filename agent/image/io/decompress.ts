@@ -15,13 +15,13 @@ const MAGIC: readonly (readonly [Compression, readonly number[]])[] = [
 ];
 const LONGEST_MAGIC = 6;
 
-/** By its first six bytes. */
+/** Detects the compression format from the first six bytes. */
 export function compressionOf(head: Uint8Array): Compression {
   const found = MAGIC.find(([, magic]) => magic.every((byte, at) => head[at] === byte));
   return found?.[0] ?? 'none';
 }
 
-/** A stream that may be compressed, uncompressed. Throws `invalid-argument` for a broken one. */
+/** Decompresses a stream if it is compressed. Throws `invalid-argument` if it is corrupt. */
 export async function* decompressed(
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -32,7 +32,7 @@ export async function* decompressed(
     return;
   }
   let broken: unknown;
-  // Told apart from what the decompression says: a client that goes away is not a broken archive.
+  // Track source errors separately, so that a client disconnect is not reported as a corrupt archive.
   const watched = watchedFor(rest, (error) => {
     broken = error;
   });
@@ -44,7 +44,9 @@ export async function* decompressed(
   }
 }
 
-/** The first bytes of a stream, fewer when it is shorter, and all of it. */
+/**
+ * Peeks at a stream. `head` has at least `leastBytes` unless the stream is shorter, and `rest` is the complete stream.
+ */
 export async function beginningOf(
   source: AsyncIterable<Uint8Array>,
   leastBytes = LONGEST_MAGIC,
@@ -82,12 +84,15 @@ async function* byNode(
   plain: ReturnType<typeof createGunzip> | ReturnType<typeof createZstdDecompress>,
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  // Its failure comes out of `plain` below.
+  // Errors surface when `plain` is read below.
   pipeline(Readable.from(source), plain).catch(() => undefined);
   for await (const chunk of plain as AsyncIterable<Buffer>) yield chunk;
 }
 
-/** In a process of its own: Node has neither of the two, and their memory (65 MiB for `xz -9`) is free afterwards. */
+/**
+ * Decompresses in a subprocess. Node supports neither format, and this also frees the memory (65 MiB for `xz -9`)
+ * afterwards.
+ */
 async function* byTool(
   tool: 'xz' | 'bzip2',
   source: AsyncIterable<Uint8Array>,
@@ -101,7 +106,7 @@ async function* byTool(
     child.on('error', reject).on('close', resolve);
   });
   ended.catch(() => undefined);
-  // It closes its input when it has seen enough, or too much.
+  // The tool can close its input early, at the end of the data or on an error.
   const feeding = pipeline(Readable.from(source), child.stdin).catch(() => undefined);
   try {
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) yield chunk;
@@ -117,7 +122,9 @@ async function* byTool(
   }
 }
 
-/** `xz: (stdin): Unexpected end of input` has a file that nobody gave. */
+/**
+ * Returns the first line of an error such as `xz: (stdin): Unexpected end of input`, without the meaningless file name.
+ */
 function firstLine(complaint: string): string {
   return (complaint.trim().split('\n')[0] ?? '').replace('(stdin): ', '').replace(/;$/, '');
 }

@@ -5,8 +5,8 @@ export function sha256(data: Uint8Array | string): string {
 }
 
 /**
- * Names of the snapshots of a stack of layers, the lowest first: each stands for its layer on top of all
- * below it (OCI image specification, "Layer ChainID").
+ * Returns the chain IDs of a stack of layers, lowest first, which are also the names of their snapshots. Each
+ * identifies a layer together with all layers below it (OCI image specification, "Layer ChainID").
  */
 export function chainIds(diffIds: readonly string[]): string[] {
   const chain: string[] = [];

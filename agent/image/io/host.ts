@@ -1,4 +1,4 @@
-/** Node's name of this machine's architecture. */
+/** Returns the host's CPU architecture as Node names it. */
 export function hostArchitecture(): string {
   return process.arch;
 }

@@ -14,7 +14,7 @@ import {
   proxyAuthorization,
 } from './connect.ts';
 
-// An import of node:http reads all its names, and so loads the whole of fetch and WebSocket: 1 MiB.
+// Importing node:http evaluates all of its exports, which loads fetch and WebSocket and costs 1 MiB.
 const { request: plainRequest, Agent: PlainAgent } = process.getBuiltinModule('node:http');
 
 export type HttpResponse = Readonly<{
@@ -26,34 +26,34 @@ export type HttpResponse = Readonly<{
 export type HttpRequest = Readonly<{
   method?: 'GET' | 'HEAD' | 'POST' | 'PATCH' | 'PUT';
   headers?: Readonly<Record<string, string>>;
-  /** A function gives the same bytes again when the request has to be repeated. */
+  /** A function must return the same bytes on each call, because the request may be repeated. */
   body?: string | Uint8Array | (() => AsyncIterable<Uint8Array>);
-  /** A redirect is returned, not followed. */
+  /** Returns a redirect response instead of following it. */
   redirect?: 'manual';
   signal: AbortSignal;
 }>;
 export type HttpLimits = ConnectLimits &
   Readonly<{
-    /** Until an answer begins: a registry that fetches the image itself first takes its time. */
+    /** Timeout for the start of a response. It is long because a pull-through cache may fetch the image first. */
     answerMs: number;
-    /** Silence in the middle of a body, either way: it is then resumed on another connection. */
+    /** Idle timeout while a body is sent or received. The transfer then resumes on a new connection. */
     silenceMs: number;
   }>;
 export type HttpOptions = Readonly<{
-  /** Roots, client certificates, and whether certificates are checked; of redirects and token servers too. */
+  /** CA certificates, client certificates and verification settings. They also apply to redirects and token servers. */
   tls?: ConnectionOptions;
   proxies?: ProxySettings;
   limits?: Partial<HttpLimits>;
 }>;
 
 const LIMITS: HttpLimits = { ...CONNECT_LIMITS, answerMs: 900_000, silenceMs: 30_000 };
-/** Connections that nobody uses are closed after it. */
+/** Idle connections are closed after this time. */
 const UNUSED_MS = 5_000;
 const MAX_REDIRECTS = 10;
-/** Small, so that a slow line is not taken for a silent one. */
+/** Size of one write. It is small so that a slow connection is not mistaken for a stalled one. */
 const SENT_BYTES = 64 << 10;
 
-/** Requests to a registry and to what it refers to: its token server, its blob storage. */
+/** An HTTP client for a registry, its token server and its blob storage. */
 export class HttpClient {
   readonly #proxies: ProxySettings;
   readonly #limits: HttpLimits;
@@ -75,8 +75,8 @@ export class HttpClient {
   }
 
   /**
-   * One request; redirects are followed, without credentials when they lead to another host (blobs usually lie
-   * with an object store, which refuses the registry's). Throws `unavailable` when nobody answers.
+   * Sends a request and follows redirects. Credentials are dropped on a redirect to another host, because blobs are
+   * usually in an object store that rejects them. Throws `unavailable` if there is no response.
    */
   async fetch(url: string, options: HttpRequest): Promise<HttpResponse> {
     let target = new URL(url);
@@ -110,7 +110,7 @@ export class HttpClient {
   #proxyOf(url: URL): URL | undefined {
     const proxy = proxyFor(url, this.#proxies);
     if (proxy === undefined) return undefined;
-    // Its text is not repeated: there may be a password in it.
+    // Do not quote the value, which can contain a password.
     if (!URL.canParse(proxy)) throw new ShoalError('invalid-argument', 'the proxy is not a URL');
     return new URL(proxy);
   }
@@ -122,7 +122,7 @@ export class HttpClient {
     if (agent === undefined) {
       throw new ShoalError('unavailable', `Get "${url.origin}": use http or https`);
     }
-    // An HTTP proxy gets the whole URL of a plain request; of tunnelled ones it sees nothing.
+    // A plain request to an HTTP proxy uses the absolute URL. Tunneled requests are opaque to the proxy.
     const anyProxy = isPlain ? this.#proxyOf(url) : undefined;
     const proxy = anyProxy && !isSocks(anyProxy) ? anyProxy : undefined;
     const proxyHeader = proxy && proxyAuthorization(proxy);
@@ -135,7 +135,7 @@ export class HttpClient {
         signal.removeEventListener('abort', abort);
         reject(signal.aborted ? signal.reason : unreachable(method, url, error));
       };
-      // Node tells of an aborted request only once it has a connection.
+      // Node reports an aborted request only after it has connected, so handle the abort here.
       const abort = () => fail(signal.reason);
       const sent = (isPlain ? plainRequest : tlsRequest)(
         url,
@@ -154,9 +154,9 @@ export class HttpClient {
           hasAnswer = true;
           clearTimeout(waiting);
           signal.removeEventListener('abort', abort);
-          // Refused before it had all: the rest is not sent.
+          // If the server responds before the request body is complete, do not send the rest.
           response.once('end', () => !sent.writableEnded && sent.destroy());
-          // The response's own error is raised where its body is read.
+          // The timeout error is thrown where the response body is read.
           sent.setTimeout(silenceMs, () =>
             response.destroy(
               unreachable(method, url, new Error(`no data for ${silenceMs / 1000} seconds`)),
@@ -199,7 +199,7 @@ export class HttpClient {
 
 type Done = (error: Error | null, socket?: Socket) => void;
 
-/** Reads a body whole. Throws `invalid-argument` when it is larger than `maxBytes`. */
+/** Reads a whole body into memory. Throws `invalid-argument` if it is larger than `maxBytes`. */
 export async function readBody(response: HttpResponse, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let length = 0;
@@ -214,7 +214,7 @@ export async function readBody(response: HttpResponse, maxBytes: number): Promis
   return Buffer.concat(chunks);
 }
 
-/** A connection that breaks in the middle is a registry that cannot be reached. */
+/** Streams a response body. Throws `unavailable` if the connection breaks. */
 export async function* bodyOf(response: HttpResponse): AsyncGenerator<Buffer, void, void> {
   try {
     for await (const chunk of response.body as AsyncIterable<Buffer>) yield chunk;
@@ -226,7 +226,7 @@ export async function* bodyOf(response: HttpResponse): AsyncGenerator<Buffer, vo
   }
 }
 
-/** An error that the same request would meet again within seconds. */
+/** Reports whether retrying within a few seconds would fail with the same error. */
 export function isFinal(error: unknown): boolean {
   const { cause } = error as { cause?: { code?: string } };
   const code = cause?.code ?? '';
@@ -249,7 +249,7 @@ function unreachable(method: string, url: URL, cause: unknown): ShoalError {
   if (cause instanceof ShoalError) return cause;
   const verb = method.charAt(0) + method.slice(1).toLowerCase();
   const { code = '', errors } = (cause ?? {}) as { code?: string; errors?: unknown[] };
-  // Of several addresses that all failed, Node's error has no message of its own.
+  // If all addresses of a host fail, Node's aggregate error has no message.
   let why = messageOf(cause) || (errors ?? []).map(messageOf).join(', ') || code;
   if (/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)) {
     why = `certificate signed by an unknown authority: put the authority's certificate into /etc/docker/certs.d/${url.host}/ca.crt, or allow the registry by insecure-registries`;

@@ -23,7 +23,7 @@ import type { ContentStore } from './content.ts';
 import { chainIds } from './digest.ts';
 import { hasShrunk, restoreFiles } from './layer-repair.ts';
 
-/** What is known of the image behind a manifest or index: all of it is immutable, so it is read once. */
+/** The parsed content of the image behind a manifest or index. It is immutable, so it is read only once. */
 export type ImageContent = Readonly<{
   /** Digest of the configuration. */
   id: string;
@@ -35,7 +35,7 @@ export type ImageContent = Readonly<{
 }>;
 
 export type LayerWork = Readonly<{
-  /** The id of the chain of layers that ends with this one; `parent` is that of those below, '' for none. */
+  /** The chain ID of this layer. `parent` is the chain ID of the layer below, or '' if there is none. */
   name: string;
   parent: string;
   layer: Descriptor;
@@ -44,17 +44,20 @@ export type LayerWork = Readonly<{
 }>;
 
 const MAX_CACHED = 512;
-/** 4096 parts: more than one machine has images for. */
+/**
+ * Maximum length of the digest prefix for splitting the image list. The resulting 4096 parts are more than any host
+ * needs.
+ */
 const MAX_PREFIX = 3;
-/** Failures of this host; all others of unpacking a layer come from what is in it. */
+/** Matches unpack errors that the host causes. All other errors are attributed to the layer's content. */
 const HOST_FAULT =
   /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /;
 const LOST_DIRECTORY = /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/;
-/** The kernel reports a hard link to a directory as a lack of permission. */
+/** The kernel reports a hard link to a directory as a permission error. */
 const LINK_TO_DIRECTORY = /: link .{0,9000}: operation not permitted/;
 const LONG_DEADLINE_MS = 600_000;
 
-/** Names, contents and unpacked layers of images in containerd. */
+/** Manages image names, content and unpacked layers in containerd. */
 export class ImageStore {
   readonly snapshotter: string;
   readonly content: ContentStore;
@@ -74,7 +77,10 @@ export class ImageStore {
     this.#platform = options.platform;
   }
 
-  /** Those whose digest begins with `prefix`. containerd has no list in parts, and refuses one of more than 16 MiB. */
+  /**
+   * Lists the images whose digest starts with `prefix`. containerd has no pagination and rejects lists over 16 MiB, so
+   * a large list is fetched by prefix.
+   */
   async names(prefix = ''): Promise<readonly ImageRecord[]> {
     const filters = prefix === '' ? [] : [`target.digest~=/^sha256:${prefix}/`];
     try {
@@ -113,18 +119,20 @@ export class ImageStore {
     }
   }
 
-  /** `collect`: wait until what only this name kept is gone. */
+  /**
+   * Removes a name. With `collect`, waits until the content that only this name referenced has been garbage collected.
+   */
   async removeName(name: string, collect: boolean): Promise<void> {
     try {
       const request = { name, sync: collect };
-      // An image of 100,000 files took half a minute on a busy host.
+      // Removing an image with 100,000 files has taken 30 s on a busy host.
       await this.#client.call(ImagesService.delete, request, { deadlineMs: LONG_DEADLINE_MS });
     } catch (error) {
       if (!isShoalError(error, 'not-found')) throw error;
     }
   }
 
-  /** Undefined when parts of it are not here. */
+  /** Returns the content of an image for the host's platform, or undefined if parts of it are missing. */
   async describe(target: Descriptor): Promise<ImageContent | undefined> {
     const known = this.#byTarget.get(target.digest);
     if (known !== undefined) return known;
@@ -136,7 +144,10 @@ export class ImageStore {
     return content;
   }
 
-  /** The same, for another platform than the host's. Of an index without that it gives what is here. */
+  /**
+   * Like describe(), but uncached and for the given platform. If an index lacks that platform, falls back to one that
+   * is available locally.
+   */
   async describeFor(target: Descriptor, platform: Platform): Promise<ImageContent | undefined> {
     try {
       const manifest = await this.#manifestOf(target, platform);
@@ -161,7 +172,7 @@ export class ImageStore {
     this.#byTarget.delete(targetDigest);
   }
 
-  /** Makes the snapshots of all layers that are not there yet, bottom up; containerd checks each layer's digest. */
+  /** Creates the missing snapshots of an image, lowest layer first. Each layer's digest is verified. */
   async unpack(
     manifest: Manifest,
     diffIds: readonly string[],
@@ -246,7 +257,7 @@ export class ImageStore {
     return layerFolders(mounts);
   }
 
-  /** Makes the snapshot of one layer on that of those below it, unless it is there. */
+  /** Unpacks one layer on top of its parent, unless its snapshot already exists. */
   async unpackLayer(
     work: LayerWork,
     signal: AbortSignal,
@@ -308,7 +319,7 @@ export class ImageStore {
       await finish(key, folder);
     } catch (error) {
       await this.#client.call(SnapshotsService.remove, { snapshotter, key }).catch(() => undefined);
-      // Somebody else (another daemon in this namespace) was quicker.
+      // Another daemon in the same containerd namespace committed the snapshot first.
       if (isShoalError(error, 'already-exists')) return;
       if (!isShoalError(error, 'internal')) throw error;
       const message = `cannot unpack layer ${digestOf(layer)}: ${withoutMount(error.message)}`;
@@ -320,7 +331,7 @@ export class ImageStore {
     }
   }
 
-  /** Work on one blob or chain: whoever comes second waits, and then finds it done. */
+  /** Serializes work on one blob or chain. A second caller waits and then finds the work already done. */
   async alone<T>(digest: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const turn = this.#inWork.get(digest) ?? new Limiter(1);
     this.#inWork.set(digest, turn);
@@ -343,7 +354,9 @@ export class ImageStore {
     return undefined;
   }
 
-  /** Unpacked, as Docker counts; of an image that is not unpacked yet, what its blobs have. */
+  /**
+   * Returns the unpacked size of each layer, as Docker reports it, or the blob sizes if the image is not unpacked yet.
+   */
   async #layerBytes({ layers }: Manifest, chain: readonly string[]): Promise<number[]> {
     const bytes: number[] = [];
     for (const key of chain) {
@@ -363,14 +376,17 @@ function digestOf({ digest }: Descriptor): string {
   return digest.slice('sha256:'.length, 'sha256:'.length + 12);
 }
 
-/** Without the temporary folder that the layer is unpacked in: it means nothing to a client. */
+/** Removes containerd's temporary mount path from an error message, because it means nothing to a client. */
 function withoutMount(message: string): string {
   return message
     .replace(/^.*(mount callback failed on|failed to extract layer) \S+: /, '')
     .replace(/\/\S{0,512}?(tmpmounts|containerd-mount)[^/\s:]*(\/containerd-mount\d+)?/g, '');
 }
 
-/** The host's own first; another that was asked for by `--platform` is better than none. */
+/**
+ * Returns the manifests of an index with the preferred platform first. The others are fallbacks, because the image may
+ * have been pulled with `--platform`.
+ */
 function candidates(index: Index, platform: Platform): readonly Descriptor[] {
   try {
     const own = choosePlatform(index, platform);

@@ -6,7 +6,7 @@ import { sha256 } from './digest.ts';
 import type { ImageStore } from './image-store.ts';
 import { storeManifest } from './load.ts';
 
-/** Makes an image of one layer out of a root file system. The caller names it before the lease ends. */
+/** Creates a single-layer image from a root file system archive. The caller must name it before the lease ends. */
 export async function importRootfs(
   tar: AsyncIterable<Uint8Array>,
   store: ImageStore,
@@ -20,7 +20,7 @@ export async function importRootfs(
   }>,
 ): Promise<Descriptor> {
   const { lease, platform, message, config, nowMs, signal } = options;
-  // Kept uncompressed: its digest is the layer's identity, and it is read once, from the local disk.
+  // Store the layer uncompressed. Its digest then equals its diff ID, and it is only read once, from local disk.
   const layer = await store.content.write({ ref: `import-${randomUUID()}`, lease }, async () => ({
     from: 0,
     data: abortable(decompressed(tar), signal),

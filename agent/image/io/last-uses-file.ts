@@ -3,7 +3,10 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 import type { LastUsesFile } from '../collector.ts';
 import { record } from '../manifest.ts';
 
-/** One that is missing or cannot be read counts as empty: images then wait their whole time again. */
+/**
+ * Persists the last-use times of images. A missing or unreadable file is treated as empty, which restarts every image's
+ * unused period.
+ */
 export function lastUsesFile(path: string): LastUsesFile {
   return {
     async load() {

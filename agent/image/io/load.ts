@@ -29,14 +29,14 @@ import { decompressed } from './decompress.ts';
 import { chainIds, sha256 } from './digest.ts';
 import type { ImageStore } from './image-store.ts';
 
-/** An image of an archive, unpacked; `names` as the archive gives them, perhaps none. */
+/** An image that was loaded and unpacked. `names` are the names in the archive, and can be empty. */
 export type Loaded = Readonly<{ target: Descriptor; names: readonly string[]; id: string }>;
 
-/** What an archive is read into; the part of ImageStore that this takes. */
+/** The ImageStore methods needed to load an archive. */
 export type ArchiveStore = Pick<ImageStore, 'snapshotter' | 'unpack' | 'repair'> &
   Readonly<{ content: BlobStore }>;
 
-/** Reads a docker-archive or an OCI layout. The caller names the images before the lease ends. */
+/** Loads a docker-archive or an OCI layout. The caller must name the images before the lease ends. */
 export async function loadArchive(
   tar: AsyncIterable<Uint8Array>,
   store: ArchiveStore,
@@ -120,17 +120,20 @@ async function loadLayout(
   return loaded;
 }
 
-/** Some tools write the tag alone, which names nothing. */
+/** Returns the image name from a descriptor's annotations. Some tools write only a tag, which is ignored. */
 function layoutNames({ annotations }: Descriptor): readonly string[] {
   const name: unknown =
     annotations?.['io.containerd.image.name'] ?? annotations?.['org.opencontainers.image.ref.name'];
   return typeof name === 'string' && /[:/]/.test(name) ? [name] : [];
 }
 
-/** An image for another platform can be loaded when it is the only one. */
+/**
+ * Selects the host's platform from an index. If the archive contains only one image, it is used regardless of its
+ * platform.
+ */
 function chooseArchived(index: Index, files: ArchivedFiles, platform: Platform): Descriptor {
   const present = index.manifests.filter(
-    // Provenance lies beside the images, for a platform that nobody has.
+    // Skip attestations, which use the platform "unknown".
     (each) => files.withDigest(each.digest) !== undefined && each.platform?.os !== 'unknown',
   );
   const [first, ...others] = present;
@@ -142,7 +145,10 @@ function chooseArchived(index: Index, files: ArchivedFiles, platform: Platform):
   }
 }
 
-/** The same manifest, or one with layers as containerd reads them: it knows gzip and zstd, by the media type. */
+/**
+ * Returns a manifest whose layers containerd can read, or the same object if it already can. containerd supports gzip
+ * and zstd, and relies on the media type.
+ */
 async function readableManifest(
   manifest: Manifest,
   files: ArchivedFiles,
@@ -213,7 +219,7 @@ async function layerOf(
   return { mediaType: OCI_LAYER, digest, size: sizeBytes };
 }
 
-/** Uncompressed: its digest is then the layer's identity. */
+/** Decompresses a layer, so that its digest equals its diff ID. */
 async function plainLayer(
   file: ArchivedFile,
   content: BlobStore,
@@ -226,7 +232,7 @@ async function plainLayer(
   }));
 }
 
-/** As it is stored. */
+/** Serializes a manifest in the form in which it is stored. */
 export function manifestDocument(manifest: Manifest): { bytes: Uint8Array; digest: string } {
   const body = { schemaVersion: 2, mediaType: OCI_MANIFEST, ...manifest };
   const bytes = Buffer.from(JSON.stringify(body));
@@ -246,7 +252,7 @@ export async function storeManifest(
   return { mediaType: OCI_MANIFEST, digest, size: bytes.length };
 }
 
-/** Names the images of several platforms, whose manifests are in the store. */
+/** Writes a multi-platform index whose manifests are already in the store. */
 export async function storeIndex(
   index: Index,
   { content }: ArchiveStore,

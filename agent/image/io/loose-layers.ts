@@ -8,7 +8,7 @@ import { manifestDocument } from './load.ts';
 import { blobProgress, shortId } from './progress.ts';
 import { retrying } from './retrying.ts';
 
-/** Sends layers that are here, compressed, and names their manifest `tag`. */
+/** Compresses and pushes local layers, followed by a manifest tagged `tag`. */
 export async function sendLayers(
   to: BlobTarget,
   store: ImageStore,
@@ -41,7 +41,7 @@ export async function sendLayers(
   return { mediaType: OCI_MANIFEST, digest: manifest.digest, size: manifest.bytes.length };
 }
 
-/** Brings one layer, unless it is here, and unpacks it on those below it. */
+/** Downloads one layer, unless it is already present, and unpacks it on top of its parent. */
 export async function fetchLayer(
   from: ImageSource,
   store: ImageStore,
@@ -55,7 +55,7 @@ export async function fetchLayer(
   await store.unpackLayer(work, signal);
 }
 
-/** A small blob, whole and verified. */
+/** Reads a small blob into memory and verifies its digest. */
 export async function documentFrom(
   from: ImageSource,
   digest: string,

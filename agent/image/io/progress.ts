@@ -3,7 +3,7 @@ import type { ImageProgress } from '../types.ts';
 
 const PROGRESS_MS = 100;
 
-/** Reports how far a blob is: ten times a second at most, and its end. */
+/** Returns a callback that reports a blob's progress at most ten times per second, and always at completion. */
 export function blobProgress(
   blob: Descriptor,
   status: 'Downloading' | 'Pushing' | 'Compressing',
@@ -18,7 +18,7 @@ export function blobProgress(
   };
 }
 
-/** The first twelve digits, as Docker shows digests. */
+/** Returns the first twelve hex digits of a digest, as Docker displays it. */
 export function shortId(digest: string): string {
   return digest.replace(/^sha256:/, '').slice(0, 12);
 }

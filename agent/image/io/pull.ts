@@ -21,28 +21,25 @@ import type { ImageStore } from './image-store.ts';
 import { blobProgress, shortId } from './progress.ts';
 import { retrying } from './retrying.ts';
 
-/** Blobs that one pull reads at once. */
+/** Number of blobs that one pull downloads concurrently. */
 const PARALLEL = 4;
-/** For one blob, each after the last one's bytes were wrong or broke off. */
+/** Maximum number of sources to try for one blob after corrupt or interrupted transfers. */
 const MAX_SOURCES = 32;
 
 export type Pulled = Readonly<{ target: Descriptor; document: ConfigDocument }>;
 
-/**
- * Brings the image that `source` is asked for into the store and unpacks it, all under `lease`. Nothing
- * is named yet: the caller does that before the lease ends.
- */
+/** Downloads and unpacks the image of `source` under `lease`. The caller must name it before the lease ends. */
 export async function pullImage(
   source: ImageSource,
   store: ImageStore,
   options: Readonly<{
     lease: string;
     platform: Platform;
-    /** Shared by all pulls where the host has a limit for them together. */
+    /** Limits downloads across all pulls, if the host has such a limit. */
     downloads?: Limiter | undefined;
-    /** Where others wait for the image; left out: nobody does. */
+    /** Publishes progress to other nodes that are waiting for the image, if any. */
     transit?: Transit | undefined;
-    /** Called before all progress, once the registry has the image. */
+    /** Called once the manifest has been found, before any progress is reported. */
     onFound: (digest: string) => void;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
@@ -54,12 +51,12 @@ export async function pullImage(
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
   options.onFound(top.descriptor.digest);
   const { descriptor, bytes } = fetched;
-  // Whoever waits for the image here begins with them.
+  // Store the manifests first, because nodes that are waiting for this image request them first.
   for (const each of new Set([fetched, top])) {
     await content.writeBytes(each.bytes, { lease, digest: each.descriptor.digest });
   }
   transit?.changed();
-  // The configuration first: it says what the layers must unpack to, and a wrong one ends the pull early.
+  // Fetch the configuration first. It lists the expected diff IDs, and an invalid one fails the pull early.
   const config = manifest.config;
   if (config.size > MAX_DOCUMENT_BYTES) {
     throw new ShoalError('invalid-argument', `the image's configuration is ${config.size} bytes`);
@@ -87,7 +84,8 @@ export async function pullImage(
           );
           return transit?.changed();
         } catch (error) {
-          // Wrong bytes, or the end of them, of one that stands for another: that one has the last word.
+          // If a mirror or peer sent corrupt or truncated data, try the next source. An error from the registry itself
+          // is rethrown.
           if (opened?.giveUp === undefined || signal.aborted || sources === MAX_SOURCES)
             throw error;
           opened.giveUp();
@@ -121,7 +119,7 @@ export async function pullImage(
     onProgress({ id: shortId(layer.digest), status });
   });
 
-  // Labels last: they must not point to what is not there.
+  // Set the labels last, so that they never reference missing content.
   const labels = configLabels(store.snapshotter, chain.at(-1) ?? '');
   await content.label(config.digest, labels);
   const own = { lease, digest: descriptor.digest, labels: manifestLabels(manifest) };

@@ -10,14 +10,14 @@ import { RegistrySession } from './registry-session.ts';
 import { retrying } from './retrying.ts';
 import { statusError } from './throttling.ts';
 
-/** Up to here a blob goes in one request; a larger one in one that can be taken up again. */
+/** Blobs up to this size are uploaded in one request. Larger ones use a resumable upload. */
 const SINGLE_REQUEST_BYTES = 1 << 20;
 const MAX_ERROR_BYTES = 1 << 20;
 const BINARY = { 'content-type': 'application/octet-stream' };
 
 type Upload = Readonly<{ url: string; offset: number }>;
 
-/** One repository to write to: always the registry itself, never a mirror. Short-lived. */
+/** A short-lived client for writing to one repository. It always uses the registry itself, never a mirror. */
 export class PushRepository implements BlobTarget {
   readonly #path: string;
   readonly #session: RegistrySession;
@@ -27,7 +27,10 @@ export class PushRepository implements BlobTarget {
     this.#session = session;
   }
 
-  /** `mountSources`: repositories that blobs may be mounted from; the token must allow to read them. */
+  /**
+   * Opens a repository. The token also requests read access to `mountSources`, the repositories that blobs may be
+   * mounted from.
+   */
   static async open(
     reference: Reference,
     mountSources: readonly string[],
@@ -44,14 +47,20 @@ export class PushRepository implements BlobTarget {
     return new PushRepository(path, new RegistrySession(host, scopes.join(' '), sources, true));
   }
 
-  /** A refusal counts as no: the upload that follows is refused with a reason. */
+  /**
+   * Reports whether the repository has a blob. An error status counts as false, because the following upload reports it
+   * with a reason.
+   */
   async has(digest: string, signal: AbortSignal): Promise<boolean> {
     const response = await this.#send(`${this.#path}/blobs/${digest}`, { method: 'HEAD', signal });
     response.body.resume();
     return response.status === 200;
   }
 
-  /** Sends a blob, after a break from where the registry has it. True: it was mounted instead. */
+  /**
+   * Uploads a blob, resuming at the registry's offset after an interruption. Returns true if the blob was mounted
+   * instead.
+   */
   async upload(blob: Descriptor, source: BlobSource): Promise<boolean> {
     const { signal } = source;
     let { mountFrom } = source;
@@ -64,7 +73,7 @@ export class PushRepository implements BlobTarget {
     let tries = 0;
     const attempt = async () => {
       tries += 1;
-      // The answer to the last request may have been lost, not the request.
+      // The previous attempt may have succeeded even though its response was lost.
       if (tries > 1 && (await this.has(blob.digest, signal))) return false;
       const resumed = broken && (await this.#resume(broken.url, signal));
       const upload = resumed ?? (await this.#begin(blob.digest, mountFrom, signal));
@@ -75,7 +84,7 @@ export class PushRepository implements BlobTarget {
         await this.#sendBlob(blob, upload, { ...source, onOffset });
       } catch (error) {
         if (resumed === undefined || isShoalError(error, 'unavailable')) throw error;
-        // The registry lost count: from the beginning it may work.
+        // The registry rejected the resumed upload. Retry from the beginning.
         broken = undefined;
         throw new ShoalError('unavailable', String((error as Error).message), { cause: error });
       }
@@ -84,7 +93,7 @@ export class PushRepository implements BlobTarget {
     return retrying(attempt, signal, () => reached);
   }
 
-  /** Names a manifest, whose blobs are there already, by a tag or its digest. */
+  /** Uploads a manifest under a tag or its digest. Its blobs must already be in the repository. */
   async putManifest(
     tagOrDigest: string,
     mediaType: string,
@@ -102,7 +111,7 @@ export class PushRepository implements BlobTarget {
     }, signal);
   }
 
-  /** Undefined: the registry has taken the blob from the other repository. */
+  /** Starts an upload. Returns undefined if the registry mounted the blob from the other repository instead. */
   async #begin(
     digest: string,
     mountFrom: string | undefined,
@@ -117,19 +126,19 @@ export class PushRepository implements BlobTarget {
         response.body.resume();
         return undefined;
       }
-      // Where it cannot be mounted most registries begin an upload at once.
+      // If the mount fails, most registries start a regular upload.
       if (response.status === 202) return { url: await accepted(response), offset: 0 };
       response.body.resume();
     }
     return { url: await accepted(await this.#send(path, request)), offset: 0 };
   }
 
-  /** Undefined: the registry has dropped what it got. */
+  /** Returns the position of an interrupted upload, or undefined if the registry has discarded it. */
   async #resume(url: string, signal: AbortSignal): Promise<Upload | undefined> {
     const response = await this.#send(url, { signal });
     response.body.resume();
     const last = Number(/^(?:bytes=)?0-(\d+)$/.exec(response.headers.range ?? '')?.[1] ?? 0);
-    // "0-0" stands for one byte and for none.
+    // The range "0-0" is ambiguous between one byte and none.
     if (response.status !== 204 || last === 0) return undefined;
     return { url: locationOf(response) ?? url, offset: last + 1 };
   }
@@ -173,7 +182,10 @@ async function* counted(
   }
 }
 
-/** Where the upload goes on, `fallback` when the answer does not say. Throws what the registry refused. */
+/**
+ * Returns the URL at which the upload continues, or `fallback` if the response has no Location. Throws on an error
+ * status.
+ */
 async function accepted(response: HttpResponse, fallback = response.url): Promise<string> {
   if (response.status < 200 || response.status >= 300) throw await refusal(response);
   response.body.resume();
@@ -184,12 +196,12 @@ function locationOf({ headers, url }: HttpResponse): string | undefined {
   if (headers.location === undefined) return undefined;
   const from = new URL(url);
   const next = new URL(headers.location, from);
-  // A registry behind a proxy that ends TLS may give its own scheme: the image must not go on in the clear.
+  // A registry behind a TLS-terminating proxy can return an http URL. Do not continue the upload unencrypted.
   if (from.protocol === 'https:' && next.hostname === from.hostname) next.protocol = 'https:';
   return next.href;
 }
 
-/** In the words that the docker CLI and its users know. */
+/** Converts an error response to a ShoalError with Docker's wording. */
 async function refusal(response: HttpResponse): Promise<ShoalError> {
   const text = await readBody(response, MAX_ERROR_BYTES).catch(() => Buffer.alloc(0));
   const detail = registryMessage(text.toString());

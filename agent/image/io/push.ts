@@ -17,22 +17,22 @@ import type { PushRepository } from './push-repository.ts';
 
 type Document = Readonly<{ descriptor: Descriptor; bytes: Buffer }>;
 type ImageDocument = Document & Readonly<{ manifest: Manifest }>;
-/** `index` is sent last, after the images that it names. */
+/** The documents to push. `index` is sent last, after the images that it references. */
 type Plan = Readonly<{ images: readonly ImageDocument[]; index?: Document }>;
 
-/** Sends an image as it is stored, byte for byte. The caller keeps it from the garbage collector. */
+/** Pushes an image exactly as it is stored. The caller must protect it from garbage collection. */
 export async function pushImage(
   repository: PushRepository,
   content: ContentStore,
   image: ImageContent,
   options: Readonly<{
-    /** Undefined: the image is pushed by its digest only. */
+    /** If undefined, the image is pushed by digest only. */
     tag: string | undefined;
-    /** Only this one of an image for several platforms. */
+    /** If set, pushes only this platform of a multi-platform image. */
     platform: Platform | undefined;
-    /** By a layer's digest: another repository that has it. */
+    /** Maps a layer's digest to another repository that has the layer. */
     mounts: ReadonlyMap<string, string>;
-    /** Shared by all pushes. */
+    /** Limits concurrency across all pushes. */
     uploads: Limiter;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
@@ -44,7 +44,7 @@ export async function pushImage(
   const configs = distinct(images.map(({ manifest }) => manifest.config));
   for (const { digest } of layers) onProgress({ id: shortId(digest), status: 'Preparing' });
 
-  // One that fails ends the others: nothing is sent any more once the answer has ended.
+  // The first failure cancels the other uploads, so that none continues after the response has ended.
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const send = async (blob: Descriptor, tell: (line: ImageProgress) => void) => {
@@ -89,7 +89,10 @@ export async function pushImage(
   return { ...described(sent.descriptor), ...(isPart && { partOf: described(image.target) }) };
 }
 
-/** An index goes whole if all it names is here; else the one image of it that this host has. */
+/**
+ * Returns the documents to export. An index is included only if all of its images are local. Otherwise only the local
+ * image is returned.
+ */
 export async function storedParts(
   content: ContentStore,
   image: ImageContent,

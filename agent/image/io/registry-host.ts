@@ -9,22 +9,22 @@ import { certificatesFor } from './trust.ts';
 
 export type RegistryOptions = Readonly<{
   /**
-   * Hosts (with port) and subnets that may be asked without TLS or with a certificate by an unknown authority.
-   * Loopback always may.
+   * Hosts (with port) and subnets for which plain HTTP and untrusted certificates are allowed. Loopback addresses are
+   * always allowed.
    */
   insecure?: readonly string[];
-  /** Host of an image's name to the base URLs to ask before it, `https://mirror.example`. */
+  /** Maps a registry's domain to the mirror URLs to try first, such as `https://mirror.example`. */
   mirrors?: Readonly<Record<string, readonly string[]>>;
   proxies?: ProxySettings;
-  /** Folders like Docker's certs.d. */
+  /** Directories with the layout of Docker's certs.d. */
   certificates?: readonly string[];
-  /** Credentials that this host has for a registry; undefined: none. */
+  /** Returns the host's credentials for a registry, or undefined if it has none. */
   credentials?: (host: string) => Promise<RegistryAuth | undefined>;
   limits?: HttpOptions['limits'];
   throttling?: Throttling | undefined;
 }>;
 
-/** How a registry is reached: with TLS, and where that may be left out also without. */
+/** The base URLs and HTTP client for a registry. An insecure registry has an http URL after its https URL. */
 export type RegistryHost = Readonly<{
   name: string;
   bases: readonly string[];
@@ -32,7 +32,10 @@ export type RegistryHost = Readonly<{
   throttling: Throttling | undefined;
 }>;
 
-/** Certificates are read each time, so that new ones count without a restart. */
+/**
+ * Returns the connection settings for a registry. Certificates are read on each call, so changes take effect without a
+ * restart.
+ */
 export async function registryHost(
   host: string,
   options: RegistryOptions,
@@ -60,7 +63,7 @@ async function isInsecure(host: string, allowed: readonly string[]): Promise<boo
       ? [name]
       : await lookup(name, { all: true }).then(
           (found) => found.map(({ address }) => address),
-          () => [], // Whoever asks it next says so.
+          () => [], // The request that follows reports the DNS error.
         );
   return addresses.some((address) => {
     const ip = parseIp(address);

@@ -5,34 +5,37 @@ import { type HttpRequest, type HttpResponse, readBody } from './http.ts';
 import type { RegistryHost } from './registry-host.ts';
 import { honoringRetryAfter } from './throttling.ts';
 
-/** Gives credentials when a registry demands some. */
+/** Provides credentials when a registry requires them. */
 export type CredentialSource = () => Promise<RegistryAuth | undefined>;
 
 type Authorization = {
   readonly header: string;
-  /** The index of the credentials' source. */
+  /** Index of the credential source that produced this authorization. */
   readonly source: number;
-  /** The registry has accepted it before: if it refuses now, it has expired. */
+  /** Whether the registry has accepted this authorization before. If so, a rejection means that it has expired. */
   accepted: boolean;
 };
-/** `refusal`: the token server's answer, which says more than the registry's. Undefined: nothing is left to try. */
+/**
+ * The result of authenticating. `refusal` is the token server's response, which is more informative than the
+ * registry's. Undefined means that no credentials are left to try.
+ */
 type Outcome = Authorization | Readonly<{ refusal: HttpResponse }> | undefined;
 
 const MAX_TOKEN_BYTES = 1 << 20;
 
-/** Requests to one registry about one repository, authorized as it demands. Short-lived. */
+/** A short-lived session that sends authenticated requests for one repository of one registry. */
 export class RegistrySession {
   readonly #host: RegistryHost;
   readonly #scope: string;
   readonly #fixedScope: boolean;
   readonly #sources: readonly CredentialSource[];
-  /** Narrowed to the one that answered. */
+  /** The base URLs to try. After the first response, only the one that worked is kept. */
   #bases: readonly string[];
   #authorization: Promise<Outcome> = Promise.resolve(undefined);
 
   /**
-   * `sources` are tried in their order: later ones when the credentials of earlier ones are refused. `fixedScope`: ask
-   * tokens for `scope` whatever the registry names, so that one token is good for reading and writing.
+   * `sources` are tried in order until the registry accepts one. With `fixedScope`, tokens are requested for `scope`
+   * instead of the scope in the registry's challenge, so that one token covers reading and writing.
    */
   constructor(
     host: RegistryHost,
@@ -47,7 +50,10 @@ export class RegistrySession {
     this.#bases = host.bases;
   }
 
-  /** `path` begins with a slash. A refusal is an answer too. Throws `unavailable` when there is none. */
+  /**
+   * Sends a GET request for `path`, which must start with a slash. Error statuses are returned as responses. Throws
+   * `unavailable` if there is no response.
+   */
   get(
     path: string,
     headers: Readonly<Record<string, string>>,
@@ -56,7 +62,10 @@ export class RegistrySession {
     return this.send(path, { headers, signal });
   }
 
-  /** As `get`, with any method. `target` may also be a URL that the registry gave; elsewhere it goes without credentials. */
+  /**
+   * Like `get`, but for any method. `target` can also be a URL from the registry. Credentials are only sent to the
+   * registry's own origin.
+   */
   async send(target: string, request: HttpRequest): Promise<HttpResponse> {
     if (!target.startsWith('/')) {
       const { origin } = new URL(target);
@@ -89,14 +98,15 @@ export class RegistrySession {
       });
       // A challenge from the target of a redirect must not obtain this registry's credentials.
       if (new URL(response.url).origin !== new URL(url).origin) return response;
-      // With an authorization that is good elsewhere, a 403 is about rights: no other one is better.
+      // If the authorization was accepted before, a 403 means missing permissions, and authenticating again would not
+      // help.
       const refused =
         response.status === 401 || (response.status === 403 && used?.accepted === false);
       if (!refused) {
         if (used !== undefined) used.accepted = true;
         return response;
       }
-      // Once for all layers that are loaded at the same time.
+      // Concurrent requests share one authentication.
       if (this.#authorization === current) {
         const next = this.#next(response, used, signal);
         next.catch(() => {
@@ -111,7 +121,10 @@ export class RegistrySession {
     }
   }
 
-  /** Tokens end while a big image is loaded: the same credentials then give a new one. */
+  /**
+   * Obtains the next authorization to try. A token can expire during a large transfer, and the same credentials are
+   * then used for a new one.
+   */
   async #next(
     { headers }: HttpResponse,
     used: Authorization | undefined,

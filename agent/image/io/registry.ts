@@ -19,7 +19,9 @@ import { statusError } from './throttling.ts';
 
 const ACCEPT = [OCI_INDEX, DOCKER_INDEX, OCI_MANIFEST, DOCKER_MANIFEST, '*/*;q=0.1'].join(', ');
 const MAX_ERROR_BYTES = 1 << 20;
-/** A mirror is near, or not worth waiting for: each pull would wait for one that is away. */
+/**
+ * Connect timeout for mirrors. It is short because mirrors should be nearby, and an unreachable one delays every pull.
+ */
 const MIRROR_DIAL_MS = 5_000;
 const MAX_TAGS = 10_000;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
@@ -27,13 +29,15 @@ const DIGEST = /^sha256:[0-9a-f]{64}$/;
 /** Returns a manifest or configuration that this host already has. */
 export type StoredDocuments = (digest: string) => Promise<Buffer | undefined>;
 
-/** One repository of one registry and its mirrors, with the credentials and the tokens for it; short-lived. */
+/**
+ * A short-lived client for reading one repository from a registry and its mirrors. It holds the credentials and tokens.
+ */
 export class Repository implements ImageSource {
   readonly #reference: Reference;
   readonly #auth: RegistryAuth | undefined;
   readonly #options: RegistryOptions;
   readonly #stored: StoredDocuments | undefined;
-  /** A mirror that failed once is not asked again. */
+  /** The usable mirrors. A mirror is dropped after its first failure. */
   #mirrors: Promise<readonly RegistrySession[]> | undefined;
   #own: Promise<RegistrySession> | undefined;
   #hasServedTop = false;
@@ -51,7 +55,10 @@ export class Repository implements ImageSource {
     this.#options = options;
   }
 
-  /** By the reference's digest, else its tag; the body is verified against the digest asked for. */
+  /**
+   * Fetches the manifest or index for the reference's digest, or else its tag. The content is verified against the
+   * requested digest.
+   */
   async top(signal: AbortSignal): Promise<FetchedManifest> {
     const name = this.#reference.digest ?? this.#reference.tag ?? 'latest';
     const top = await this.#first(
@@ -79,7 +86,7 @@ export class Repository implements ImageSource {
     return this.#first(signal, (session) => this.#download(session, tagOrDigest, signal));
   }
 
-  /** A small blob, whole and verified. */
+  /** Reads a small blob into memory and verifies its digest. */
   async document(digest: string, signal: AbortSignal): Promise<Buffer> {
     const stored = await this.#stored?.(digest);
     if (stored !== undefined) return stored;
@@ -94,7 +101,10 @@ export class Repository implements ImageSource {
     });
   }
 
-  /** A registry that ignores ranges sends all. When a mirror's bytes fail only the registry itself is asked on. */
+  /**
+   * Opens a blob at an offset. A registry that ignores ranges returns it from the start. After a mirror's data fails,
+   * only the registry itself is used.
+   */
   blob(digest: string, offset: number, signal: AbortSignal): Promise<BlobData> {
     return this.#first(signal, async (session, isMirror) => {
       const range: Record<string, string> = offset > 0 ? { range: `bytes=${offset}-` } : {};
@@ -184,7 +194,10 @@ export class Repository implements ImageSource {
     return [...tags];
   }
 
-  /** Mirrors, then the registry itself. A mirror need not have everything, nor be up, nor be right. */
+  /**
+   * Tries each mirror, then the registry itself. A mirror can be incomplete, down or corrupt, so its errors are
+   * ignored.
+   */
   async #first<T>(
     signal: AbortSignal,
     read: (session: RegistrySession, isMirror: boolean) => Promise<T>,
@@ -225,7 +238,9 @@ export class Repository implements ImageSource {
     return this.#own;
   }
 
-  /** The user's credentials are the registry's business: a mirror gets those that the host has for it. */
+  /**
+   * Opens the mirrors with the host's own credentials for them. The user's credentials are only sent to the registry.
+   */
   #openMirrors(): Promise<readonly RegistrySession[]> {
     const { credentials, mirrors = {} } = this.#options;
     return Promise.all(
@@ -246,7 +261,7 @@ export class Repository implements ImageSource {
     return `repository:${this.#reference.path}:pull`;
   }
 
-  /** In the words that the docker CLI and its users know. */
+  /** Converts an error response to a ShoalError with Docker's wording. */
   async #refusal(response: HttpResponse): Promise<ShoalError> {
     const text = await readBody(response, MAX_ERROR_BYTES).catch(() => Buffer.alloc(0));
     const detail = registryMessage(text.toString());
@@ -254,7 +269,7 @@ export class Repository implements ImageSource {
     switch (response.status) {
       case 401:
       case 403: {
-        // "denied" also stands for a repository that does not exist, and a token without rights for it.
+        // Registries return "denied" both for a missing repository and for a token without access to it.
         const isScope = /insufficient_scope/.test(response.headers['www-authenticate'] ?? '');
         const denied = 'denied: requested access to the resource is denied';
         const why = isScope ? denied : (detail ?? denied);
@@ -274,7 +289,7 @@ export class Repository implements ImageSource {
   }
 }
 
-/** The user's credentials, then those that the host has for the registry. */
+/** Returns the credential sources in order, with the user's credentials before the host's. */
 export function credentialSources(
   domain: string,
   given: RegistryAuth | undefined,
@@ -287,8 +302,8 @@ export function credentialSources(
 }
 
 /**
- * Whether the registry accepts these credentials; one that demands none accepts any. Throws `unavailable` when it does
- * not answer.
+ * Reports whether the registry accepts these credentials. A registry without authentication accepts any. Throws
+ * `unavailable` if it does not respond.
  */
 export async function login(
   domain: string,
@@ -321,7 +336,7 @@ function tagsIn(body: Buffer): string[] {
   }
 }
 
-/** `code: message` of a registry's first error. */
+/** Formats the first error in a registry's response as `code: message`. */
 export function registryMessage(text: string): string | undefined {
   try {
     const { errors } = JSON.parse(text) as { errors?: { code?: string; message?: string }[] };

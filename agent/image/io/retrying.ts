@@ -3,13 +3,13 @@ import { isShoalError } from '../../../shared/errors.ts';
 import { isFinal } from './http.ts';
 
 const TRIES = 5;
-/** A try that gets this much further begins the count of tries again. */
+/** An attempt that transfers this many additional bytes resets the attempt count. */
 const PROGRESS_BYTES = 8 << 20;
 const RETRY_MS = 500;
 
 /**
- * Tries again what a registry may do better the next time; what it refused stays refused. `reached` tells how far a
- * transfer is: one that gets on over a bad line is not given up.
+ * Retries `work` after transient errors, with backoff. `reached` returns the transfer's progress, so that a transfer
+ * that keeps advancing over an unreliable connection is not abandoned.
  */
 export async function retrying<T>(
   work: () => Promise<T>,

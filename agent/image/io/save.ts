@@ -8,12 +8,12 @@ import type { ImageContent, ImageStore } from './image-store.ts';
 import { manifestDocument } from './load.ts';
 import { storedParts } from './push.ts';
 
-/** An image with the familiar names to save it under. */
+/** An image and the short-form names to save it under. */
 export type Saved = Readonly<{ image: ImageContent; names: readonly string[] }>;
 
 /**
- * A tar that is both a docker-archive (manifest.json, repositories) and an OCI layout (index.json): blobs lie
- * once, under blobs/sha256/, in the form the store has them in.
+ * Streams a tar archive that is both a docker-archive (manifest.json, repositories) and an OCI layout (index.json).
+ * Each blob is written once, under blobs/sha256/, exactly as it is stored.
  */
 export async function* saveArchive(
   images: readonly Saved[],

@@ -9,7 +9,10 @@ import { RegistrySession } from './registry-session.ts';
 const HUB = 'docker.io';
 const HUB_INDEX = 'index.docker.io';
 
-/** Asks the registry that `term` begins with, else Docker Hub. Most others have no search: `unavailable` then. */
+/**
+ * Searches the registry that `term` starts with, or Docker Hub by default. Throws `unavailable` if the registry does
+ * not support search, which most do not.
+ */
 export async function searchRegistry(
   term: string,
   limit: number,

@@ -5,7 +5,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { readTextFile } from '../../../shared/io/text-file.ts';
 
-/** Where distributions keep all roots in one file: Debian, Fedora and RHEL, openSUSE, RHEL 7, Alpine. */
+/** The CA bundle paths of Debian, Fedora and RHEL, openSUSE, RHEL 7, and Alpine, in that order. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -13,12 +13,15 @@ const BUNDLES = [
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
   '/etc/ssl/cert.pem',
 ];
-/** OpenSSL finds a root in it by the hash in a file's name: such links are missing on some distributions. */
+/**
+ * The directory in which OpenSSL looks up CA certificates by hashed file name. Some distributions do not create those
+ * links.
+ */
 const HASHED = '/etc/ssl/certs';
 
 /**
- * Makes OpenSSL read the roots of this host wherever they are, for this process and those it starts. Call it before
- * the first connection. A variable that the operator has set counts.
+ * Points OpenSSL at the host's CA certificates, for this process and its children. Call it before the first connection.
+ * Variables that the operator has set take precedence.
  */
 export function useHostRoots(env: NodeJS.ProcessEnv): void {
   if (env.SSL_CERT_FILE || env.SSL_CERT_DIR || hasHashedRoots()) return;
@@ -35,8 +38,9 @@ function hasHashedRoots(): boolean {
 }
 
 /**
- * Certificates for one registry, as Docker has them: below the first of `folders` that has a folder `host` (with its
- * port), `*.crt` are authorities beside the host's own, `NAME.cert` with `NAME.key` prove who asks.
+ * Loads the certificates for a registry from the first of `folders` that has a subdirectory named `host` (including the
+ * port). As in Docker, `*.crt` files are additional CA certificates, and `NAME.cert` with `NAME.key` is a client
+ * certificate.
  */
 export async function certificatesFor(
   host: string,
@@ -74,7 +78,7 @@ async function readCertificates(
   for (const key of ending('.key')) partner(key, '.key', '.cert');
   const authorities = await Promise.all(ending('.crt').map(read));
   return {
-    // Given authorities replace the host's in Node, while Docker adds them.
+    // In Node, `ca` replaces the system's CA certificates, but Docker adds to them.
     ...(authorities.length > 0 && { ca: [...(await hostRoots()), ...authorities] }),
     ...(pairs.length > 0 && {
       cert: await Promise.all(pairs.map(({ cert }) => read(cert))),

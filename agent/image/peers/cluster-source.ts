@@ -6,40 +6,43 @@ import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
 import type { Transit } from '../transits.ts';
 import type { ImageNeighbours, Located, PeerAnswer, PeerQuestion } from './types.ts';
 
-/** Without any news from a host that is to get the image first. */
+/** Maximum time without progress from a host that is still receiving the image. */
 const STALLED_MS = 20_000;
-/** The host that pulls for all may learn of its task later than this one. */
+/** Maximum wait for the designated puller to start. It may receive its task later than this host. */
 const NOT_BEGUN_MS = 5_000;
 const LOOK_AGAIN_MS = 250;
-/** Hosts that had the image and are away may come back, and a transfer then goes on. */
+/** How long to wait for unreachable holders of the image to return, so that the transfer can resume. */
 const AWAY_MS = 60_000;
 const AWAY_PAUSE_MS = 1_000;
-/** A managers' host refers to a node that has the image, and that one to nobody. */
+/** A manager node refers to a node that has the image, and that node makes no further referral. */
 const MAX_REFERRALS = 2;
-/** More than a tree of 10,000 hosts is deep, with some that fail. */
+/**
+ * Maximum number of hosts to try for one blob. It exceeds the depth of a tree of 10,000 hosts, allowing for some
+ * failures.
+ */
 const MAX_HOPS = 64;
 
 export type ClusterSourceDeps = Readonly<{
-  /** Of the image. */
+  /** The digest of the image. */
   digest: string;
   neighbours: ImageNeighbours;
   registry: ImageSource;
-  /** Of this host: what it learns here is told to those who wait for it. */
+  /** This host's transfer of the image. It passes progress on to the hosts that are waiting for this one. */
   transit: Transit;
   clock: Clock;
 }>;
 
 /**
- * An image from other hosts of the cluster, else from its registry. Of hosts that need the same image at once the managers
- * name one, which asks the registry; the others get it from that one.
+ * Fetches an image from other hosts in the cluster, falling back to its registry. If several hosts need the same image
+ * at once, the managers designate one to pull it from the registry, and the others fetch it from that host.
  */
 export class ClusterSource implements ImageSource {
   readonly #deps: ClusterSourceDeps;
   #located: Located | undefined;
-  /** Hosts that gave a manifest: they have the rest, or are getting it. */
+  /** Hosts that served a manifest, and therefore have the rest of the image or are receiving it. */
   readonly #holders = new Set<string>();
   readonly #failed = new Set<string>();
-  /** Hosts that did not answer at all. */
+  /** Hosts that did not respond. */
   readonly #silent = new Set<string>();
   #registryRefusal: unknown;
 
@@ -64,7 +67,7 @@ export class ClusterSource implements ImageSource {
       signal.throwIfAborted();
       this.#registryRefusal = error;
       let late = await this.#document(digest, (await finder?.search(digest, signal)) ?? [], signal);
-      // One after the other: each asks all nodes.
+      // Query the managers one at a time, because each of them searches all nodes.
       for (const manager of managers) {
         late ??= await this.#document(digest, [manager], signal, { searches: true });
       }
@@ -102,7 +105,7 @@ export class ClusterSource implements ImageSource {
     }
   }
 
-  /** Goes to where it is referred to, and back when those fail. */
+  /** Requests a blob from the holders. Follows referrals, and returns to the referring host if they fail. */
   async #fromHolders(
     digest: string,
     offset: number,
@@ -124,7 +127,7 @@ export class ClusterSource implements ImageSource {
     return undefined;
   }
 
-  /** As long as the image gets on there. */
+  /** Repeats a request for as long as the host's own transfer is making progress. */
   async #askPatiently(
     address: string,
     what: Pick<PeerQuestion, 'kind' | 'digest' | 'offset'>,
@@ -144,7 +147,7 @@ export class ClusterSource implements ImageSource {
     }
   }
 
-  /** Undefined: the puller failed or takes too long. */
+  /** Waits for the designated puller to serve the manifest. Returns undefined if it fails or takes too long. */
   async #afterPuller(puller: string, signal: AbortSignal): Promise<FetchedManifest | undefined> {
     const { clock, digest } = this.#deps;
     const beganMs = clock.monotonicMs();
@@ -160,7 +163,10 @@ export class ClusterSource implements ImageSource {
     return undefined;
   }
 
-  /** From whoever answers first: one that is off, or behind a firewall, holds nobody up. */
+  /**
+   * Requests a document from all peers at once and returns the first result, so that an unreachable host causes no
+   * delay.
+   */
   async #document(
     digest: string,
     peers: readonly string[],
@@ -202,7 +208,7 @@ export class ClusterSource implements ImageSource {
     return { descriptor: { mediaType: mediaTypeOf(bytes), digest, size: bytes.length }, bytes };
   }
 
-  /** A host that does not answer, or refuses, has nothing. */
+  /** Sends one request. A host that is unreachable or rejects the request is treated as not having the content. */
   async #ask(
     address: string,
     what: Omit<PeerQuestion, 'failed' | 'searches'> & { searches?: boolean },
@@ -232,7 +238,7 @@ function nobodyHas(error: unknown): unknown {
   return new ShoalError(error.code, why, { cause: error });
 }
 
-/** The first that is found; undefined when none is. */
+/** Returns the first result that is not undefined, or undefined if there is none. */
 async function firstFound<T>(tries: readonly Promise<T | undefined>[]): Promise<T | undefined> {
   const found = Promise.withResolvers<T | undefined>();
   const all = tries.map(async (each) => {

@@ -2,24 +2,24 @@ import type { Clock } from '../../../shared/clock.ts';
 import { Spread } from './spread.ts';
 import type { Finder, PeerAnswer, PeerQuestion, SharedImages } from './types.ts';
 
-/** Whoever waits for news asks again after it. */
+/** Maximum duration of a long poll. The peer then repeats its request. */
 const NEWS_WITHIN_MS = 10_000;
 
 export type AskingPeer = Readonly<{
-  /** Of the image that it may read. */
+  /** Digest of the image that the peer is authorized to read. */
   image: string;
-  /** Where it serves images itself; empty: it does not. */
+  /** The address at which the peer serves images, or empty if it does not. */
   address: string;
 }>;
 
 export type ImageDeskDeps = Readonly<{
   images: SharedImages;
-  /** On a managers' host. */
+  /** Returns the finder if this node is a manager. */
   finder: () => Finder | undefined;
   clock: Clock;
 }>;
 
-/** Answers other hosts that lack an image: with its bytes, or with where they are to be had. */
+/** Answers image requests from other hosts with the content or with a referral to hosts that have it. */
 export class ImageDesk {
   readonly #deps: ImageDeskDeps;
   readonly #spread = new Spread();
@@ -40,7 +40,7 @@ export class ImageDesk {
     for (;;) {
       signal.throwIfAborted();
       const transit = images.transit(image);
-      const news = transit?.nextChange; // taken before the look, or a change in between would be missed
+      const news = transit?.nextChange; // Subscribe before the lookup so that no change is missed.
       const sizeBytes = await images.sizeOf(image, digest);
       if (sizeBytes === undefined && transit === undefined)
         return this.#elsewhere(question, signal);

@@ -4,11 +4,14 @@ import type { FoundImage } from '../found-image.ts';
 import { SharedWork } from '../shared-work.ts';
 import type { Finder, PeerSignature } from './types.ts';
 
-/** Hosts that are asked at the same time. */
+/** Number of hosts to query concurrently. */
 const WIDTH = 32;
-/** All nodes are not asked again for what none of them had, however many tasks want it. */
+/** How long to cache that no node has an image, so that many tasks do not trigger repeated searches. */
 const MISSING_FOR_MS = 60_000;
-/** Of an image that many nodes start at once, all nodes are asked once for signatures; one that is signed later runs soon. */
+/**
+ * How long to cache signatures. Many nodes that start an image at once share one search, but a newly signed image can
+ * still run soon.
+ */
 const SIGNATURES_FOR_MS = 10_000;
 const MAX_REMEMBERED = 1_024;
 const MAX_HOLDERS = 4;
@@ -16,9 +19,9 @@ const MAX_HOLDERS = 4;
 export type NodesImage = FoundImage & Readonly<{ address: string }>;
 
 export type ImageFinderDeps = Readonly<{
-  /** Where all other nodes serve images. */
+  /** Returns the image server addresses of all other nodes. */
   nodes(signal: AbortSignal): Promise<readonly string[]>;
-  /** Both answer undefined or false for a host that is away. */
+  /** For an unreachable host, `has` returns false and `named` returns undefined. */
   has(address: string, digest: string, signal: AbortSignal): Promise<boolean>;
   named(address: string, name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
   signatures(
@@ -30,8 +33,8 @@ export type ImageFinderDeps = Readonly<{
 }>;
 
 /**
- * Finds images by asking all nodes: only on managers' hosts, for images that no registry and no host knows that is
- * asked first, and one question at a time.
+ * Finds images by querying all nodes, one search at a time. It runs only on manager nodes, as a last resort for images
+ * that neither the registry nor the known holders have.
  */
 export class ImageFinder implements Finder {
   readonly #deps: ImageFinderDeps;
@@ -71,7 +74,10 @@ export class ImageFinder implements Finder {
     );
   }
 
-  /** The newest image that any node has under the name; of several with the same date always the same one. */
+  /**
+   * Returns the newest image that any node has under the name. Ties are broken by digest, so the result is
+   * deterministic.
+   */
   async byName(name: string, signal: AbortSignal): Promise<NodesImage | undefined> {
     const found: NodesImage[] = [];
     await this.#askAll(signal, async (address) => {
@@ -123,7 +129,7 @@ export class ImageFinder implements Finder {
   }
 }
 
-/** The oldest is forgotten when there are too many. */
+/** Stores a value and evicts the oldest entry if the map is full. */
 function remember<T>(all: Map<string, T>, digest: string, value: T): void {
   all.delete(digest);
   all.set(digest, value);

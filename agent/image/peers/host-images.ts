@@ -7,12 +7,14 @@ import type { SharedImages } from './types.ts';
 
 const MAX_CACHED = 256;
 
-/** The images of this host as others may read them: of each no more than what belongs to it. */
+/**
+ * Gives other nodes read access to this host's images. A request can only read blobs that belong to the image it names.
+ */
 export class HostImages implements SharedImages {
   readonly #content: Pick<ContentStore, 'sizeOf' | 'read' | 'document'>;
   readonly #transits: Transits;
   readonly named: (name: string) => Promise<FoundImage | undefined>;
-  /** By image: the digests of all that belongs to it, as far as it was here. */
+  /** The digests that belong to each image, according to the manifests that were present at the last lookup. */
   readonly #parts = new Map<string, ReadonlySet<string>>();
 
   constructor(

@@ -2,49 +2,53 @@ import type { FoundImage } from '../found-image.ts';
 import { record, text } from '../manifest.ts';
 import type { PeerSignature } from './types.ts';
 
-// HTTP/1.1 over mutual TLS between nodes. `GET /v1/blobs/DIGEST` (with `Range`) and `GET /v1/documents/DIGEST` answer
-//   200, 206  the bytes
-//   202       on their way to that host: {"reachedBytes": N}
-//   300       with other hosts: {"peers": ["HOST:PORT"]}
-//   404       not there
-// `GET /v1/names/NAME` is for managers' hosts only and answers a FoundImage.
-// `GET /v1/signatures/DIGEST` answers {"signatures": [...]}: to managers' hosts what that host keeps; to others, with a ticket
-// for the image, on a managers' host what all nodes keep.
+// The image transfer protocol between nodes, which is HTTP/1.1 over mutual TLS.
+//
+// `GET /v1/blobs/DIGEST` (with optional `Range`) and `GET /v1/documents/DIGEST` return one of these statuses:
+// - 200 or 206 with the content
+// - 202 with {"reachedBytes": N} if the host is still receiving it
+// - 300 with {"peers": ["HOST:PORT"]} to refer the caller to other hosts
+// - 404 if the host does not have it
+//
+// `GET /v1/names/NAME` returns a FoundImage. Only manager nodes can call it.
+//
+// `GET /v1/signatures/DIGEST` returns {"signatures": [...]}. A calling manager gets the host's own signatures. Other
+// callers need a ticket for the image, and a manager node answers them with the signatures of all nodes.
 
 export const BLOBS = '/v1/blobs/';
 export const DOCUMENTS = '/v1/documents/';
 export const NAMES = '/v1/names/';
 export const SIGNATURES = '/v1/signatures/';
-/** An ImageTicket, base64. */
+/** A base64-encoded ImageTicket. */
 export const TICKET_HEADER = 'x-shoal-ticket';
-/** Where the asking host serves images itself. */
+/** The port on which the calling host serves images. */
 export const PORT_HEADER = 'x-shoal-port';
-/** Hosts that were asked in vain, parted by commas. */
+/** A comma-separated list of hosts that the caller has already tried without success. */
 export const FAILED_HEADER = 'x-shoal-failed';
-/** The host shall answer when it has news, not at once. */
+/** Requests a long poll, so that the host waits for the content instead of responding immediately. */
 export const WAIT_HEADER = 'x-shoal-wait';
-/** Of a managers' host: to look for the image on all nodes. */
+/** Asks a manager node to search all nodes for the image. */
 export const SEARCH_HEADER = 'x-shoal-search';
 
 export const MAX_PEERS = 16;
 export const MAX_ANSWER_BYTES = 65_536;
-/** Of one image: thousands of usual ones. */
+/** Maximum size of the signatures of one image. This fits thousands of typical signatures. */
 export const MAX_SIGNATURES_BYTES = 1_048_576;
 
-/** No names: nobody shall look one up because another host says so. */
+/** Only IP addresses are accepted, so that a peer cannot trigger DNS lookups. */
 const ADDRESS = /^(\[[0-9a-fA-F:.]{2,45}\]|\d{1,3}(\.\d{1,3}){3}):\d{1,5}$/;
 
 export function isPeerAddress(value: unknown): value is string {
   return typeof value === 'string' && ADDRESS.test(value);
 }
 
-/** Of a 300; what is no address is left out. */
+/** Parses the body of a 300 response and drops invalid addresses. */
 export function peersIn(body: string): readonly string[] {
   const { peers } = parsed(body);
   return Array.isArray(peers) ? peers.filter(isPeerAddress).slice(0, MAX_PEERS) : [];
 }
 
-/** Of a 202. */
+/** Parses the body of a 202 response. */
 export function reachedIn(body: string): number {
   const { reachedBytes } = parsed(body);
   return Number.isSafeInteger(reachedBytes) ? Math.max(0, reachedBytes as number) : 0;
@@ -75,7 +79,7 @@ export function signaturesIn(body: string): readonly PeerSignature[] {
   }));
 }
 
-/** As many as an answer may have. */
+/** Returns a response body with as many signatures as fit in the size limit. */
 export function signaturesBody(all: readonly PeerSignature[]): object {
   let length = 0;
   const signatures = all

@@ -1,24 +1,28 @@
-/** Hosts that one host sends a blob to; they send it on. */
+/** Number of hosts that one host sends a blob to. Those hosts pass it on. */
 const FAN_OUT = 2;
-/** After that the hosts that got a blob may have removed it: who comes then is served here again. */
+/** How long receivers are remembered. After that they may have removed the blob, so this host serves it again. */
 const COUNTS_FOR_MS = 600_000;
 const MAX_BLOBS = 4_096;
 
 export type SpreadVerdict =
   | Readonly<{ kind: 'serve' }>
-  /** Hosts that got the blob from here, or are getting it. */
+  /** A referral to hosts that have received the blob from this host or are receiving it. */
   | Readonly<{ kind: 'elsewhere'; peers: readonly string[] }>;
 
 type Receiver = { address: string; atMs: number; referred: number };
 
 /**
- * Whom this host sends each blob to. The first two who ask get it; the others are referred to those two, who do the same:
- * a tree, in which each link carries a blob once. A receiver that fails those who were referred to it is left out for them.
+ * Chooses the hosts that this host sends each blob to. The first two requesters get it, and later ones are referred to
+ * those two, which do the same. This forms a tree in which each link carries a blob once. A requester is not referred
+ * to a host that it reports as failed.
  */
 export class Spread {
   readonly #receivers = new Map<string, Receiver[]>();
 
-  /** `address` is where the asking host serves images itself; empty: it does not, so it counts for nothing. */
+  /**
+   * Decides whether to serve a request. `address` is where the requester serves images. If it is empty, the requester
+   * is always served and not counted.
+   */
   ask(blob: string, address: string, failed: ReadonlySet<string>, nowMs: number): SpreadVerdict {
     if (address === '') return { kind: 'serve' };
     const known = (this.#receivers.get(blob) ?? []).filter(
@@ -34,7 +38,7 @@ export class Spread {
     }
     const receiver = own ?? { address, atMs: nowMs, referred: 0 };
     receiver.atMs = nowMs;
-    // Moved to the end: the blob that nobody asked for longest is forgotten first.
+    // Move the blob to the end, so that the least recently requested one is evicted first.
     this.#receivers.delete(blob);
     this.#receivers.set(blob, [...others, receiver]);
     const [oldest] = this.#receivers.keys();

@@ -1,28 +1,30 @@
 import type { FoundImage } from '../found-image.ts';
 import type { Transit } from '../transits.ts';
 
-/** One question of a host to another. */
+/** A request for image content from one host to another. */
 export type PeerQuestion = Readonly<{
-  /** A document is a manifest or an index: small, and sent to all who ask. */
+  /** A document is a manifest or an index. Documents are small, so they are served directly to every requester. */
   kind: 'blob' | 'document';
   digest: string;
   offset: number;
-  /** Hosts that were asked in vain. */
+  /** Hosts that the requester has already tried without success. */
   failed: readonly string[];
-  /** The answer may come when there is news. */
+  /** Whether the host can delay its response until the content arrives (long poll). */
   waits: boolean;
-  /** Of a managers' host: to ask all nodes for it. */
+  /** Whether a manager node should search all nodes for the image. */
   searches: boolean;
 }>;
 
 export type PeerAnswer =
   | Readonly<{ kind: 'data'; from: number; sizeBytes: number; data: AsyncIterable<Uint8Array> }>
-  /** On its way to that host, so far. */
+  /** The host is still receiving the image, and has received `reachedBytes` so far. */
   | Readonly<{ kind: 'wait'; reachedBytes: number }>
   | Readonly<{ kind: 'elsewhere'; peers: readonly string[] }>
   | Readonly<{ kind: 'none' }>;
 
-/** Asks the host at `address` (host:port). Throws ShoalError when it does not answer or refuses. */
+/**
+ * Sends requests to the host at `address` (host:port). Throws ShoalError if it is unreachable or rejects the request.
+ */
 export interface Peers {
   ask(
     address: string,
@@ -32,7 +34,7 @@ export interface Peers {
   ): Promise<PeerAnswer>;
 }
 
-/** Where the managers say that an image is; `ImageSources` with the ticket as it goes over the wire. */
+/** The locations of an image according to the managers. This is `ImageSources` with the ticket in its wire encoding. */
 export type Located = Readonly<{
   ticket: string;
   holders: readonly string[];
@@ -40,34 +42,34 @@ export type Located = Readonly<{
   puller: string;
 }>;
 
-/** A signature as `agent/trust` makes and checks it: between nodes it is only passed on. */
+/** A signature from `agent/trust`. This module passes it between nodes without verifying it. */
 export type PeerSignature = Readonly<{ payload: Uint8Array; signature: string }>;
 
-/** The other hosts, for the image of one task. */
+/** Access to the other hosts that may have one task's image. */
 export interface ImageNeighbours {
   readonly peers: Peers;
-  /** Undefined: nobody is to be asked but the registry. */
+  /** Asks the managers where the image is. Undefined means that only the registry should be used. */
   locate(signal: AbortSignal): Promise<Located | undefined>;
-  /** What a managers' host knows by itself. */
+  /** The local finder, if this node is a manager. */
   finder: Pick<Finder, 'known' | 'search'> | undefined;
-  /** Those of the image that any node keeps; none when no manager answers. */
+  /** Returns the image's signatures from all nodes, or none if no manager responds. */
   signatures(digest: string, signal: AbortSignal): Promise<readonly PeerSignature[]>;
 }
 
-/** Of a managers' host: which nodes have an image that was found by its name, or by asking all of them. */
+/** Locates images from a manager node, using the results of earlier lookups or by querying all nodes. */
 export interface Finder {
   known(digest: string): readonly string[];
   search(digest: string, signal: AbortSignal): Promise<readonly string[]>;
-  /** Of an image: what all other nodes keep. */
+  /** Returns the signatures of an image from all other nodes. */
   signatures(digest: string, signal: AbortSignal): Promise<readonly PeerSignature[]>;
 }
 
-/** The images of this host, for others. */
+/** This host's images as served to other nodes. */
 export interface SharedImages {
-  /** Bytes of a blob that is here and belongs to the image `image` (a digest). */
+  /** Returns the size of a blob if it is present and belongs to the image with the digest `image`. */
   sizeOf(image: string, digest: string): Promise<number | undefined>;
   read(digest: string, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
   transit(image: string): Transit | undefined;
-  /** By its name and no id. */
+  /** Looks up an image by name or manifest digest, but not by image id. */
   named(name: string): Promise<FoundImage | undefined>;
 }

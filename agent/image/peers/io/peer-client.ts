@@ -25,16 +25,16 @@ import {
 } from '../protocol.ts';
 import type { PeerAnswer, PeerQuestion, PeerSignature, Peers } from '../types.ts';
 
-/** Hosts of one cluster are near each other; one that is off must not hold up a start. */
+/** The timeouts are short because cluster latency is low and a host that is down must not delay a task's start. */
 const LIMITS = { dialMs: 3_000, handshakeMs: 10_000, answerMs: 30_000, silenceMs: 10_000 };
 
-/** Asks other hosts for images, as this node. */
+/** Requests images from other hosts, authenticated as this node. */
 export class PeerClient implements Peers {
   readonly #identity: IdentitySource;
   readonly #ownPort: () => number;
   #made: { from: TlsIdentity; http: HttpClient } | undefined;
 
-  /** `ownPort`: where this host serves images; 0: it does not. */
+  /** `ownPort` returns the port on which this host serves images, or 0 if it does not. */
   constructor(identity: IdentitySource, ownPort: () => number) {
     this.#identity = identity;
     this.#ownPort = ownPort;
@@ -82,21 +82,24 @@ export class PeerClient implements Peers {
     }
   }
 
-  /** For managers' hosts: what the node has under the name. */
+  /** Looks up an image by name on a node. Only manager nodes can call this. */
   async named(address: string, name: string, signal: AbortSignal): Promise<FoundImage | undefined> {
     const response = await this.#get(address, NAMES + encodeURIComponent(name), {}, signal);
     const text = await textOf(response);
     return response.status === 200 ? foundImageIn(text) : undefined;
   }
 
-  /** For managers' hosts: whether the node has the image. */
+  /** Reports whether a node has an image. Only manager nodes can call this. */
   async has(address: string, digest: string, signal: AbortSignal): Promise<boolean> {
     const response = await this.#get(address, NAMES + encodeURIComponent(digest), {}, signal);
     response.body.resume();
     return response.status === 200;
   }
 
-  /** Of an image; `ticket` is empty on managers' hosts, which need none. Hosts of earlier versions keep none for others. */
+  /**
+   * Fetches the signatures of an image. Manager nodes need no ticket and pass an empty one. Hosts that run older
+   * versions return no signatures.
+   */
   async signatures(
     address: string,
     digest: string,

@@ -31,7 +31,7 @@ import {
 } from '../protocol.ts';
 import type { Finder, PeerAnswer, PeerQuestion, PeerSignature, SharedImages } from '../types.ts';
 
-/** Node looks for connections that are stuck so often, also on a host that nobody asks. */
+/** Interval of Node's check for stuck connections. It is long because the check also runs on an idle host. */
 const CHECKING_MS = 300_000;
 const MAX_CONNECTIONS = 2_048;
 
@@ -39,24 +39,27 @@ export type PeerServerDeps = Readonly<{
   identity: IdentitySource;
   desk: ImageDesk;
   images: SharedImages;
-  /** Those that this host keeps of an image. */
+  /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
-  /** On a managers' host. */
+  /** Returns the finder if this node is a manager. */
   finder: () => Pick<Finder, 'signatures'> | undefined;
-  /** Whether the node is a manager now: certificates outlive a demotion. */
+  /** Reports whether a node is currently a manager. A manager certificate stays valid after a demotion. */
   isManager: (nodeId: string) => boolean;
-  /** Gets connections of managers that say `protocol` in the handshake, for other things than images. */
+  /** Receives the connections of managers that negotiate the ALPN protocol `protocol`, which are not for images. */
   managers?: Readonly<{ protocol: string; accept: (socket: TLSSocket) => void }>;
   clock: Clock;
   log: Log;
 }>;
 
-/** Serves this host's images to nodes of the cluster: each those that a manager gave it a ticket for. */
+/**
+ * Serves this host's images to other nodes in the cluster. A node can only read an image for which a manager has issued
+ * it a ticket.
+ */
 export class PeerServer {
   readonly #deps: PeerServerDeps;
   readonly #server: Server;
   readonly #unfollow: () => void;
-  /** HTTP's own server does not know them, and closes only when they are gone. */
+  /** Connections passed to `managers`. The HTTP server does not track them, but cannot close until they are gone. */
   readonly #ofManagers = new Set<TLSSocket>();
   #port = 0;
 
@@ -86,7 +89,7 @@ export class PeerServer {
     );
   }
 
-  /** 0 as long as it does not listen. */
+  /** The listening port, or 0 if the server is not listening. */
   get port(): number {
     return this.#port;
   }
@@ -112,7 +115,7 @@ export class PeerServer {
     await closed;
   }
 
-  /** HTTP's own server gets those that are for images. */
+  /** Routes connections by ALPN protocol. The HTTP server only receives those for images. */
   #partConnections(): void {
     const server = this.#server;
     const forImages = server.listeners('secureConnection');
@@ -175,7 +178,7 @@ export class PeerServer {
     return caller?.clusterId === clusterId ? caller : undefined;
   }
 
-  /** The digest of the image that the caller may read. */
+  /** Verifies the caller's ticket and returns the digest of the image that it grants access to. */
   #grantedTo(caller: CertificateHolder, { headers }: IncomingMessage): string {
     const { identity, clock, isManager } = this.#deps;
     const ticket = ticketIn(String(headers[TICKET_HEADER] ?? ''));
@@ -209,7 +212,7 @@ export class PeerServer {
     }
     if (!/^sha256:[0-9a-f]{64}$/.test(digest)) throw new ShoalError('not-found', 'not a digest');
     const own = await signatures(digest);
-    // A managers' host asks all nodes itself.
+    // A calling manager queries all nodes itself, so it only needs the local signatures.
     const others = isManagers ? undefined : await finder()?.signatures(digest, signal);
     return [...own, ...(others ?? [])];
   }
@@ -249,7 +252,7 @@ function ticketIn(text: string): ImageTicket {
   }
 }
 
-/** Where the host that asks serves images itself, as others reach it; empty: it does not. */
+/** Returns the address at which the calling host serves images, or '' if it does not. */
 function addressOf({ headers, socket }: IncomingMessage): string {
   const port = Number(headers[PORT_HEADER] ?? 0);
   const host = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
