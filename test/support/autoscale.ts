@@ -83,7 +83,7 @@ const rules = maybe(
   }),
 );
 
-/** Any, also what no service would be accepted with. */
+/** Generates arbitrary specs, including ones that validation would reject. */
 export const anyAutoscale: fc.Arbitrary<AutoscaleSpec> = fc.record({
   mode: text,
   min: maybe(size),
@@ -172,7 +172,7 @@ const someRules = maybe(
   }),
 );
 
-/** Such as an operator could write down: everything has words. */
+/** Generates specs that an operator could write, in which every value can be expressed as a key-value setting. */
 export const sensibleAutoscale: fc.Arbitrary<AutoscaleSpec> = fc.record({
   mode: fc.constantFrom('', 'active', 'recommend', 'off'),
   min: maybe(whole),

@@ -3,10 +3,10 @@ import { delimiter, join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
-/** Ends a broken test; a busy machine may need more than Playwright's own 30 s. */
+/** Timeout for a broken test. A busy machine can exceed Playwright's default of 30 s. */
 export const BROWSER_WITHIN_MS = 100_000;
 
-/** The machine's own Chromium, without a window; it asks for nothing outside by itself. */
+/** Launches the installed Chromium in headless mode, with its background network traffic disabled. */
 export function openBrowser(): Promise<Browser> {
   const args = [
     '--disable-quic',
@@ -29,6 +29,6 @@ function isProgram(path: string): boolean {
     accessSync(path, constants.X_OK);
     return true;
   } catch {
-    return false; // looked for in the next folder
+    return false; // The caller tries the next directory in PATH.
   }
 }

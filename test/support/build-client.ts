@@ -1,4 +1,4 @@
-// The client's side of a build's session: it opens a connection to the engine and serves calls on it, as buildx does.
+// The client side of a build session. Like buildx, it opens a connection to the engine and serves gRPC calls on it.
 
 import { request } from 'node:http';
 import type { Socket } from 'node:net';
@@ -45,7 +45,7 @@ export class BuildClient {
   }
 }
 
-/** A connection of the engine that has become HTTP/2. */
+/** Opens a connection to the engine and upgrades it to HTTP/2. */
 export function upgrade(
   socketPath: string,
   path: string,

@@ -1,4 +1,4 @@
-// Plans and requests as the two ends of the builder hand them over, for tests of its engine alone.
+// Fixtures for build plans and requests, so that tests can run the build engine without the Dockerfile frontend.
 import type { CopyStep, FilesFrom, Plan, RunStep, Step } from '../../agent/build/plan-types.ts';
 import type { BuildRequest, ContextFiles } from '../../agent/build/types.ts';
 
@@ -37,7 +37,7 @@ export function copyStep(
   };
 }
 
-/** One stage after the other: each step lies on the one before it, unless `base` says otherwise. */
+/** Returns a plan in which each step builds on the previous one, unless the step specifies a `base`. */
 export function plan(
   steps: readonly (Step['work'] | Readonly<{ base: FilesFrom; work: Step['work'] }>)[],
   fields: Partial<Plan['result']> = {},

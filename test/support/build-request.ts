@@ -5,7 +5,7 @@ import { imagesNeeded, planBuild } from '../../agent/build/language/plan.ts';
 import type { Plan } from '../../agent/build/plan-types.ts';
 import type { BuildRequest } from '../../agent/build/types.ts';
 
-/** A request without files, secrets or any wish. */
+/** Returns a build request with no files, secrets or options. */
 export function buildRequest(given: Partial<BuildRequest> = {}): BuildRequest {
   return {
     dockerfile: { name: 'Dockerfile', content: new Uint8Array() },
@@ -37,7 +37,10 @@ export function dockerfileOf(text: string): Dockerfile {
   return parseDockerfile({ name: 'Dockerfile', content: new TextEncoder().encode(text) });
 }
 
-/** Plans as the engine does: asks for images until none is missing. Those not in `images` have an empty configuration. */
+/**
+ * Plans a Dockerfile as the engine does, by resolving base images until none is missing. Images that are not in
+ * `images` have an empty configuration.
+ */
 export function planOf(
   text: string,
   given: Partial<BuildRequest> = {},

@@ -3,7 +3,9 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** Not the working directory: a process that enters a mount namespace starts in `/`. */
+/**
+ * Repository root. The working directory is unreliable, because a process that enters a mount namespace starts in `/`.
+ */
 const ROOT = resolve(import.meta.dirname, '../..');
 const SOURCES = {
   'shoal-files': 'agent/file-tool',

@@ -8,11 +8,11 @@ export type Certificate = Readonly<{ key: string; cert: string }>;
 export type Certificates = Readonly<{
   authority: Certificate;
   leaf: Certificate;
-  /** As `leaf`, until yesterday. */
+  /** Like `leaf`, but it expired yesterday. */
   expired: Certificate;
 }>;
 
-/** An authority and certificates that it signed for `host`, for servers and clients. */
+/** Creates a certificate authority and certificates for `host` that both servers and clients can use. */
 export function certificatesOf(host: string): Certificates {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-tls-'));
   const openssl = (...args: string[]) =>

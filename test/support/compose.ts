@@ -5,7 +5,10 @@ import { readStack, type Stack } from '../../shared/compose/stack.ts';
 
 type Options = Partial<LoadOptions> & Readonly<{ roots?: readonly string[] }>;
 
-/** Loads compose files that are given by their names, as if they lay in /srv; `roots` are those of `-c`, else the first. */
+/**
+ * Loads in-memory Compose files, keyed by name, as if they were in /srv. `roots` lists the files passed with `-c` and
+ * defaults to the first.
+ */
 export function loadFiles(
   files: Readonly<Record<string, string>>,
   { roots = Object.keys(files).slice(0, 1), ...options }: Options = {},
@@ -30,7 +33,7 @@ export function loadFiles(
   );
 }
 
-/** The stack that a file gives where there are no others, as in the dashboard. */
+/** Returns the stack for a single Compose file that cannot reference other files, as in the dashboard. */
 export function stackOf(file: string | object, stack = 'shop'): Stack {
   const root =
     typeof file === 'string' ? parseYaml(file) : nodeOf(file, { file: '', line: 1, folder: '' });

@@ -1,6 +1,6 @@
 import type { ContainerConfig, ExecConfig } from '../../agent/runtime/types.ts';
 
-/** A process in a container, without its command; what it says is wanted. */
+/** Default exec configuration, with an empty command and with stdout and stderr attached. */
 export const EXEC: ExecConfig = {
   cmd: [],
   env: [],

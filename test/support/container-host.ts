@@ -5,7 +5,7 @@ import type { ContainerConfig, ExecConfig, LogQuery } from '../../agent/runtime/
 import { containerConfig, EXEC } from './container-config.ts';
 import { busyboxRootfs, TestContainerd } from './containerd.ts';
 
-/** A containerd with a busybox image and a runtime on it. */
+/** A private containerd with a busybox image and a runtime connected to it. */
 export class TestHost {
   readonly daemon: TestContainerd;
   readonly images: ContainerdImages;
@@ -41,7 +41,7 @@ export class TestHost {
     }
   }
 
-  /** Makes a container that runs `sh -c script`; returns its id. */
+  /** Creates a container that runs `sh -c script` and returns its id. */
   async create(
     script: string,
     fields: Partial<ContainerConfig> = {},
@@ -59,7 +59,7 @@ export class TestHost {
     return id;
   }
 
-  /** What a container printed, to its end: `1text` for stdout, `2text` for stderr. */
+  /** Returns a container's output once it exits. Each line is prefixed with `1` for stdout or `2` for stderr. */
   async output(id: string, query: Partial<LogQuery> = {}): Promise<string[]> {
     const all = { stdout: true, stderr: true, follow: true, tail: -1, sinceMs: 0, untilMs: 0 };
     const lines: string[] = [];
@@ -69,7 +69,7 @@ export class TestHost {
     return lines;
   }
 
-  /** Runs a script to its end and gives its output. */
+  /** Runs a script to completion and returns its output. */
   async outputOf(script: string, fields: Partial<ContainerConfig> = {}): Promise<string[]> {
     const id = await this.run(script, fields);
     await this.runtime.wait(id, soon());
@@ -99,7 +99,7 @@ export class TestHost {
     return { code: await process.wait(), stdout: text[1], stderr: text[2] };
   }
 
-  /** The state of a container once it satisfies a condition. */
+  /** Waits until a container's status satisfies the condition, and returns the status. */
   async until(id: string, condition: (status: string) => boolean): Promise<string> {
     for (let turn = 0; turn < 4_000; turn += 1) {
       const status = (await this.runtime.get(id))?.state.status ?? 'gone';
@@ -110,7 +110,7 @@ export class TestHost {
   }
 }
 
-/** A bound for what must not hang. */
+/** Returns a timeout signal that keeps an operation from hanging forever. */
 export function soon(): AbortSignal {
   return AbortSignal.timeout(100_000);
 }

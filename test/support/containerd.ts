@@ -1,4 +1,4 @@
-// A private containerd in a temporary folder, for tests on the real thing. Needs root.
+// A private containerd in a temporary directory, for tests that need a real one. Requires root.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import { sanitized } from './c-programs.ts';
 
-/** Where `containerd-versions.sh` has put a containerd: `1.7` or `2`. */
+/** Returns the directory in which `containerd-versions.sh` installed containerd `1.7` or `2`. */
 export function containerdFolder(version: string): string {
   const cache = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
   const folder = join(cache, 'containerd', version, 'bin');
@@ -24,7 +24,7 @@ export function containerdFolder(version: string): string {
   return folder;
 }
 
-/** PATH with one of them; an empty version is the machine's own. */
+/** Returns PATH with a containerd version in front. An empty version selects the installed containerd. */
 export function containerdPath(version: string, path = process.env.PATH ?? ''): string {
   return version === '' ? path : `${containerdFolder(version)}:${path}`;
 }
@@ -65,12 +65,12 @@ export class TestContainerd {
     return made;
   }
 
-  /** `version`: of `containerdPath`; else the machine's own. */
+  /** Starts containerd. `version` has the same meaning as in `containerdPath`. */
   async startDaemon(version = ''): Promise<void> {
     const { argv, env } = containerdCommand(this.paths, join(this.folder, 'bin/shoal-logger'));
     const [command = '', ...args] = argv;
     this.#process = spawn(command, args, {
-      // Our own program for shims stays the first of that name.
+      // Keep Shoal's helper directory first in PATH, so that the shims still find its executable.
       env: { ...env, PATH: `${env.PATH.split(':')[0]}:${containerdPath(version, env.PATH)}` },
       stdio: ['ignore', 'ignore', process.env.SHOAL_TEST_DEBUG ? 'inherit' : 'ignore'],
       detached: true,
@@ -78,7 +78,7 @@ export class TestContainerd {
     try {
       await waitReady(this.paths.address, AbortSignal.timeout(100_000));
     } catch (error) {
-      await this.killDaemon(); // or nobody would ever end it
+      await this.killDaemon(); // Otherwise the process would leak.
       throw error;
     }
   }
@@ -87,7 +87,7 @@ export class TestContainerd {
     return this.#process?.pid ?? 0;
   }
 
-  /** Containers run on. */
+  /** Kills containerd. Its containers keep running. */
   async killDaemon(): Promise<void> {
     const child = this.#process;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -125,7 +125,7 @@ export class TestContainerd {
     return runtime;
   }
 
-  /** Removes everything; returns what should not have been there any more. */
+  /** Removes everything. Returns any leaked processes, mounts, directories and cgroups. */
   async stop(): Promise<string[]> {
     const leftovers: string[] = [];
     const runtime = this.#runtimes.at(-1);
@@ -135,7 +135,7 @@ export class TestContainerd {
     }
     await Promise.all(this.#runtimes.map((each) => each.close()));
     for (const client of this.#clients) client.close();
-    // Loggers and shims end a moment after their container.
+    // Loggers and shims exit shortly after their container.
     for (let turn = 0; turn < 3_000 && this.processes().length > 0; turn += 1) await delay(20);
     leftovers.push(...this.processes());
     await this.killDaemon();
@@ -154,7 +154,7 @@ export class TestContainerd {
     return leftovers;
   }
 
-  /** Shims and log helpers of this containerd. */
+  /** Returns the shim and logger processes of this containerd. */
   processes(): string[] {
     return readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
@@ -186,7 +186,7 @@ export class TestContainerd {
   }
 }
 
-/** Paths below a folder, its namespace folders left out. */
+/** Lists the per-container directories below `folder`, skipping the level of containerd namespaces. */
 function leaves(folder: string): string[] {
   return leavesOf(folder).flatMap((path) =>
     path.includes('containers/') ? [path] : leavesOf(path),
@@ -203,7 +203,7 @@ function leavesOf(folder: string): string[] {
   }
 }
 
-/** A tar of a small root file system: busybox with the usual commands, and two users. */
+/** Yields a tar archive of a small root file system with busybox, its common commands and two users. */
 export async function* busyboxRootfs(): AsyncGenerator<Uint8Array> {
   const tar = pack();
   for (const name of ['bin', 'etc', 'tmp', 'proc', 'sys', 'dev', 'home']) {

@@ -22,7 +22,7 @@ import type { MessageInitShape } from './types.ts';
 
 type Kind = Exclude<NonNullable<StoreObject['kind']>['$case'], 'cluster'>;
 
-/** Control over a store without Raft, and shorthands for its requests. */
+/** Returns a Control on a store without Raft, with shorthands for its requests. */
 export async function controlFixture(
   objects: Partial<{ [K in TableName]: readonly Tables[K][] }> = {},
 ) {

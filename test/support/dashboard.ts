@@ -6,7 +6,7 @@ import type { EngineHost } from './engine-host.ts';
 import { PlayedPeople } from './people.ts';
 import { signedByServerRoot } from './server-root.ts';
 
-/** The dashboard as shoald serves it, of this host. */
+/** Serves the dashboard for a test host in the same way as shoald. */
 export async function openHostDashboard(host: EngineHost) {
   const people = new PlayedPeople();
   const certificate = certificateOfCluster(

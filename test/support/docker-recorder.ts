@@ -9,12 +9,12 @@ import { Limiter } from '../../shared/limiter.ts';
 const run = promisify(execFile);
 const API = '1.48';
 
-/** A socket that answers the docker CLI's requests to create containers, and keeps them: what each flag sends. */
+/** A fake daemon that records the docker CLI's container create requests, to show what each flag sends. */
 export class DockerRecorder {
-  /** Its own: the CLI's configuration is here too, so that no login of this machine's user counts. */
+  /** Temporary directory. It also holds the CLI's configuration, so that the current user's logins have no effect. */
   readonly folder: string;
   readonly #server: Server;
-  /** One at a time: nothing in a request says which command sent it. */
+  /** Runs one command at a time, because a request does not identify the command that sent it. */
   readonly #turns = new Limiter(1);
   #created: { url: string; body: unknown } | undefined;
 
@@ -52,14 +52,14 @@ export class DockerRecorder {
     await rm(this.folder, { recursive: true, force: true });
   }
 
-  /** For flags that read one; gives its path. */
+  /** Writes a file for flags that read one, and returns its path. */
   async file(name: string, text: string): Promise<string> {
     const path = join(this.folder, name);
     await writeFile(path, text);
     return path;
   }
 
-  /** The request that `docker create FLAGS IMAGE COMMAND` sends. Throws with the CLI's words where it sends none. */
+  /** Returns the request that `docker create FLAGS IMAGE COMMAND` sends. Throws the CLI's error if it sends none. */
   create(
     flags: readonly string[],
     command: readonly string[] = ['true'],

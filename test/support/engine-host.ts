@@ -1,6 +1,6 @@
-// One manager host without its processes: the Engine API on a real socket, over the real control,
-// orchestrator, allocator and scheduler on a store without Raft. Hosts are played: each task becomes
-// running a moment after it was assigned, and those of this host show up in its (fake) runtime.
+// An in-process manager host. It serves the Engine API on a real socket, using the real control API, orchestrator,
+// allocator and scheduler on a store without Raft. Nodes are simulated. Each task starts running shortly after it is
+// assigned, and the tasks of this host appear in its fake runtime.
 
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -146,14 +146,14 @@ export class EngineHost {
   readonly folder: string;
   readonly socketPath: string;
   readonly runtime = new FakeRuntime();
-  /** Containers of the other hosts' tasks. */
+  /** Holds the containers of tasks on other hosts. */
   readonly farRuntime = new FakeRuntime();
   readonly images = new FakeImages(imageFixture());
   readonly signatures = new TrustParts();
   readonly trust = new ImageTrust(this.signatures);
-  /** Of other nodes, by name. */
+  /** Images on other nodes, by name. */
   readonly elsewhere = new Map<string, FoundImage>();
-  /** Of the cluster, as a worker knows them. */
+  /** Cluster networks that this host reports when it acts as a worker. */
   joinedNetworks: Network[] = [];
   readonly events = new LocalEventBus(systemClock);
   readonly networks = fakeHostNetworks((change) => this.events.publish(networkEvent(change)));
@@ -163,12 +163,11 @@ export class EngineHost {
   readonly consensus = new InMemoryConsensus(this.store);
   readonly writer: StoreWriter;
   readonly control: Control;
-  /** What the leader's autoscaler would tell. */
+  /** Stub for the leader's autoscaler. */
   autoscaling: (request: GetAutoscalingRequest) => Promise<GetAutoscalingResponse> = () =>
     Promise.resolve({ services: [] });
-  /** What its manager would tell of itself. */
+  /** Stub for the manager's metrics. */
   managerMetrics: () => readonly Metric[] = () => [];
-  /** What is found when somebody looks for what is wrong with it. */
   /** What `GET /images/{name}/sbom` finds in every image. */
   inventory: Inventory = { distribution: undefined, packages: [], gaps: [] };
   routes: string[] = [];
@@ -181,18 +180,18 @@ export class EngineHost {
   };
   diskUsage: DiskUsage = HEALTHY_DISK;
   readonly self: Node;
-  /** What the host says of itself; tests replace it to play a worker or a host outside of clusters. */
+  /** The host's cluster status. Tests replace it to simulate a worker or a host outside a cluster. */
   standing: NodeStanding;
   readonly membershipCalls: unknown[] = [];
-  /** What the managers say after the last line of a service's log. */
+  /** Error that is thrown after the last line of a service's log. */
   logsEnd: Error | undefined;
-  /** What opens it while it is locked. */
+  /** The key that unlocks the host when it is locked. */
   unlockedBy = '';
   readonly #stop = new AbortController();
   #managerGone = new AbortController();
   readonly #running: Promise<unknown>[] = [];
   readonly health = new HealthBook();
-  /** The API without its sockets. */
+  /** Calls the API directly, without a socket. */
   readonly dispatch: Dispatch;
   readonly #server: EngineServer;
 
@@ -407,7 +406,7 @@ export class EngineHost {
     await rm(this.folder, { recursive: true, force: true });
   }
 
-  /** Runs the docker CLI against this host, by its socket or as `by` says; ends it after `limitMs`. */
+  /** Runs the docker CLI against this host and kills it after `limitMs`. `by` replaces the default connection flags. */
   docker(
     args: readonly string[],
     options: { input?: string; limitMs?: number; by?: readonly string[] } = {},
@@ -423,7 +422,7 @@ export class EngineHost {
             PATH: process.env.PATH,
             HOME: this.folder,
             DOCKER_CONFIG: join(this.folder, '.d'),
-            DOCKER_BUILDKIT: '0', // older clients choose another way to build
+            DOCKER_BUILDKIT: '0', // Use the classic builder, because the default differs between client versions.
           },
         },
         (error, stdout, stderr) => {
@@ -431,7 +430,7 @@ export class EngineHost {
           resolve({ code, stdout, stderr });
         },
       );
-      child.stdin?.on('error', () => undefined); // it may end without reading all
+      child.stdin?.on('error', () => undefined); // The process can exit before it reads all input.
       child.stdin?.end(options.input ?? '');
     });
   }
@@ -548,7 +547,7 @@ export class EngineHost {
     };
   }
 
-  /** Ends the streams of the manager, as if it were started anew. */
+  /** Ends the manager's streams, as if it had restarted. */
   cutStreams(): void {
     this.#managerGone.abort();
     this.#managerGone = new AbortController();
@@ -621,7 +620,7 @@ export class EngineHost {
   }
 }
 
-/** The way between two hosts, without its sockets: answers arrive as bytes. */
+/** Simulates a relayed call between two hosts without sockets. JSON responses arrive as byte streams. */
 async function sendTo(dispatch: Dispatch, call: RelayedCall): Promise<Reply> {
   const { body, ...request } = call;
   const isText = typeof body === 'string';

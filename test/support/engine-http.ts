@@ -1,4 +1,4 @@
-// Raw HTTP on an Engine socket, for what a polite client would never send.
+// Raw HTTP on an Engine API socket, for requests that a well-behaved client would never send.
 
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { connect } from 'node:net';
@@ -8,9 +8,9 @@ export type HttpAnswer = Readonly<{ status: number; headers: IncomingHttpHeaders
 export type HttpOptions = Readonly<{
   body?: string | Uint8Array;
   headers?: Readonly<Record<string, string>>;
-  /** Called when the answer has begun. */
+  /** Called when the response headers arrive. */
   onHead?: () => void;
-  /** Ends the request when it holds; what came until then is the answer. */
+  /** Ends the request as soon as this returns true. The result has the body received so far. */
   until?: (body: string) => boolean;
 }>;
 
@@ -67,10 +67,13 @@ export function httpJson(
   }));
 }
 
-/** Ends a broken test with what it got. */
+/** Timeout after which a broken test fails with the data received so far. */
 const END_WITHIN_MS = 100_000;
 
-/** Writes bytes, closes this half when told to, and gives all that comes back until the other side closes. */
+/**
+ * Writes raw bytes and returns everything received until the server closes. With `endAfter`, half-closes the connection
+ * once the response starts.
+ */
 export function rawExchange(
   socketPath: string,
   sent: string,

@@ -5,7 +5,7 @@ import type { NetworkChange } from '../../agent/network/bridge/types.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 
-/** A kernel that takes every command and shows nothing but what it is given. */
+/** A fake kernel that records every command and reports only the state that the test sets. */
 export class FakeBridgeKernel implements BridgeKernel {
   state: HostState = {
     bridges: new Map(),
@@ -37,7 +37,7 @@ export class FakeBridgeKernel implements BridgeKernel {
   }
 }
 
-/** Networks of a host whose kernel is played. */
+/** Returns a host network controller that uses a fake kernel. */
 export function fakeHostNetworks(
   onChange: (change: NetworkChange) => void = () => undefined,
 ): HostNetworkController {

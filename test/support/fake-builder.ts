@@ -17,14 +17,14 @@ type Work = (
 
 export const BUILT_ID = `sha256:${'ab'.repeat(32)}`;
 
-/** Builds what a test says, and remembers what it was asked for. */
+/** A fake builder that runs the test's `work` function and records the requests that it receives. */
 export class FakeBuilder implements Builder {
   work: Work = async () => undefined;
   cache: CacheRecord[] = [];
   readonly requests: BuildRequest[] = [];
   readonly stored: (readonly string[])[] = [];
   readonly prunes: PruneRequest[] = [];
-  /** Built and not closed. */
+  /** Number of build results that have not been closed. */
   open = 0;
 
   async build(

@@ -1,4 +1,5 @@
-// Splunk, AWS and Google in one server on loopback, as far as log drivers use them. As a program: PORT FILE, which gets all requests.
+// A loopback server that fakes the Splunk, AWS and Google APIs that the log drivers use. When run as a program with the
+// arguments PORT FILE, it appends every request to FILE.
 import { appendFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -12,7 +13,7 @@ export type CloudRequest = Readonly<{
 }>;
 export type CloudAnswer = readonly [status: number, body: string | object];
 
-/** Leads each address of the log drivers to the port. */
+/** Returns environment variables that redirect all cloud endpoints of the log drivers to the port. */
 export function cloudEnvironment(port: number): Record<string, string> {
   const url = `http://127.0.0.1:${port}`;
   return {
@@ -52,9 +53,9 @@ const PAGES: Readonly<Record<string, string | object>> = {
 
 export class FakeCloud {
   readonly requests: CloudRequest[] = [];
-  /** Of CloudWatch: `GROUP` and `GROUP:STREAM`. */
+  /** CloudWatch log groups and streams, as `GROUP` and `GROUP:STREAM`. */
   readonly created = new Set<string>();
-  /** Answers first. */
+  /** Overrides the response to a request, unless it returns undefined. */
   intercept: (request: CloudRequest) => CloudAnswer | undefined = () => undefined;
 
   readonly listener: RequestListener = async (incoming, response) => {

@@ -1,5 +1,5 @@
-// Docker with a Swarm of one host on a unix socket, as far as `shoal migrate` asks it. Tasks of a service are there while it
-// has replicas.
+// A fake single-host Docker Swarm on a Unix socket, with the API calls that `shoal migrate` uses. A service has a task
+// as long as it has replicas.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -21,13 +21,13 @@ export class FakeDocker {
   readonly configs: object[] = [];
   readonly networks: object[] = [];
   readonly volumes = new Map<string, Readonly<Record<string, string>>>();
-  /** As inspect shows them; `State.Running` follows start and stop. */
+  /** Containers in the format of inspect. Start and stop requests update `State.Running`. */
   readonly containers = new Map<string, { State: { Running: boolean } }>();
-  /** Each call that changes something, in order. */
+  /** Every mutating call, in order. */
   readonly changes: string[] = [];
-  /** Called when a volume is asked for; false: its archive does not come. */
+  /** Called when a volume's archive is requested. Returning false drops the connection. */
   onArchive: () => boolean = () => true;
-  /** Those that the command made for itself. */
+  /** Number of helper images that the command created and has not removed. */
   helperImages = 0;
   readonly #folder: string;
   readonly #server = createServer((request, response) => {
@@ -178,7 +178,7 @@ export class FakeDocker {
     });
   }
 
-  /** Of the helper's task, by its place there. */
+  /** Returns the value of the secret at this index in the helper service's spec. */
   #secretAt(index: number): string {
     const spec = this.services.get('helper')?.Spec as {
       TaskTemplate: { ContainerSpec: { Secrets: { SecretName: string }[] } };

@@ -1,5 +1,5 @@
-// A host's images and containers in memory, for tests of what is shown of them. Processes of `exec` are
-// real ones of this machine, so that streams and exit codes behave as they do.
+// In-memory images and containers, for tests of how the API presents them. `exec` runs real local processes, so that
+// streams and exit codes behave realistically.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import type {
@@ -34,7 +34,7 @@ export class FakeRuntime implements Runtime {
   readonly #waiters = new Map<string, ((ended: Ended) => void)[]>();
   readonly #processes = new Set<ChildProcess>();
   readonly kills: [id: string, signal: number][] = [];
-  /** Signals that end a container. */
+  /** Signals that terminate a container. */
   deadly = [9, 15];
 
   add(config: ContainerConfig, state: Partial<Container['state']> = {}): void {
@@ -105,12 +105,12 @@ export class FakeRuntime implements Runtime {
     yield* [];
   }
 
-  /** Processes of `exec` that run. */
+  /** Number of running exec processes. */
   get execs(): number {
     return this.#processes.size;
   }
 
-  /** Ends what was started in containers; a process that is left keeps its test file from ending. */
+  /** Kills all exec processes. A leftover process would keep the test file from exiting. */
   killProcesses(): void {
     for (const child of this.#processes) child.kill('SIGKILL');
   }
@@ -131,7 +131,7 @@ export class FakeRuntime implements Runtime {
         ),
       );
     });
-    child.stdin.on('error', () => undefined); // it may end without reading all
+    child.stdin.on('error', () => undefined); // The process can exit before it reads all input.
     const code = new Promise<number>((resolve) => {
       child.once('close', (exitCode) => resolve(exitCode ?? 137));
     });
@@ -170,7 +170,7 @@ export class FakeRuntime implements Runtime {
         child.stdin.end();
       },
       async resize() {
-        await code; // the worst case: it has ended by then
+        await code; // Simulate the worst case, in which the process has already exited.
         throw new ShoalError('invalid-argument', 'cannot resize a stopped container: unknown');
       },
       wait: () => code,
@@ -185,7 +185,7 @@ export class FakeRuntime implements Runtime {
   }
 
   async resize(): Promise<void> {
-    // Nobody sees its size.
+    // No test observes the terminal size.
   }
 
   async pause(id: string): Promise<void> {
@@ -329,7 +329,7 @@ export function imageFixture(fields: Partial<Image> = {}): Image {
   };
 }
 
-/** Any name that begins with `missing` is in no registry; loads and imports count bytes. */
+/** A fake image store. Pulls fail for names that begin with `missing`. Loads and imports count the bytes received. */
 export class FakeImages implements Images {
   readonly images = new Map<string, Image>();
   receivedBytes = 0;
@@ -467,7 +467,7 @@ export class FakeImages implements Images {
     return ['1', '2'];
   }
 
-  /** With the password `right`. */
+  /** Succeeds only for the password `right`. */
   async login(_address: string, auth: Parameters<Images['login']>[1]): Promise<boolean> {
     return auth.password === 'right';
   }

@@ -1,12 +1,12 @@
-// An HTTP proxy in this process that finds all hosts at one port of loopback.
+// An in-process HTTP proxy that forwards requests for every host to one loopback port.
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, request as send } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
 
 export class FakeProxy {
-  /** `METHOD target` of each request, with the credentials that came with it. */
+  /** `METHOD target` of each request, followed by its proxy credentials. */
   readonly log: string[] = [];
-  /** `user:password` that it demands; empty: none. */
+  /** Required credentials as `user:password`. Empty disables authentication. */
   credentials = '';
   readonly #server;
   readonly #port: number;
@@ -66,7 +66,7 @@ export class FakeProxy {
   }
 }
 
-/** The same as a SOCKS 5 proxy; of passwords it accepts `joe:p@ss`, or none. */
+/** Like FakeProxy, but for SOCKS 5. It accepts the credentials `joe:p@ss` or no authentication. */
 export class FakeSocks {
   /** `host:port user:password` of each connection. */
   readonly log: string[] = [];
@@ -97,7 +97,7 @@ export class FakeSocks {
   }
 
   async #serve(client: Socket): Promise<void> {
-    // The client waits for each answer, so that one piece is one message.
+    // The client waits for each response, so every chunk is exactly one message.
     const next = async () => {
       const [bytes] = (await once(client, 'data')) as [Buffer];
       return bytes;

@@ -1,4 +1,4 @@
-// A registry in this process, with faults on demand.
+// An in-process registry with fault injection.
 import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
@@ -15,7 +15,7 @@ const INDEX = 'application/vnd.oci.image.index.v1+json';
 
 export type Descriptor = { mediaType: string; digest: string; size: number; platform?: object };
 
-/** A tar of one file; `gzip` as most registries have it. */
+/** Returns a layer with one file, both as a plain tar and gzipped as most registries store it. */
 export async function layer(path: string, text: string): Promise<{ tar: Buffer; gzip: Buffer }> {
   const tar = pack();
   tar.entry({ name: path, mtime: new Date(0) }, text);
@@ -29,11 +29,11 @@ export async function layer(path: string, text: string): Promise<{ tar: Buffer; 
 export class FakeRegistry {
   readonly blobs = new Map<string, Buffer>();
   readonly manifests = new Map<string, { type: string; body: Buffer }>();
-  /** What came of uploads that have not ended, by their number. */
+  /** Chunks received for unfinished uploads, by upload number. */
   readonly uploads = new Map<string, Buffer[]>();
   /** `METHOD path status` of each request. */
   readonly log: string[] = [];
-  /** Looked at before each request is answered; true: it was answered here. */
+  /** Called before each request is handled. Returns true if it has sent the response itself. */
   fault: (request: IncomingMessage, response: ServerResponse) => boolean = () => false;
   readonly #server;
   readonly #secure: boolean;
@@ -64,7 +64,7 @@ export class FakeRegistry {
     return `${this.#secure ? 'https' : 'http'}://${this.host}`;
   }
 
-  /** How often something was asked for. */
+  /** Returns the number of logged requests that contain `part`. */
   count(part: string): number {
     return this.log.filter((line) => line.includes(part)).length;
   }
@@ -82,7 +82,7 @@ export class FakeRegistry {
     return { mediaType: type, digest, size: bytes.length };
   }
 
-  /** An image of these layers under a tag. */
+  /** Adds an image with these layers under a tag. */
   image(
     tag: string,
     layers: readonly { tar: Buffer; gzip: Buffer }[],
@@ -156,7 +156,7 @@ export class FakeRegistry {
     response.end(blob.subarray(from));
   }
 
-  /** HEAD and all that a push needs; one set of blobs for all repositories. */
+  /** Handles blob HEAD requests and pushes. All repositories share one set of blobs. */
   async #write(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { pathname, searchParams } = new URL(request.url ?? '', this.url);
     const name = pathname.split('/').at(-1) ?? '';
@@ -191,7 +191,7 @@ export class FakeRegistry {
     try {
       for await (const part of request as AsyncIterable<Buffer>) parts.push(part);
     } catch {
-      return; // Broken off: what came is kept.
+      return; // The upload was interrupted. Keep the data received so far.
     }
     const headers = { location: `${pathname}?state=b`, range: `0-${Math.max(0, length() - 1)}` };
     if (request.method !== 'PUT') {
@@ -208,7 +208,7 @@ export class FakeRegistry {
     response.writeHead(201).end();
   }
 
-  /** Two a page. */
+  /** Lists tags, two per page. */
   #listTags(request: IncomingMessage, response: ServerResponse): void {
     const tags = [...this.manifests.keys()].filter((key) => !key.startsWith('sha256:'));
     const last = new URL(request.url ?? '', this.url).searchParams.get('last');

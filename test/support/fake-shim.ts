@@ -12,7 +12,7 @@ export type Call = Readonly<{
   socket: Socket;
 }>;
 
-/** Notes calls, and answers them when the test says so. */
+/** A fake containerd shim that records ttrpc calls and leaves it to the test to respond. */
 export class FakeShim {
   readonly folder = mkdtempSync(join(tmpdir(), 'ttrpc-'));
   readonly path = join(this.folder, 'shim.sock');

@@ -1,4 +1,4 @@
-// Offers a folder of this machine as a build's client does; always all of it, whatever part it is asked for.
+// Serves a local directory like a BuildKit client. It always lists the whole directory and ignores path filters.
 
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { sendTree } from '../../agent/engine/buildkit/io/send-tree.ts';
@@ -7,7 +7,7 @@ import type { OfferedService } from './build-client.ts';
 const bytes = (value: Buffer) => value;
 
 export class FileSender {
-  /** Metadata of each transfer, and what was sent in it. */
+  /** Request metadata and number of bytes sent, for each transfer. */
   readonly transfers: { asked: Record<string, unknown>; bytes: number }[] = [];
   readonly #root: string;
 
@@ -29,7 +29,7 @@ export class FileSender {
       { diffCopy: definition },
       {
         diffCopy: (call: ServerDuplexStream<Buffer, Buffer>) => {
-          this.#serve(call).catch((error: Error) => call.destroy(error)); // such as a build that was cancelled
+          this.#serve(call).catch((error: Error) => call.destroy(error)); // For example, the build was cancelled.
         },
       },
     ];
@@ -39,7 +39,7 @@ export class FileSender {
     const transfer = { asked: call.metadata.getMap(), bytes: 0 };
     this.transfers.push(transfer);
     const send = async (message: Uint8Array) => void call.write(message as Buffer);
-    // The end of what is read must not end what is written.
+    // Keep the writable side open when reading ends.
     const messages = call.iterator({ destroyOnReturn: false });
     const sending = { messages, send, end: () => void call.end() };
     await sendTree(sending, this.#root, (sent) => {

@@ -1,4 +1,4 @@
-// The part of the Engine API that is about containers' files, over a real containerd, for the docker CLI.
+// Serves the Engine API's container file endpoints to the docker CLI, backed by a real containerd.
 import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
@@ -23,11 +23,11 @@ export class FilesApi {
   readonly host: TestHost;
   readonly events = new LocalEventBus(systemClock);
   readonly files: ContainerFiles;
-  /** For a test's own files. */
+  /** Temporary directory for the test's files. */
   readonly folder: string;
   readonly #server: EngineServer;
 
-  /** `version`: of containerd, as `containerdPath` has them. */
+  /** `version` selects the containerd version, as in `containerdPath`. */
   static async start(version = ''): Promise<FilesApi> {
     const host = await TestHost.start({}, version);
     const api = new FilesApi(host, await mkdtemp(join(tmpdir(), 'shoal-files-')));
@@ -59,7 +59,7 @@ export class FilesApi {
     });
   }
 
-  /** Runs the docker CLI in the test's folder. */
+  /** Runs the docker CLI in the test's directory. */
   docker(args: readonly string[], input: Uint8Array = new Uint8Array()) {
     return new Promise<{ code: number; stdout: Buffer; stderr: string }>((resolve, reject) => {
       const child = spawn('docker', ['-H', `unix://${this.folder}/d.sock`, ...args], {
@@ -73,7 +73,7 @@ export class FilesApi {
       child.stderr.on('data', (chunk) => {
         stderr += chunk;
       });
-      child.stdin.on('error', () => undefined); // it may end without reading all
+      child.stdin.on('error', () => undefined); // The process can exit before it reads all input.
       child.stdin.end(input);
       child.once('error', reject);
       child.once('close', (code) =>
@@ -82,7 +82,7 @@ export class FilesApi {
     });
   }
 
-  /** Returns what is left over. */
+  /** Shuts down and returns any leaked resources. */
   async close(): Promise<string[]> {
     await this.#server.close();
     rmSync(this.folder, { recursive: true, force: true });

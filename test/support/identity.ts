@@ -9,7 +9,7 @@ import type { CertificateRole } from '../../shared/pki/roles.ts';
 
 export const CLUSTER_ID = 'cluster1';
 
-/** A node with a key and a certificate that `ca` signed, and which trusts `ca` alone. */
+/** Returns a node identity whose certificate is signed by `ca` and which trusts only `ca`. */
 export function issueIdentity(
   ca: KeyAndCertificate,
   nodeId: string,

@@ -1,5 +1,5 @@
-// A leader's loops over the in-memory store, with a fake host for each node: enough of a cluster to
-// watch services converge under a clock that the test moves.
+// Runs a leader's control loops on the in-memory store, with a fake host for each node. Tests advance the clock
+// manually and watch services converge.
 
 import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { LeaderDeps } from '../../manager/model/loop.ts';
@@ -28,14 +28,17 @@ import { settle } from './manual-clock.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
 import { type StoreFixture, storeFixture } from './store.ts';
 
-/** What becomes of a task on its host; milliseconds of the test's clock. */
+/** How a task behaves on its host. Durations are in milliseconds of the test clock. */
 export type Behaviour = Readonly<{
   startMs: number;
   stopMs: number;
-  /** How long it runs before it is ready; `silentMs`: it is then, though nothing listens. */
+  /**
+   * Time from running until ready. If `silentMs` is set, the task becomes ready after that time although it listens on
+   * no port.
+   */
   readyMs: number;
   silentMs: number;
-  /** Ends it in this state so long after it runs; 0: before it runs. */
+  /** Ends the task in `state` after it has run for `afterMs`. With 0, it ends before it runs. */
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
 
@@ -45,11 +48,11 @@ export type SimulatedClusterOptions = Readonly<{
   behaviour?: (task: Task) => Partial<Behaviour>;
   /** Prefix length of the default subnets. */
   subnetSize?: number;
-  /** Changes that the store keeps for watchers. */
+  /** Number of changes that the store retains for watchers. */
   historyChanges?: number;
-  /** Chance by which writes of the leader fail; none: they never do. */
+  /** Random source that makes some of the leader's writes fail. Without it, writes never fail. */
   faults?: Random;
-  /** Further loops of each leader. */
+  /** An additional loop that each leader runs. */
   loop?: (deps: LeaderDeps, signal: AbortSignal) => Promise<unknown>;
 }>;
 
@@ -58,7 +61,7 @@ const STEP_MS = 10;
 export class SimulatedCluster {
   readonly fixture: StoreFixture;
   readonly nodes: Node[];
-  /** Called after each step of the clock: for invariants. */
+  /** Called after each clock step, so that tests can check invariants. */
   onStep: () => void = () => undefined;
   behaviour: (task: Task) => Partial<Behaviour>;
   readonly log: Log;
@@ -66,7 +69,7 @@ export class SimulatedCluster {
   readonly #faulty: FaultyWriter | undefined;
   readonly #loop: SimulatedClusterOptions['loop'];
   #leader: { stop: AbortController; ended: Promise<unknown> } | undefined;
-  /** When a host does the next thing about a task. */
+  /** Time at which each pending task transition is due. */
   readonly #dueMs = new Map<string, number>();
   readonly #silent = new Set<string>();
 
@@ -93,7 +96,7 @@ export class SimulatedCluster {
     });
   }
 
-  /** With an ingress network and a leader. */
+  /** Starts a cluster with an ingress network and a leader. */
   static async start(options: SimulatedClusterOptions = {}): Promise<SimulatedCluster> {
     const nodes = Array.from({ length: options.nodes ?? 3 }, (_, i) => {
       const node = nodeFixture({ id: `node${String(i).padStart(21, '0')}` });
@@ -122,7 +125,7 @@ export class SimulatedCluster {
     return this.fixture.clock.now();
   }
 
-  /** Loops over the same store, as a new leader starts them. */
+  /** Starts the control loops on the existing store, as a new leader does. */
   lead(): void {
     const { store, clock, random } = this.fixture;
     const writer = this.#faulty ?? this.fixture.writer;
@@ -138,7 +141,7 @@ export class SimulatedCluster {
     this.#leader = { stop, ended };
   }
 
-  /** Throws when a loop logged an error. */
+  /** Stops the control loops. Throws if any of them logged an error. */
   async stopLeading(): Promise<void> {
     this.#leader?.stop.abort(new Error('no longer the leader'));
     await this.#leader?.ended;
@@ -146,14 +149,14 @@ export class SimulatedCluster {
     if (this.#errors.length > 0) throw new Error(this.#errors.join('\n'));
   }
 
-  // ---- what an operator does -----------------------------------------------------------------
+  // ---- Operator actions ----
 
   async create(service: Service): Promise<string> {
     await this.fixture.writer.write([createAction('service', { ...service, specVersion: 1 })]);
     return service.id;
   }
 
-  /** As the control API writes an update. */
+  /** Updates a service in the same way as the control API. */
   async update(id: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
     await settle();
     const service = this.service(id);
@@ -185,7 +188,7 @@ export class SimulatedCluster {
     await this.fixture.writer.write([updateAction('node', change(node))]);
   }
 
-  /** The host is silent and the managers have noticed; `up` undoes both. */
+  /** Stops a host from reporting and marks its node as down. `up` reverses both. */
   async down(id: string): Promise<void> {
     this.#silent.add(id);
     await this.changeNode(id, (node) => withState(node, NodeState.DOWN));
@@ -196,7 +199,7 @@ export class SimulatedCluster {
     await this.changeNode(id, (node) => withState(node, NodeState.READY));
   }
 
-  // ---- what there is -------------------------------------------------------------------------
+  // ---- Queries ----
 
   service(id: string): Service {
     return this.fixture.store.get('service', id) as Service;
@@ -207,19 +210,19 @@ export class SimulatedCluster {
     return tasks.sort((a, b) => a.slot - b.slot || (a.meta?.version ?? 0) - (b.meta?.version ?? 0));
   }
 
-  /** Observed running, and on a host that is not silent. */
+  /** Returns the tasks that are observed as running on a host that is up. */
   running(serviceId: string): Task[] {
     return this.tasks(serviceId).filter(
       (task) => task.status?.state === TaskState.RUNNING && !this.#silent.has(task.nodeId),
     );
   }
 
-  /** The same that managers want to go on. */
+  /** Returns the running tasks that the managers have not asked to stop. */
   serving(serviceId: string): Task[] {
     return this.running(serviceId).filter((task) => isWanted(task.desiredState));
   }
 
-  // ---- time ----------------------------------------------------------------------------------
+  // ---- Time ----
 
   async run(durationMs: number): Promise<void> {
     const endMs = this.nowMs + durationMs;
@@ -227,7 +230,7 @@ export class SimulatedCluster {
     while (this.nowMs < endMs) await this.#step(Math.min(STEP_MS, endMs - this.nowMs));
   }
 
-  /** Runs until it holds; throws after `limitMs`. */
+  /** Advances time until the condition holds. Throws after `limitMs`. */
   async until(holds: () => boolean, limitMs = 60_000): Promise<void> {
     const endMs = this.nowMs + limitMs;
     await this.#step(0);
@@ -244,7 +247,7 @@ export class SimulatedCluster {
     this.onStep();
   }
 
-  /** Every host takes each of its tasks one step on, and reports that. */
+  /** Advances every task by one state and reports its new status. */
   async #hosts(): Promise<void> {
     const reports = [];
     for (const task of this.fixture.store.all('task')) {
@@ -293,8 +296,8 @@ function withState(node: Node, state: NodeState): Node {
 }
 
 /**
- * One write in four fails: nothing was done, or it was but nobody says so, or it will be, before any
- * later write (a log keeps the order of proposals).
+ * Fails one write in four. A failed write is either not applied, applied with its response lost, or applied late. A
+ * late write is applied before any later write, because a Raft log preserves the order of proposals.
  */
 class FaultyWriter implements Writer {
   readonly #writer: Writer;
@@ -321,7 +324,7 @@ class FaultyWriter implements Writer {
       const released = new Promise<void>((resolve) => {
         this.#held = resolve;
       });
-      // It may be refused by then: nobody hears of that either.
+      // The late write may be rejected, which the caller never learns either.
       const ignore = () => undefined;
       this.#late = released.then(() => this.#writer.write(actions)).then(ignore, ignore);
       throw new ShoalError('unknown-outcome', 'the answer is late');

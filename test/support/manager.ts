@@ -1,5 +1,5 @@
-// A manager's services on real listeners: mutual TLS on loopback and a unix socket. The store is real,
-// consensus is a group of one in memory.
+// Runs a manager's services on real listeners, with mutual TLS on loopback and a Unix socket. The store is real, and
+// consensus is an in-memory group of one.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,11 +28,11 @@ export type StartManager = Readonly<{
   root: KeyAndCertificate;
   clusterId: string;
   nodeId: string;
-  /** Runs the leader's loops as well. */
+  /** Also runs the leader's control loops. */
   leads?: boolean;
 }>;
 
-/** The cluster has this one node. Ends with the test. */
+/** Starts a manager that is the only node of its cluster. It stops when the test ends. */
 export async function startManager(
   t: Pick<ExecutionContext, 'teardown'>,
   { root, clusterId, nodeId, leads = false }: StartManager,
@@ -79,7 +79,7 @@ export async function startManager(
   ]);
   const stop = new AbortController();
   const loops = services.leaderLoops
-    .filter(({ name }) => leads && name !== 'members') // the fake has no members to look after
+    .filter(({ name }) => leads && name !== 'members') // The fake consensus has no members to manage.
     .map(({ run }) => run(stop.signal));
   const running = [services.run(stop.signal), ...loops];
   t.teardown(async () => {

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../shared/clock.ts';
 
 type Waiting = { dueMs: number; order: number; fn: () => void };
 
-/** Time that stands still until the test moves it. */
+/** A clock that only moves when the test advances it. */
 export class ManualClock implements Clock {
   #nowMs: number;
   readonly #startMs: number;
@@ -33,14 +33,14 @@ export class ManualClock implements Clock {
     };
   }
 
-  /** How many timers wait. */
+  /** Number of pending timers. */
   get timers(): number {
     return this.#waiting.length;
   }
 
   /**
-   * Moves time on and fires what is due, in order; promises get to run after each timer, so that
-   * loops that sleep again are seen.
+   * Advances the clock and fires due timers in order. Promises settle after each timer, so timers that a loop sets
+   * again also fire.
    */
   async advance(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;
@@ -61,7 +61,7 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Lets promises that can go on do so. */
+/** Waits until all pending promise callbacks have run. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);

@@ -4,7 +4,7 @@ import type { ArchiveStore } from '../../agent/image/io/load.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { sha256 } from './fake-registry.ts';
 
-/** What archives are read into, in memory. Unpacking checks the digests of layers, and nothing of what is in them. */
+/** An in-memory store for loaded archives. Unpacking verifies the digests of layers but ignores their content. */
 export class MemoryBlobs implements ArchiveStore {
   readonly snapshotter = 'memory';
   readonly blobs = new Map<string, Buffer>();
@@ -39,7 +39,7 @@ export class MemoryBlobs implements ArchiveStore {
 
   #need(digest: string): Buffer {
     const found = this.blobs.get(digest);
-    // As containerd: an archive's mistake must be seen before.
+    // Fail like containerd. The code under test must detect a broken archive before it gets here.
     if (found === undefined) throw new ShoalError('not-found', `content ${digest}: not found`);
     return found;
   }

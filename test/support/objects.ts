@@ -1,5 +1,5 @@
-// Whole objects with sensible defaults; `fields` replaces any of them (nested objects are merged
-// with the generated defaults, not with the fixture's).
+// Fixtures for complete objects with sensible defaults. `fields` overrides any of them. A nested object in `fields` is
+// merged with the generated protobuf defaults, not with the fixture's values.
 
 import {
   Cluster,
@@ -20,7 +20,7 @@ import type { MessageInitShape } from './types.ts';
 
 let counter = 0;
 
-/** A fresh id of 25 characters; `hint` makes failures readable. */
+/** Returns a new 25-character id. `hint` makes test failures easier to read. */
 export function fixtureId(hint = 'x'): string {
   counter += 1;
   const tail = counter.toString(36);
@@ -53,7 +53,7 @@ export function taskSpecFixture(fields: Partial<MessageInitShape<typeof TaskSpec
   return TaskSpec.fromPartial({ container: { image: 'web:1' }, ...fields });
 }
 
-/** A replicated service of one replica; `spec` is merged into the fixture's. */
+/** A replicated service with one replica. `spec` is merged into the default spec. */
 export function serviceFixture(
   fields: Omit<Partial<MessageInitShape<typeof Service>>, 'spec'> & {
     spec?: Partial<MessageInitShape<typeof ServiceSpec>>;
@@ -74,7 +74,7 @@ export function serviceFixture(
   });
 }
 
-/** A task that runs on no node yet: NEW, wanted RUNNING, slot 1. */
+/** An unassigned task in slot 1, with state NEW and desired state RUNNING. */
 export function taskFixture(fields: Partial<MessageInitShape<typeof Task>> = {}): Task {
   return Task.fromPartial({
     id: fixtureId('task'),
@@ -87,7 +87,7 @@ export function taskFixture(fields: Partial<MessageInitShape<typeof Task>> = {})
   });
 }
 
-/** A task of this service, made from its present spec. */
+/** A task created from the service's current spec. */
 export function taskOf(
   service: Service,
   fields: Partial<MessageInitShape<typeof Task>> = {},
@@ -132,7 +132,10 @@ export function configFixture(fields: Partial<MessageInitShape<typeof Config>> =
   });
 }
 
-/** Swarm's defaults: pool 10.0.0.0/8 cut in /24, VXLAN port 4789, five tasks of history. */
+/**
+ * A cluster with Swarm's defaults: the pool 10.0.0.0/8 split into /24 subnets, VXLAN port 4789 and a task history limit
+ * of 5.
+ */
 export function clusterFixture(fields: Partial<MessageInitShape<typeof Cluster>> = {}): Cluster {
   return Cluster.fromPartial({
     id: fixtureId('cluster'),

@@ -1,4 +1,4 @@
-// A provider of identities on loopback, which signs in whoever is named without asking for a password.
+// An OIDC identity provider on loopback. It signs in the configured account without asking for a password.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import Provider, { type Configuration } from 'oidc-provider';
@@ -19,13 +19,13 @@ export type ProviderOptions = Readonly<{
 export class LoopbackProvider {
   readonly issuer: string;
   readonly #server: ReturnType<typeof createServer>;
-  /** Person in front of the browser. */
+  /** The account that is signed in. */
   account: Readonly<{ name: string; verified: boolean }> = {
     name: 'ann@example.org',
     verified: true,
   };
 
-  /** The method of each token request. */
+  /** The client authentication method of each token request. */
   readonly tokenRequests: ClientAuthMethod[] = [];
   /** If set, UserInfo responds with these claims. */
   userInfo: object | undefined;
@@ -50,7 +50,7 @@ export class LoopbackProvider {
     this.#server.close();
   }
 
-  /** What a browser does: follows the provider's pages until it is sent back. Returns that address. */
+  /** Follows the provider's redirects like a browser, and returns the callback URL at which they end. */
   async visit(url: string): Promise<string> {
     const cookies = new Map<string, string>();
     for (let next = url; ; ) {

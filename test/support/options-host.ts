@@ -2,7 +2,7 @@ import type { LimitFacts } from '../../agent/runtime/cgroup-limits.ts';
 import type { OptionsHost } from '../../agent/standalone/options/container-config.ts';
 import { NO_TASK_DEFAULTS } from '../../agent/task/task-defaults.ts';
 
-/** Two processors, cgroup v1 with all that it can have. */
+/** A host with two CPUs and cgroup v1 that supports every resource limit. */
 export const LIMIT_FACTS: LimitFacts = {
   cpus: 2,
   cgroupVersion: 1,

@@ -2,7 +2,7 @@ import type { Authenticator, PasswordChange } from '../../shared/access/authenti
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { ShoalError } from '../../shared/errors.ts';
 
-/** Two people, whose passwords are their names at first: `ann` may do everything, `vera` may look. */
+/** A fake authenticator with the admin `ann` and the viewer `vera`. Each user's initial password is their name. */
 export class PlayedPeople implements Authenticator {
   readonly sessions = new Map<string, Caller>();
   readonly #passwords = new Map([

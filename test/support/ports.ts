@@ -2,8 +2,8 @@ import { randomInt } from 'node:crypto';
 import { createServer, type Server } from 'node:net';
 
 /**
- * Below what Linux gives out by itself (net.ipv4.ip_local_port_range begins at 32768), in blocks: test files run side by
- * side, and each takes one for itself.
+ * Test ports are below Linux's ephemeral range (net.ipv4.ip_local_port_range starts at 32768). They are divided into
+ * blocks, because test files run in parallel and each reserves its own block.
  */
 const FROM = 10_000;
 const BLOCK = 100;
@@ -12,8 +12,9 @@ let block: Promise<number> | undefined;
 let given = 0;
 
 /**
- * A TCP port of 127.0.0.1 that is free, for what must know its port before it listens, or listens on it again. One of
- * those that Linux gives out could be given to somebody else in between: to the next that asks for any, or to a client.
+ * Returns a free TCP port on 127.0.0.1, for servers that need their port before they listen or that listen on it again
+ * later. An ephemeral port would not do, because the kernel could assign it to another listener or a client in the
+ * meantime.
  */
 export async function freePort(): Promise<number> {
   block ??= takeBlock();
@@ -28,7 +29,7 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** Its first port is held until this process ends: by it others see that the block is taken. */
+/** Reserves a block by listening on its first port until this process exits. */
 async function takeBlock(): Promise<number> {
   for (;;) {
     const first = FROM + BLOCK * randomInt(BLOCKS);

@@ -1,5 +1,5 @@
-// fast-check with the same cases in each run: a new one that fails says nothing about the change it stands in the way of.
-// To look for such: SHOAL_TEST_SEED=$RANDOM SHOAL_TEST_CASES=5000 ava FILE...
+// Configures fast-check with a fixed seed, so that a newly generated case cannot fail an unrelated change.
+// To search for new failures, run: SHOAL_TEST_SEED=$RANDOM SHOAL_TEST_CASES=5000 ava FILE...
 import fc from 'fast-check';
 
 fc.configureGlobal({

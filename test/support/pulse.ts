@@ -1,6 +1,6 @@
 import type { Pulse } from '../../manager/raft/node/ports.ts';
 
-/** For tests in which nobody asks how long ago the leader was heard. */
+/** A no-op Pulse for tests that do not depend on the time since the last contact with the leader. */
 export const noPulse: Pulse = {
   heard: () => undefined,
   silentMs: () => Number.POSITIVE_INFINITY,

@@ -1,6 +1,6 @@
 import type { Random } from '../../shared/random.ts';
 
-/** Chance that repeats itself from a seed (mulberry32). */
+/** A deterministic random number generator (mulberry32). */
 export class SeededRandom implements Random {
   #state: number;
 

@@ -1,6 +1,6 @@
 import { createRootCa, signServerCsr } from '../../shared/pki/io/x509.ts';
 
-/** Signs what a cluster's root would, for servers of hosts without one. */
+/** Stands in for the cluster's root CA when a test host without one needs a server certificate. */
 export const SERVER_ROOT = createRootCa();
 
 export function signedByServerRoot(csrPem: string, names: readonly string[]): string {

@@ -18,7 +18,7 @@ const DEVICES: Readonly<Record<string, readonly OciDevice[]>> = {
   '/dev/snd': [device('/timer', 116, 33), device('/seq', 116, 1)],
 };
 
-/** A host with a few devices, where the container `db` runs. */
+/** A host with a few devices, on which the container `db` is running. */
 export const SPEC_HOST: HostFacts = {
   architecture: 'x64',
   kernelVersion: '6.1.0-42-amd64',
@@ -49,7 +49,7 @@ const USERS = {
   group: 'root:x:0:\nweb:x:1001:\nlog:x:5:web\n',
 };
 
-/** The specification of a container that runs `true`. */
+/** Returns the OCI specification of a container that runs `true`. */
 export function specOf(
   fields: Partial<ContainerConfig> = {},
   host: Partial<HostFacts> = {},

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 
-/** The clock of a thread that does not run all the time: what is due in a pause fires at its end. */
+/** Simulates the clock of a thread that stalls. Timers that become due during a stall fire when it ends. */
 export class StallingClock implements Clock {
   readonly #clock: Clock;
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
@@ -17,7 +17,7 @@ export class StallingClock implements Clock {
     return this.#clock.monotonicMs();
   }
 
-  /** From now on nothing runs for so long. */
+  /** Stalls the thread for `durationMs`, starting now. */
   stall(durationMs: number): void {
     const untilMs = this.monotonicMs() + durationMs;
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, untilMs);
@@ -34,7 +34,7 @@ export class StallingClock implements Clock {
     return { cancel: () => timer.cancel() };
   }
 
-  /** What arrives is read when the thread runs, and after the timers that are due then: as Node does it. */
+  /** Simulates incoming I/O. As in Node, `fn` runs after a stall ends and after the timers that are due by then. */
   read(fn: () => void): void {
     const leftMs = this.#stalledUntilMs - this.monotonicMs();
     if (leftMs < 0) fn();

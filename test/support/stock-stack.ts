@@ -11,8 +11,8 @@ const run = promisify(execFile);
 export type Sent = Readonly<{ path: string; body: Readonly<Record<string, unknown>> }>;
 
 /**
- * What `docker stack deploy` sends to a cluster that has no stack, but every external network, secret and config. Throws with the
- * client's words where it refuses the file.
+ * Returns the requests that `docker stack deploy` sends to a cluster that has no stacks but has every external network,
+ * secret and config. Throws the CLI's error if it rejects the file.
  */
 export async function sentByDocker(
   folder: string,

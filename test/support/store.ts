@@ -1,4 +1,4 @@
-// A working store without Raft: entries are committed at once, in order, on the next microtask.
+// A working store without Raft. Entries are committed in order on the next microtask.
 
 import type {
   Consensus,
@@ -14,15 +14,15 @@ import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/st
 import { ManualClock } from './manual-clock.ts';
 import { SeededRandom } from './seeded-random.ts';
 
-/** The consensus of a group of one that never fails, unless told to. */
+/** A single-member consensus group that fails only when a test injects an error. */
 export class InMemoryConsensus implements Consensus {
   /** Every entry that was committed, for tests that replay them. */
   readonly entries: { index: number; data: Uint8Array }[] = [];
-  /** Set to make the next proposals fail before anything is done. */
+  /** Set to make proposals fail without being applied. */
   proposeError: Error | undefined;
-  /** How often `readBarrier` was asked for. */
+  /** Number of calls to `readBarrier`. */
   barriers = 0;
-  /** Set to make read barriers fail: no leader can be asked. */
+  /** Set to make read barriers fail, as if no leader were reachable. */
   barrierError: Error | undefined;
   readonly #machine: StateMachine;
   readonly #listeners = new Set<(status: ConsensusStatus) => void>();
@@ -100,7 +100,7 @@ export type StoreFixture = Readonly<{
   random: SeededRandom;
 }>;
 
-/** Store and writer that work together; `objects` are there from the start (one transaction each). */
+/** Returns a store with a connected writer. Each of `objects` is created up front in its own transaction. */
 export async function storeFixture(
   objects: Partial<{ [K in TableName]: readonly Tables[K][] }> = {},
   options: { seed?: number; historyChanges?: number } = {},
@@ -117,7 +117,7 @@ export async function storeFixture(
   return { store, writer, consensus, clock, random };
 }
 
-/** Applies one transaction to a store of its own, without writer or consensus. */
+/** Applies one transaction directly to a store, bypassing the writer and consensus. */
 export function applyDirect(
   store: Store,
   actions: readonly StoreAction[],

@@ -81,7 +81,7 @@ test('a test that hangs fails the run and is named, and nothing that it leaves h
       const env = { ...process.env, SHOAL_TEST_TALLY: tally, HANGING_DAEMON: daemon };
       execFile(process.execPath, args, { env }, (error) => resolve(error !== null));
     });
-  // A busy machine needs longer to get as far as the test that hangs.
+  // Retry with a longer timeout, because a busy machine takes longer to reach the hanging test.
   let seconds = 5;
   for (; ; seconds *= 3) {
     await rm(tally, { force: true });

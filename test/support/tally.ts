@@ -4,25 +4,26 @@ import { stripVTControlCharacters } from 'node:util';
 import type { Event, ObservedRun } from 'ava/internal';
 
 /**
- * One line per test for `run.sh` to count: `ok FILE: TITLE`, `not ok FILE: TITLE: WHY` or `skipped FILE: TITLE`, and `end` last. A
- * reporter of our own, because ava's for TAP (8.0.1) dies of a test that hangs: it sets the stack of an error's
- * `originalError`, which the error it makes for a time-out or a process.exit() does not have, so that the names
- * of the tests are lost.
+ * Writes one line per test for `run.sh` to count: `ok FILE: TITLE`, `not ok FILE: TITLE: WHY` or `skipped FILE: TITLE`.
+ * The last line is `end`.
+ *
+ * This replaces ava's TAP reporter (8.0.1), which crashes when a test hangs and so loses the test names. That reporter
+ * sets the stack of an error's `originalError`, which the errors for a timeout or process.exit() do not have.
  */
 export async function observeRun({ events }: ObservedRun): Promise<void> {
   const path = process.env.SHOAL_TEST_TALLY;
   for await (const event of events) {
-    // In a run by hand ava's own reporter tells enough.
+    // In a manual run, ava's default reporter is enough.
     if (path === undefined) continue;
     for (const line of tallyOf(event)) appendFileSync(path, `${line}\n`);
   }
-  // What a test that hung has started may still hold its output, and ava would wait for the end of that.
+  // A process started by a hung test may still hold the output pipe, and ava would wait for it to close.
   setTimeout(() => process.exit(), END_WITHIN_MS).unref();
 }
 
 const END_WITHIN_MS = 5_000;
 
-/** What ava tells and its types leave out. */
+/** The events that ava emits, including those that are missing from its types. */
 type Told =
   | Event
   | Readonly<{ type: 'process-exit'; testFile: string; pendingTests: Pending }>
@@ -33,7 +34,7 @@ type Told =
   | Readonly<{ type: 'uncaught-exception' | 'unhandled-rejection'; testFile: string; err: Fault }>
   | Readonly<{ type: 'interrupt'; pendingTests: Pending }>;
 type Pending = ReadonlyMap<string, ReadonlySet<string>>;
-/** An assertion that failed has no message of its own: it tells what it was given in its details. */
+/** A failed assertion has no message. Its details contain the compared values. */
 type Fault = Readonly<{
   message?: string;
   formattedDetails?: readonly Readonly<{ label: string; formatted: string }>[];
@@ -41,10 +42,10 @@ type Fault = Readonly<{
   source?: Readonly<{ line: number }> | null;
 }>;
 
-/** Enough for two values that differ; ava's own words have all of it. */
+/** Long enough for two differing values. ava's own output has the full text. */
 const MAX_WHY_CHARS = 600;
 
-/** The lines of one event; most have none. */
+/** Returns the tally lines for one event. Most events produce none. */
 export function tallyOf(event: Told): string[] {
   switch (event.type) {
     case 'test-passed':

@@ -1,4 +1,4 @@
-/** A method of strings, so that a test of the transport needs no proto of its own. */
+/** Defines a gRPC method with string messages, so that transport tests need no proto file. */
 export const textMethod = <Q extends boolean = false, S extends boolean = false>(
   path: string,
   requestStream = false as Q,

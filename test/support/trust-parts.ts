@@ -3,10 +3,10 @@ import { isSignedBy } from '../../agent/trust/io/public-key.ts';
 import type { ImagePolicy } from '../../agent/trust/policy.ts';
 import type { Signature } from '../../agent/trust/signature.ts';
 
-/** What judges images, with signatures and keys in memory. */
+/** Fake dependencies for image verification, with signatures and keys in memory. */
 export class TrustParts implements TrustDeps {
   readonly kept = new Map<string, readonly Signature[]>();
-  /** By `repository@digest`, as `docker.io/library/web@sha256:...`. */
+  /** Signatures in the registry, keyed by `repository@digest`, such as `docker.io/library/web@sha256:...`. */
   readonly pushed = new Map<string, readonly Signature[]>();
   readonly keys = new Map<string, string>();
   readonly asked: string[][] = [];

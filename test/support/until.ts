@@ -1,4 +1,4 @@
-/** Polls until `ask` returns a value. The timeout only ends a broken test; it does not measure a working one. */
+/** Polls until `ask` returns a value. The timeout only stops a broken test and is not a performance assertion. */
 export async function until<T>(
   what: string,
   ask: () => Promise<T | undefined | false>,

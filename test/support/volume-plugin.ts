@@ -4,13 +4,16 @@ import { join } from 'node:path';
 
 type Request = Readonly<{ Name?: string; ID?: string; Opts?: Record<string, string> }>;
 
-/** A driver of volumes by Docker's plugin protocol: each is a folder, there while somebody has it mounted. */
+/**
+ * A volume driver that speaks Docker's plugin protocol. Each volume is a directory and cannot be removed while it is
+ * mounted.
+ */
 export class VolumePlugin {
-  /** `Method name`, in the order they came. */
+  /** `Method name` of each call, in order. */
   readonly calls: string[] = [];
   readonly options = new Map<string, Record<string, string>>();
   readonly mounts = new Map<string, Set<string>>();
-  /** Takes requests and says nothing. */
+  /** If true, the plugin accepts requests but never responds. */
   isHanging = false;
   readonly #folder: string;
   readonly #server: Server;

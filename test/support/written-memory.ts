@@ -4,7 +4,9 @@ import type { Decision } from '../../manager/autoscaler/types.ts';
 import { worthRecording } from '../../manager/autoscaler/worth-recording.ts';
 import type { ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-/** What leaders write of the memory of one service, by the rules of the autoscaler's loop, and what the next one begins with. */
+/**
+ * Simulates how the autoscaler persists one service's scaling state, and the state from which the next leader resumes.
+ */
 export class WrittenMemory {
   writes = 0;
   #memory: ScaleMemory | undefined;
