@@ -47,6 +47,7 @@ import { lastUsesFile } from './image/io/last-uses-file.ts';
 import { releaseAbandonedLeases } from './image/io/leases.ts';
 import { useHostRoots } from './image/io/trust.ts';
 import { proxiesOfEnvironment } from './image/proxy.ts';
+import { isForwarding } from './network/io/forwarding.ts';
 import { hostRoutes } from './network/io/host-routes.ts';
 import { cpuDemandMs } from './node/io/cpu-demand.ts';
 import { preflight } from './node/io/preflight.ts';
@@ -376,6 +377,7 @@ async function main(): Promise<void> {
         noNewPrivileges: flags.taskDefaults.noNewPrivileges ?? false,
       },
       logDriver: flags.taskDefaults.logDriver,
+      forwardsIpv4: flags.forwarding.enable || (await isForwarding('ip')),
       containerdVersion,
       ociRuntime: runtime.ociRuntime,
       shoalVersion: SHOAL_VERSION,

@@ -259,6 +259,8 @@ export type HostFacts = Readonly<{
   }>;
   /** Default log driver for tasks whose service does not specify one. */
   logDriver: string;
+  /** Whether IPv4 forwarding is enabled, or Shoal enables it for the first container that needs it. */
+  forwardsIpv4: boolean;
   /** Security features that apply to all containers, in addition to seccomp. */
   confinement?: Readonly<{ apparmor: boolean; selinux: boolean; noNewPrivileges: boolean }>;
   containerdVersion: string;

@@ -134,6 +134,7 @@ const FACTS: HostFacts = {
     proxies: { http: 'http://joe:secret@proxy:3128', https: '', except: '.example' },
   },
   logDriver: 'json-file',
+  forwardsIpv4: true,
   containerdVersion: '1.7.0',
   ociRuntime: { name: 'crun', version: '1.8.1' },
   shoalVersion: '0.1.0',

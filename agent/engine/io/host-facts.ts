@@ -20,6 +20,7 @@ export async function hostFacts(
     | 'genericResources'
     | 'registries'
     | 'logDriver'
+    | 'forwardsIpv4'
     | 'confinement'
     | 'containerdVersion'
     | 'shoalVersion'

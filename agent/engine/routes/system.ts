@@ -137,7 +137,7 @@ async function infoJson(deps: EngineDeps, call: Call) {
       Log: LOG_DRIVERS.filter((name) => name !== 'none').sort(),
     },
     ...host.limits,
-    IPv4Forwarding: true,
+    IPv4Forwarding: host.forwardsIpv4,
     // Older CLIs warn if these are false. Shoal's bridges have their own rules and do not need the setting.
     ...(!removedIn(call, 50) && { BridgeNfIptables: true, BridgeNfIp6tables: true }),
     Debug: false,
