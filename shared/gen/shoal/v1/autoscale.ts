@@ -271,7 +271,7 @@ export interface ScaleRecord {
   /** A human-readable sentence that includes the numbers. */
   message: string;
   metrics: MetricReading[];
-  /** The count after each step: the largest proposal, then after stabilization, then after the rate policies and limits. */
+  /** The count after each step: the largest proposal, stabilization and the rate policies. `to` also applies min and max. */
   proposed: number;
   stabilized: number;
   limited: number;
