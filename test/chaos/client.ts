@@ -18,7 +18,7 @@ import {
 
 const PATIENCE_MS = 6_000;
 const THINK_MOST_MS = 80;
-/** After a failure: a host that is down answers at once, and would be asked all the time. */
+/** Delay after a failure. Requests to a host that is down fail immediately, so the client would otherwise spin. */
 const REST_MS = 200;
 const ROUND_MS = 45_000;
 
@@ -28,16 +28,18 @@ export type ClientPorts = Readonly<{
   board: Board;
 }>;
 
-/** What the clients of a run know together: the newest they saw of each key, and which numbers are taken. */
+/**
+ * State that all clients of a run share: the newest version seen for each key, and the keys and values already used.
+ */
 export class Board {
   readonly seen = new Map<number, Seen>();
   readonly keys = new Set<number>();
-  /** Answers that no state of the cluster explains. */
+  /** Responses that no cluster state could explain. */
   readonly absurd: string[] = [];
   rareKeys = 1;
   #values = 0;
 
-  /** Never the same twice: the checker depends on it. */
+  /** Returns a unique value. The checker requires that no value is written twice. */
   newValue(): number {
     this.#values += 1;
     return this.#values;
@@ -49,7 +51,7 @@ export class Board {
   }
 }
 
-/** One client of one manager with one call at a time, until `isOver`. */
+/** Runs one client against one manager, one call at a time, until `isOver` returns true. */
 export async function runClient(
   id: number,
   host: string,
@@ -112,7 +114,7 @@ async function callOnce(
   }
 }
 
-/** A list is a read of all registers of the round. */
+/** Lists the round's configs, and records the response as a read of each of those registers. */
 async function listRound(
   id: number,
   host: string,

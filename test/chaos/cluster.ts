@@ -6,23 +6,23 @@ import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 const LOCAL_CLUSTER = fileURLToPath(new URL('../../deploy/local-cluster', import.meta.url));
-const NFT = '/usr/sbin/nft'; // another program of that name may come first in an npm script's PATH
+const NFT = '/usr/sbin/nft'; // An absolute path, because an npm script's PATH can have another program with this name.
 const BASE = process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local';
-/** For a manager's log and snapshots: memory, so that it fills at once. */
+/** Size of the tmpfs for a manager's log and snapshots. A tmpfs can be filled quickly. */
 const DISK_MIB = 512;
 
-/** What came of a request: an answer, nothing that could have reached the server, or no answer. */
+/** The result of a request. `unsent` means that it never reached the server, and `lost` that no response arrived. */
 export type Reply =
   | Readonly<{ kind: 'answer'; status: number; text: string }>
   | Readonly<{ kind: 'unsent'; why: string }>
   | Readonly<{ kind: 'lost'; why: string }>;
 
-/** Three managers made by `deploy/local-cluster`, and what can be done to their hosts. */
+/** Three managers created by `deploy/local-cluster`, with methods that inject faults on their hosts. */
 export class ChaosCluster {
   readonly hosts = ['h1', 'h2', 'h3'] as const;
   readonly #name: string;
 
-  /** `name` of the local cluster; one that there is already is taken down by `up`. */
+  /** `name` is the name of the local cluster. `up` removes an existing cluster with that name. */
   constructor(name: string) {
     this.#name = name;
   }
@@ -51,7 +51,7 @@ export class ChaosCluster {
     return (await run(LOCAL_CLUSTER, [command, '--name', this.#name, ...args])).stdout;
   }
 
-  /** One request to a host's Engine API, by a connection of its own. */
+  /** Sends one request to a host's Engine API on a new connection. */
   ask(host: string, method: string, path: string, body: unknown, withinMs: number): Promise<Reply> {
     return new Promise((resolve) => {
       let isConnected = false;
@@ -87,7 +87,7 @@ export class ChaosCluster {
     });
   }
 
-  /** What the daemons said, for a run that failed: `down` deletes it. */
+  /** Copies the daemons' logs of a failed run, because `down` deletes them. */
   keepLogs(folder: string): void {
     mkdirSync(folder, { recursive: true });
     for (const host of this.hosts) {
@@ -98,7 +98,7 @@ export class ChaosCluster {
     }
   }
 
-  /** How many lines of the daemons' logs have these words. */
+  /** Counts the lines in the daemons' logs that contain the string. */
   said(words: string): number {
     const lines = this.hosts.flatMap((host) =>
       readFileSync(`${this.folder(host)}/shoald.log`, 'utf8').split('\n'),
@@ -110,14 +110,14 @@ export class ChaosCluster {
     return `${BASE}/${this.#name}/${host}`;
   }
 
-  /** Pid of the host's manager, as this machine counts. */
+  /** Returns the pid of the host's manager in the test's own pid namespace. */
   async managerPid(host: string): Promise<number | undefined> {
     const pids = await this.local('pids', '--host', host);
     const pid = /^shoal-manager (\d+)$/m.exec(pids)?.[1];
     return pid === undefined ? undefined : Number(pid);
   }
 
-  /** What is dropped of what the host receives and sends: percent each. */
+  /** Drops the given percentages of the packets that the host receives and sends. */
   async drop(host: string, received: number, sent: number): Promise<void> {
     const rule = (name: string, percent: number) =>
       `meta ${name} "eth0" ${percent < 100 ? `numgen random mod 100 < ${percent} ` : ''}drop`;
@@ -147,14 +147,17 @@ export class ChaosCluster {
     await this.#inHost(host, 'tc', shape.split(' '));
   }
 
-  /** All of the link's faults end. A host without power has no link, and gets a new one. */
+  /**
+   * Removes all network faults. Errors are ignored, because a powered-off host has no link and gets a new one when it
+   * starts.
+   */
   async mend(host: string): Promise<void> {
     await this.local('heal', '--host', host).catch(gone);
     await this.drop(host, 0, 0).catch(gone);
     await this.#inHost(host, 'tc', ['qdisc', 'del', 'dev', 'eth0', 'root']).catch(gone);
   }
 
-  /** Takes all room on the disk of the manager's log. */
+  /** Fills the disk that holds the manager's log. */
   fill(host: string): void {
     const zeros = new Uint8Array(1 << 20);
     try {
@@ -196,7 +199,7 @@ export class ChaosCluster {
   }
 }
 
-/** For undoing what may not be there any more. */
+/** Ignores an error from undoing a fault that may no longer exist. */
 function gone(): undefined {
   return undefined;
 }

@@ -2,19 +2,19 @@ import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { RegisterOperation } from '../sim/linearizability/register.ts';
 
-/** One call of a client, as the checker takes it, and what helps to understand a failure. */
+/** One client call in the checker's format, with details for debugging. */
 export type Call = RegisterOperation & {
   readonly host: string;
-  /** Of the object, where the answer told it. */
+  /** Version of the object, if the response included it. */
   readonly version?: number;
   /** Why the outcome is unknown. */
   readonly why?: string;
 };
 
-/** What a run saw, in memory and, as lines of JSON, in a file that outlives a run that dies. */
+/** Records the calls of a run in memory and in a JSON Lines file, which survives a crash of the run. */
 export class History {
   readonly calls: Call[] = [];
-  /** Calls that are known to have done nothing, by reason. */
+  /** Number of calls that are known to have had no effect, by reason. */
   readonly refused = new Map<string, number>();
   readonly file: string;
   readonly #startedAt = performance.now();
@@ -26,12 +26,12 @@ export class History {
     writeFileSync(file, '');
   }
 
-  /** Milliseconds of the run, to a thousandth; never goes back. */
+  /** Returns the monotonic time since the start of the run in milliseconds, with microsecond precision. */
   now(): number {
     return Math.round((performance.now() - this.#startedAt) * 1_000) / 1_000;
   }
 
-  /** Writes that were acknowledged. */
+  /** Returns the number of acknowledged writes. */
   wonCount(): number {
     return this.calls.filter(({ input, output }) => input.kind === 'cas' && output === 1).length;
   }
@@ -56,7 +56,7 @@ export class History {
     this.#lines = [];
   }
 
-  /** Infinity, which JSON does not have, is written as null. */
+  /** JSON has no Infinity, so that value is written as null. */
   #write(line: object): void {
     this.#lines.push(`${JSON.stringify(line)}\n`);
     if (this.#lines.length >= 200) this.flush();

@@ -1,6 +1,8 @@
 /**
- * `npm run chaos -- [--minutes N] [--seed S] [--history FILE] [--stale]`: a run on real processes, as root. Ends
- * with 1 and says what is wrong, the seed and where the history lies when something is.
+ * `npm run chaos -- [--minutes N] [--seed S] [--history FILE] [--stale]`
+ *
+ * Runs the chaos test on real processes. Requires root. On failure, prints the violations, the seed and the path of the
+ * history, and exits with 1.
  */
 import { parseArgs } from 'node:util';
 import { ChaosCluster } from './cluster.ts';

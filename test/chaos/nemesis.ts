@@ -4,16 +4,16 @@ import type { ChaosCluster } from './cluster.ts';
 import type { History } from './history.ts';
 import type { Fault, FaultKind } from './plan.ts';
 
-/** So much goes through a log whose disk is full that it needs more than the room it has set aside. */
+/** Number of bulk writes after a disk is filled. Together they exceed the space that the log has preallocated. */
 const BULK_WRITES = 45;
 const BULK_BYTES = 200_000;
 const BULK_WITHIN_MS = 4_000;
 const LEADER_WITHIN_MS = 1_000;
 const FREE_AGAIN_MS = 200;
 
-/** Carries out a plan on the hosts, one fault for each host at a time, and undoes all of it in the end. */
+/** Injects the faults of a plan, at most one per host at a time, and reverts all of them at the end. */
 export class Nemesis {
-  /** Faults that were carried out. */
+  /** Number of injected faults, by kind. */
   readonly done = new Map<FaultKind, number>();
   readonly #cluster: ChaosCluster;
   readonly #history: History;
@@ -26,7 +26,7 @@ export class Nemesis {
     this.#history = history;
   }
 
-  /** Resolves when the last fault has ended. One that could not be carried out ends the plan: an error. */
+  /** Resolves when the last fault has ended. If a fault cannot be injected, cancels the remaining ones and throws. */
   async run(faults: readonly Fault[]): Promise<void> {
     const startedAt = this.#history.now();
     const ending = new AbortController();
@@ -43,7 +43,7 @@ export class Nemesis {
     ending.signal.throwIfAborted();
   }
 
-  /** Whatever a run that failed has left; hosts that are well stay as they are. */
+  /** Reverts any faults that a failed run left behind. Healthy hosts are not affected. */
   async heal(): Promise<void> {
     for (const host of this.#cluster.hosts) {
       this.#cluster.makeRoom(host);
@@ -68,7 +68,7 @@ export class Nemesis {
     }
   }
 
-  /** The host that was meant, or another when that one is in trouble; in trouble from now on. */
+  /** Reserves the target host for a fault, or another host if the target already has one. */
   async #claimHost({ target }: Fault, signal: AbortSignal): Promise<string> {
     const { hosts } = this.#cluster;
     const leader = target === 'leader' ? await this.#leader() : undefined;
@@ -80,7 +80,7 @@ export class Nemesis {
         this.#busy.add(host);
         return host;
       }
-      // Each is in trouble already: on a slow machine that lasts longer than was planned.
+      // Every host already has a fault. On a slow machine, faults last longer than planned.
       await sleep(FREE_AGAIN_MS, undefined, { signal });
     }
   }
@@ -143,7 +143,7 @@ export class Nemesis {
       case 'kill manager':
       case 'kill shoald':
       case 'leader transfer':
-        return; // started again by whoever looks after it
+        return; // The process is restarted by its supervisor.
       case 'pause manager':
         return this.#resume(host);
       case 'power loss':
@@ -165,7 +165,7 @@ export class Nemesis {
     }
   }
 
-  /** To the host's manager; there may be none for a moment, as it was ended just before. */
+  /** Signals the host's manager. Does nothing if the manager was just killed and has not restarted yet. */
   async #signal(host: string, signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP'): Promise<void> {
     const pid = await this.#cluster.managerPid(host);
     if (pid === undefined) return;
@@ -179,7 +179,7 @@ export class Nemesis {
     if (pid !== undefined) sendSignal(pid, 'SIGCONT');
   }
 
-  /** Configs that go as soon as they came: their log entries stay. */
+  /** Grows the Raft log by creating large configs and removing them immediately. */
   async #writeMuch(host: string): Promise<void> {
     const until = this.#history.now() + BULK_WITHIN_MS;
     const data = Buffer.alloc(BULK_BYTES, 'x').toString('base64');
@@ -204,7 +204,7 @@ function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    // It ended between being looked up and now.
+    // The process exited after its pid was looked up.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }

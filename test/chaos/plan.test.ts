@@ -1,4 +1,4 @@
-/** Goal: a seed names a run. Method: plans of many seeds. */
+/** Checks that a seed determines the fault plan, using the plans of many seeds. */
 import test from 'ava';
 import { SeededRandom } from '../sim/random.ts';
 import { FAULT_KINDS, planFaults } from './plan.ts';

@@ -1,19 +1,19 @@
 import type { SeededRandom } from '../sim/random.ts';
 
-/** What is done to a host, and undone after a while. */
+/** Faults that are injected on a host and reverted later. */
 export const FAULT_KINDS = [
-  'kill manager', // SIGKILL; shoald starts it again
-  'kill shoald', // the manager goes on without it
-  'power loss', // everything on the host ends at once
-  'pause manager', // SIGSTOP for longer than an election takes
-  'freeze host', // the same for all of its processes
-  'partition', // its link is down
-  'deaf', // it sends, and receives nothing
-  'mute', // it receives, and sends nothing
-  'loss', // part of what it receives and sends is lost
-  'narrow link', // a few kilobytes a second, and a queue that delays
-  'full disk', // of the manager's log and snapshots
-  'leader transfer', // SIGTERM to the leading manager
+  'kill manager', // SIGKILL. shoald restarts the manager.
+  'kill shoald', // The manager keeps running.
+  'power loss', // All processes on the host are killed at once.
+  'pause manager', // SIGSTOP, usually for longer than an election takes.
+  'freeze host', // All processes on the host are paused.
+  'partition', // The host's link is down.
+  'deaf', // All inbound packets are dropped.
+  'mute', // All outbound packets are dropped.
+  'loss', // Some packets are dropped in both directions.
+  'narrow link', // Bandwidth is limited to a few kilobytes per second, with a queue that adds delay.
+  'full disk', // The disk with the manager's log and snapshots is full.
+  'leader transfer', // SIGTERM to the leader.
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 export type Fault = Readonly<{
@@ -22,11 +22,11 @@ export type Fault = Readonly<{
   target: 'leader' | number;
   atMs: number;
   forMs: number;
-  /** Percent lost, or kbit/s. */
+  /** Packet loss in percent, or bandwidth in kbit/s. */
   degree: number;
 }>;
 
-/** An election takes 1 to 2 s: some faults end sooner, most do not. */
+/** Duration range of each fault. Most faults outlast an election, which takes 1 to 2 s. */
 const FOR_MS: Readonly<Record<FaultKind, readonly [number, number]>> = {
   'kill manager': [0, 0],
   'kill shoald': [0, 0],
@@ -43,8 +43,8 @@ const FOR_MS: Readonly<Record<FaultKind, readonly [number, number]>> = {
 };
 
 /**
- * Faults of a run, in order. Kinds come from a shuffled deck, so that a short run has each of them;
- * some overlap with the next, so that two hosts of three are in trouble.
+ * Returns the faults of a run in chronological order. Kinds are drawn without replacement, so that even a short run
+ * covers them. Some faults overlap, which affects two of the three hosts at once.
  */
 export function planFaults(random: SeededRandom, hosts: number, durationMs: number): Fault[] {
   const faults: Fault[] = [];
@@ -55,7 +55,7 @@ export function planFaults(random: SeededRandom, hosts: number, durationMs: numb
     if (kind === undefined) return faults;
     const [least, most] = FOR_MS[kind];
     const forMs = random.between(least, most);
-    // What does not end before the run does would not be seen by anyone.
+    // A fault that outlasts the run would not be observed by the clients.
     if (atMs + forMs > durationMs) return faults;
     const isLeader = kind === 'leader transfer' || random.chance(0.5);
     const target = isLeader ? 'leader' : random.between(0, hosts - 1);

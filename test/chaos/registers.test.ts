@@ -1,4 +1,4 @@
-/** Goal: what an answer of the Engine API tells of a call, no more. Method: answers as managers give them. */
+/** Checks how Engine API responses are classified into call outcomes, using responses as managers send them. */
 import test from 'ava';
 import { hotKey, outcomeOf, rareKey, seenInList, tellsByLosing } from './registers.ts';
 

@@ -2,25 +2,25 @@ import type { RegisterInput } from '../sim/linearizability/register.ts';
 import type { Reply } from './cluster.ts';
 
 /**
- * Registers kept in objects of the cluster: a label holds the value, the object's version is what a swap
- * compares, and an object that does not exist holds 0. So to create is to swap from 0.
+ * The observed state of a register. Each register is a cluster object with its value in a label, and compare-and-swap
+ * uses the object's version. A missing object holds 0, so creating it is a swap from 0.
  */
 export type Seen = Readonly<{ value: number; version: number; id: string }>;
 export type Ask = Readonly<{ method: string; path: string; body?: unknown }>;
-/** Of `done` the output as the checker knows it. */
+/** The outcome of a call. For `done`, `output` is in the checker's format. */
 export type Outcome =
   | Readonly<{ kind: 'done'; output: number; seen?: Seen }>
   | Readonly<{ kind: 'refused' | 'unknown' | 'absurd'; why: string }>;
 
-/** Some registers of each round are services, all others are configs. */
+/** Number of registers per round. The first `CONFIGS_OF_ROUND` are configs, and the rest are services. */
 const KEYS_OF_ROUND = 8;
 const CONFIGS_OF_ROUND = 6;
 const FIRST_RARE_KEY = 1_000_000;
 
-/** A key that many calls meet at; each round has new ones, so that no history grows too long to check. */
+/** Returns a contended key. Each round uses new keys, so that no key's history grows too long to check. */
 export const hotKey = (round: number, pick: number): number =>
   round * KEYS_OF_ROUND + (pick % KEYS_OF_ROUND);
-/** A key for a few calls only: mostly creates. */
+/** Returns a key that only a few calls use, most of which are creates. */
 export const rareKey = (count: number): number => FIRST_RARE_KEY + count;
 export const configKeys = (round: number): number[] =>
   Array.from({ length: CONFIGS_OF_ROUND }, (_, i) => hotKey(round, i));
@@ -39,7 +39,7 @@ export function askFor(input: RegisterInput, seen: Seen | undefined): Ask {
   return { method: 'POST', path: `/${folder}/${seen.id}/update?version=${seen.version}`, body };
 }
 
-/** All registers of a round that are configs; without a round all registers there are. */
+/** Returns the request that lists the registers of one kind, optionally only those of one round. */
 export function askForAll(folder: 'configs' | 'services', round?: number): Ask {
   const label = round === undefined ? 'chaos' : `chaos=r${round}`;
   const filters = encodeURIComponent(JSON.stringify({ label: [label] }));
@@ -51,7 +51,7 @@ function specOf(key: number, value: number) {
     Name: nameOf(key),
     Labels: { chaos: roundOf(key), key: String(key), value: String(value) },
   };
-  if (!isService(key)) return { ...common, Data: 'eA==' }; // one byte: none is refused
+  if (!isService(key)) return { ...common, Data: 'eA==' }; // One byte, because empty data is rejected.
   return {
     ...common,
     TaskTemplate: { ContainerSpec: { Image: 'none:1' } },
@@ -59,7 +59,7 @@ function specOf(key: number, value: number) {
   };
 }
 
-/** What a reply means. `refused`: the server says, or it is plain, that nothing was done. */
+/** Classifies a reply. `refused` means that the call certainly had no effect. */
 export function outcomeOf(input: RegisterInput, reply: Reply): Outcome {
   if (reply.kind === 'unsent') return { kind: 'refused', why: reply.why };
   if (reply.kind === 'lost') return { kind: 'unknown', why: reply.why };
@@ -93,11 +93,14 @@ function seenIn(object: unknown): Seen {
   return { id: ID, version: Version.Index, value: Number(Spec.Labels.value) };
 }
 
-/** By key. */
+/** Parses a list response into registers by key. */
 export function seenInList(text: string): Map<number, Seen> {
   const objects = JSON.parse(text) as ObjectView[];
   return new Map(objects.map((object) => [Number(object.Spec.Labels.key), seenIn(object)]));
 }
 
-/** Whether a lost swap tells the value: the orchestrator may raise a service's version by itself. */
+/**
+ * Reports whether a failed swap implies a different value. It does not for a service, whose version the orchestrator
+ * can also change.
+ */
 export const tellsByLosing = (key: number): boolean => !isService(key);

@@ -11,12 +11,12 @@ import { StaleReads } from './stale-reads.ts';
 import { faultsOf } from './verdict.ts';
 
 const CLIENTS_OF_HOST = 4;
-/** After healing, for managers that wait before they are started again, and for a loaded machine. */
+/** Time allowed for convergence after healing. It covers the managers' restart backoff and a loaded machine. */
 const CONVERGE_WITHIN_MS = 60_000;
 const ASK_WITHIN_MS = 15_000;
-/** Acknowledged ones: fewer say little. */
+/** Minimum number of acknowledged writes for a run to be meaningful. */
 export const LEAST_WRITES = 100;
-/** Client number of the reads at the end, above all others. */
+/** First client id for the final reads. It is above all other client ids. */
 const LAST_READER = 1_000;
 
 export type ChaosOptions = Readonly<{
@@ -25,22 +25,22 @@ export type ChaosOptions = Readonly<{
   seed: number;
   durationMs: number;
   historyFile: string;
-  /** A mistake to be found: clients inspect objects without asking the leader. */
+  /** Injects a bug that the checker must detect, by making clients read without contacting the leader. */
   staleReads?: boolean;
   tell: (line: string) => void;
 }>;
 export type ChaosResult = Readonly<{
   history: History;
   nemesis: Nemesis;
-  /** How often a manager said that its disk is full. */
+  /** Number of times that a manager logged a full disk. */
   fullDisks: number;
-  /** What is wrong; empty when nothing is. */
+  /** The violations that were found. */
   found: readonly string[];
 }>;
 
 /**
- * A whole run on a cluster of its own, which is down afterwards; the daemons' logs of a run that failed lie
- * beside its history. Throws when it could not be carried out.
+ * Performs a complete run on a new cluster and then removes the cluster. If the run fails, saves the daemons' logs next
+ * to the history. Throws if the run could not be performed.
  */
 export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const cluster = new ChaosCluster(options.cluster);
@@ -83,7 +83,7 @@ async function runOn(cluster: ChaosCluster, options: ChaosOptions): Promise<Chao
   try {
     await nemesis.run(faults);
     await sleep(Math.max(0, options.durationMs - history.now()));
-    // A slow machine gets less done in that time.
+    // Extend the run on a slow machine until there are enough writes.
     while (history.wonCount() < LEAST_WRITES && history.now() < 3 * options.durationMs) {
       await sleep(500);
     }
@@ -106,7 +106,7 @@ function isInspect(method: string, path: string): boolean {
   return method === 'GET' && !path.includes('?');
 }
 
-/** Reads every register through every manager; says where they differ. */
+/** Reads every register through every manager, and returns the differences between the managers. */
 async function readAll(cluster: ChaosCluster, board: Board, history: History): Promise<string[]> {
   const lists: Map<number, Seen>[] = [];
   for (const [i, host] of cluster.hosts.entries()) {
@@ -162,7 +162,7 @@ async function everything(
   return undefined;
 }
 
-/** A run in a few lines: calls by kind and outcome, faults by kind. */
+/** Summarizes a run, with the calls by kind and outcome and the faults by kind. */
 export function summaryOf({ history, nemesis, fullDisks }: ChaosResult): string {
   const counts = new Map<string, number>();
   for (const { input, output, client } of history.calls) {

@@ -5,8 +5,8 @@ import { type Channel, localCredentials, openChannel, unary } from '../../shared
 import type { ChaosCluster, Reply } from './cluster.ts';
 
 /**
- * What the Engine API never does: reads of a manager's own replica, old as it may be. A run with these
- * must be found wrong, or a manager that reads like this by mistake would not be found either.
+ * Reads from a manager's own, possibly stale replica, which the Engine API never does. A run with these reads must
+ * fail, which shows that the checker would detect accidental stale reads.
  */
 export class StaleReads {
   readonly #cluster: ChaosCluster;
@@ -16,7 +16,7 @@ export class StaleReads {
     this.#cluster = cluster;
   }
 
-  /** Of `GET /configs/NAME` and `GET /services/NAME`, answered as the Engine API would. */
+  /** Serves `GET /configs/NAME` and `GET /services/NAME` in the Engine API's response format. */
   async ask(host: string, path: string, withinMs: number): Promise<Reply> {
     const [, folder, id = ''] = path.split('/');
     const kind = folder === 'services' ? 'service' : 'config';
@@ -44,7 +44,7 @@ export class StaleReads {
     for (const channel of this.#channels.values()) channel.close();
   }
 
-  /** The socket lies in the host's own /run, which is another one after each loss of power. */
+  /** The socket is in the host's private /run, which is replaced after each power loss. */
   #channel(host: string): Channel {
     const init = readFileSync(`${this.#cluster.folder(host)}/init.pid`, 'utf8').trim();
     const path = `/proc/${init}/root/run/shoal/manager.sock`;

@@ -1,4 +1,4 @@
-/** Goal: the verdict on a history of calls. Method: a history that is good, and what is wrong with copies of it. */
+/** Checks the verdict on a valid history and on corrupted copies of it. */
 import test from 'ava';
 import type { Call } from './history.ts';
 import { faultsOf, withLostWrite, withStaleRead } from './verdict.ts';
@@ -55,7 +55,7 @@ test('a swap that lost against what it expected is found', (t) => {
 });
 
 test('a version with two contents is found', (t) => {
-  // Of outcomes unknown: an order exists, but one version cannot be of both.
+  // Both swaps have unknown outcomes, so a valid order exists. However, one version cannot have two values.
   const calls = [swap(0, 0, 1, undefined), swap(0, 1, 2, undefined)];
   const reads = [read(2, 1), { ...read(4, 2), version: 101 }];
   t.deepEqual(faultsOf([...calls, ...reads]), ['key 1, version 101: seen with 1 and with 2']);

@@ -2,7 +2,7 @@ import { checkHistory } from '../sim/linearizability/checker.ts';
 import { describeOperation, tightened, UNIQUE_REGISTERS } from '../sim/linearizability/register.ts';
 import type { Call } from './history.ts';
 
-/** What is wrong with a history, in words; empty when nothing is. */
+/** Returns a description of each violation in a history. */
 export function faultsOf(calls: readonly Call[]): string[] {
   const found = versionFaults(calls);
   for (const [key, ofKey] of Map.groupBy(calls, ({ input }) => input.key)) {
@@ -26,7 +26,7 @@ export function faultsOf(calls: readonly Call[]): string[] {
 const STEPS_OF_A_KEY = 5_000_000;
 const CALLS_SHOWN = 8;
 
-/** A version names one content: seen with two, one of them was lost or made up. */
+/** Finds versions that were read with two different values, which means that a write was lost or invented. */
 function versionFaults(calls: readonly Call[]): string[] {
   const contents = new Map<string, number>();
   const found: string[] = [];
@@ -40,7 +40,7 @@ function versionFaults(calls: readonly Call[]): string[] {
   return found;
 }
 
-/** A good history made bad: a read late in the run gives what was overwritten long before it. */
+/** Corrupts a valid history, so that a late read returns a value that had already been overwritten. */
 export function withStaleRead(calls: readonly Call[]): Call[] | undefined {
   for (const [at, read] of [...calls.entries()].toReversed()) {
     if (read.input.kind !== 'get' || read.output === undefined) continue;
@@ -56,7 +56,7 @@ export function withStaleRead(calls: readonly Call[]): Call[] | undefined {
   return undefined;
 }
 
-/** A good history made bad: from some time on nobody sees a write that was acknowledged. */
+/** Corrupts a valid history, so that no read observes one of the acknowledged writes. */
 export function withLostWrite(calls: readonly Call[]): Call[] | undefined {
   const [, lost] =
     [...calls.entries()].toReversed().find(([, { input, output, return: end }]) => {

@@ -4,7 +4,7 @@ import type { RegisterInput, RegisterOperation } from './linearizability/registe
 import type { Answer, Request } from './raft-world.ts';
 import type { SeededRandom } from './random.ts';
 
-/** A manager as its clients see it. */
+/** The interface that a manager offers to clients. */
 export interface Served {
   readonly isUp: boolean;
   request(request: Request, answer: (answer: Answer) => void): void;
@@ -15,7 +15,7 @@ export type ClientOptions = Readonly<{
   /** Longest pause between two calls. */
   thinkMaxMs: number;
   timeoutMs: number;
-  /** Tries of one call, at any managers; after that its outcome is not known. */
+  /** Maximum number of attempts per call, on any managers. After that, the client gives up. */
   tries: number;
 }>;
 
@@ -27,7 +27,10 @@ export type ClientPorts = Readonly<{
   history: History;
 }>;
 
-/** What the clients of a run saw. Its times count calls and answers, so that no two are equal. */
+/**
+ * The operations that the clients observed. It uses a logical clock that counts calls and responses, so all times are
+ * unique.
+ */
 export class History {
   readonly operations: RegisterOperation[] = [];
   #now = 0;
@@ -38,18 +41,18 @@ export class History {
 }
 
 type Call = {
-  /** Undefined for the opening of a session, which is nobody else's concern. */
+  /** Undefined for a call that opens a session, which is not part of the history. */
   input: RegisterInput | undefined;
   request: Request;
   calledAt: number;
   tries: number;
-  /** An earlier try may have taken effect or may do so yet. */
+  /** True if an earlier attempt may have taken effect, or still could. */
   open: boolean;
 };
 
 /**
- * One client with one call at a time, to any manager. It tries again under the same number when a call
- * is refused or lost, and leaves it at an unknown outcome when that does not help.
+ * A client that makes one call at a time, to any manager. It retries a rejected or lost call with the same sequence
+ * number, and records an unknown outcome if it gives up.
  */
 export class SimClient {
   readonly #id: number;
@@ -59,7 +62,7 @@ export class SimClient {
   #session: number | undefined;
   #seq = 0;
   #call: Call | undefined;
-  /** Answers to earlier tries are not waited for any more. */
+  /** Identifies the current attempt. Responses to earlier attempts are ignored. */
   #try = 0;
   #at: Served | undefined;
   #stopped = false;
@@ -71,7 +74,7 @@ export class SimClient {
     this.#think();
   }
 
-  /** What is under way stays unknown. */
+  /** Stops the client. A call in progress is recorded with an unknown outcome. */
   stop(): void {
     this.#stopped = true;
     this.#try++;
@@ -159,13 +162,13 @@ export class SimClient {
     const { clock, random } = this.#ports;
     const no = ++this.#try;
     this.#at = undefined;
-    // At times even what may have happened is not tried again: some callers are like that.
+    // Like some real callers, the client sometimes abandons a call whose outcome is unknown.
     if (call.tries >= this.#options.tries || (call.open && random.chance(0.3))) {
       this.#giveUp(call);
       this.#think();
       return;
     }
-    // Never at once: this may run inside the manager that answers.
+    // Always retry asynchronously, because this can run inside the responding manager's call stack.
     clock.later(random.between(1, 60), () => {
       if (this.#try === no && !this.#stopped) this.#attempt(call);
     });
@@ -173,7 +176,7 @@ export class SimClient {
 
   #giveUp({ input, calledAt, open }: Call): void {
     this.#call = undefined;
-    // Nothing happened, or nothing that anyone could see.
+    // The call had no effect, or none that other clients could observe.
     if (!open || input === undefined || input.kind === 'get') return;
     this.#ports.history.operations.push({
       client: this.#id,

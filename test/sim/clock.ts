@@ -6,8 +6,8 @@ const EPOCH_MS = 1_767_225_600_000;
 type Event = { at: number; order: number; fn: (() => void) | undefined };
 
 /**
- * Time that moves only from event to event. Events of the same instant run in the order they were
- * asked for, so a run depends on nothing but what is scheduled.
+ * A clock that advances only from one event to the next. Events at the same time run in the order in which they were
+ * scheduled, which makes a run deterministic.
  */
 export class VirtualClock implements Clock {
   #nowMs = 0;
@@ -16,7 +16,7 @@ export class VirtualClock implements Clock {
   /** A binary heap, earliest first. */
   readonly #heap: Event[] = [];
 
-  /** A run that asks for more than `mostEvents` is going round in circles: it is ended by a throw. */
+  /** Scheduling more than `mostEvents` events throws, which ends a run that is stuck in a loop. */
   constructor(mostEvents: number = Number.POSITIVE_INFINITY) {
     this.#mostEvents = mostEvents;
   }
@@ -39,17 +39,17 @@ export class VirtualClock implements Clock {
     };
   }
 
-  /** Events asked for so far. */
+  /** Number of events scheduled so far. */
   get count(): number {
     return this.#order;
   }
 
-  /** As `after`, for what is never taken back. */
+  /** Like `after`, but the event cannot be canceled. */
   later(delayMs: number, fn: () => void): void {
     this.#push({ at: this.#nowMs + Math.max(0, delayMs), order: this.#order++, fn });
   }
 
-  /** Runs the next event; false when there is none up to `untilMs`. */
+  /** Runs the next event. Returns false if none is due by `untilMs`. */
   step(untilMs: number = Number.POSITIVE_INFINITY): boolean {
     for (;;) {
       const next = this.#heap[0];
@@ -62,14 +62,14 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Runs everything that is due within `durationMs`, and leaves the time at its end. */
+  /** Runs all events that are due within `durationMs`, and advances the clock to the end of that period. */
   runFor(durationMs: number): void {
     const end = this.#nowMs + durationMs;
     while (this.step(end));
     this.#nowMs = end;
   }
 
-  /** Runs until `done` holds; false when it does not within `limitMs`. */
+  /** Runs events until `done` returns true. Returns false if that does not happen within `limitMs`. */
   runUntil(done: () => boolean, limitMs: number): boolean {
     const end = this.#nowMs + limitMs;
     while (!done()) {

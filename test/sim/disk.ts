@@ -15,7 +15,7 @@ type Content = {
   entries: Entry[];
 };
 
-/** What a disk does to the program above it. */
+/** A simulated I/O error. */
 export class DiskError extends Error {
   readonly code: 'ENOSPC' | 'EIO';
   constructor(code: 'ENOSPC' | 'EIO') {
@@ -25,13 +25,14 @@ export class DiskError extends Error {
 }
 
 /**
- * A node's disk. What is written is readable at once, but only what was synced is sure to survive a
- * crash: of the rest, a prefix of the writes does, as long as chance will have it, and the write at
- * its end is torn: it is not there. Each write is atomic (a checksummed record); the damage below
- * that is the real log's own business to detect. After an error nothing is known: power must be cut.
+ * A simulated disk for one node. Only synced writes are certain to survive a crash. Of the unsynced writes, a random
+ * prefix survives and the rest are lost.
+ *
+ * Each write is atomic, like a checksummed record. Detecting damage within a record is the job of the real log. After
+ * an I/O error the state is undefined, and the node must crash.
  */
 export class SimDisk implements DurableLog {
-  /** No room for more entries or snapshots. */
+  /** If true, writing entries or snapshots fails with ENOSPC. */
   full = false;
   readonly #durable: Content = {
     hardState: { term: 0, vote: undefined, commit: 0 },
@@ -40,12 +41,12 @@ export class SimDisk implements DurableLog {
     entries: [],
   };
   #unsynced: DurableBatch[] = [];
-  /** Written beside, under no name yet: a crash takes it. */
+  /** A snapshot in a temporary file. It is lost in a crash. */
   #beside: Snapshot | undefined;
-  /** Whole and under its name, but the log does not speak of it yet. */
+  /** A complete, renamed snapshot that the log does not refer to yet. */
   #named: Snapshot | undefined;
   readonly #notes = new Map<string, Uint8Array>();
-  /** Asked before each sync: whether this one fails. */
+  /** Called before each sync to decide whether it fails. */
   #syncFails: () => boolean = () => false;
 
   failSyncs(fails: () => boolean): void {
@@ -69,7 +70,7 @@ export class SimDisk implements DurableLog {
     this.#unsynced = [];
   }
 
-  /** Power is lost. */
+  /** Simulates a power loss. */
   crash(random: SeededRandom): void {
     this.#unsynced.length = random.between(0, this.#unsynced.length);
     this.#settle();
@@ -86,21 +87,21 @@ export class SimDisk implements DurableLog {
     return { hardState, snapshot: snapshot?.meta, compacted, entries: entries.slice() };
   }
 
-  // ------------------------------------------------------------------- snapshots, a step at a time
+  // ------------------------------------------------------------------- the steps of saving a snapshot
 
-  /** All of its bytes, in a file beside. */
+  /** Writes the whole snapshot to a temporary file. */
   writeSnapshot(meta: SnapshotMeta, body: SnapshotBody): void {
     if (this.full) throw new DiskError('ENOSPC');
     this.#beside = { meta, body: [...body] };
   }
 
-  /** Synced, then renamed. */
+  /** Syncs and renames the temporary file. */
   nameSnapshot(): void {
     this.#named = this.#beside;
     this.#beside = undefined;
   }
 
-  /** From now on a start begins there. The log stays as it is. */
+  /** Makes the snapshot the starting point for a restart. Does not truncate the log. */
   markSnapshot(): void {
     const named = this.#named;
     if (named === undefined) throw new Error('a snapshot is marked that has no name');
@@ -143,7 +144,7 @@ export class SimDisk implements DurableLog {
 
   // ---------------------------------------------------------------------------------- for invariants
 
-  /** Whether this very entry, or a snapshot that covers it, would survive a crash. */
+  /** Reports whether this exact entry, or a snapshot that covers it, would survive a crash. */
   holds(index: number, term: number): boolean {
     const { compacted, entries } = this.#durable;
     if (index < compacted.index) return true;
@@ -151,7 +152,7 @@ export class SimDisk implements DurableLog {
     return entries[index - compacted.index - 1]?.term === term;
   }
 
-  /** A change of members after `index`, durable or not. */
+  /** Reports whether the log has a membership change after `index`, synced or not. */
   holdsChangeAfter(index: number): boolean {
     const changes = ({ type, index: at }: Entry) => type === 'conf-change' && at > index;
     return (

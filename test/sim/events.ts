@@ -1,12 +1,12 @@
 import type { Message } from '../../manager/raft/core/types.ts';
 
-/** What an event is about: a message, numbers, or a word. Written out only when a run has failed. */
+/** The detail of an event. It is formatted only if the run fails. */
 export type EventDetail = Message | string | number | undefined;
 type Event = Readonly<{ atMs: number; who: string; what: string; detail: EventDetail }>;
 
 const KEPT = 400;
 
-/** The last things that happened in a run, for whoever must find out why it failed. */
+/** A ring buffer of the latest events of a run, for debugging a failure. */
 export class EventLog {
   readonly #ring: Event[] = [];
   #at = 0;
@@ -16,7 +16,7 @@ export class EventLog {
     this.#at = (this.#at + 1) % KEPT;
   }
 
-  /** Oldest first; `nameOf` shortens ids. */
+  /** Returns the last events as lines, oldest first. `nameOf` shortens ids. */
   last(count: number, nameOf: (id: string) => string): string[] {
     const all = [...this.#ring.slice(this.#at), ...this.#ring.slice(0, this.#at)];
     return all

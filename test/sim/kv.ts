@@ -1,15 +1,15 @@
-/** The state machine of the simulations: registers behind the production sessions. */
+/** The state machine of the simulations. It holds registers, and uses the production sessions to deduplicate writes. */
 import {
   decodeSessionCommand,
   encodeSessionCommand,
   type Sessions,
 } from '../../manager/raft/core/sessions.ts';
 
-/** One write of one client. Its id, by which entries name it, is also the value it writes. */
+/** One write by one client. Log entries refer to it by its id, which is also the value that it writes. */
 export type Command = Readonly<{
   id: number;
   session: number;
-  /** Counts the writes of the session, from 1; all tries of one write have the same. */
+  /** Sequence number within the session, starting at 1. Retries of a write use the same number. */
   seq: number;
   kind: 'put' | 'cas';
   key: number;
@@ -18,7 +18,7 @@ export type Command = Readonly<{
 
 const ID_BYTES = 4;
 
-/** All commands of a run, so that an entry need carry no more than an id. */
+/** Stores all commands of a run, so that a log entry only needs to contain an id. */
 export class Commands {
   readonly #list: Command[] = [];
 
@@ -37,11 +37,11 @@ export class Commands {
 
 export const OPEN_SESSION = encodeSessionCommand({ kind: 'open' });
 
-/** What goes into the log. `padding` bytes follow the id, so that limits on bytes are met. */
+/** Encodes a command as a log entry. `padding` bytes follow the id, so that the byte limits are exercised. */
 export function encodeCommand({ id, session, seq }: Command, padding: number): Uint8Array {
   const data = new Uint8Array(ID_BYTES + padding);
   for (let i = 0; i < ID_BYTES; i++) data[i] = (id >>> (8 * i)) & 0xff;
-  // One write at a time: whatever came before will not be tried again.
+  // A client has one write in flight, so earlier writes are never retried.
   return encodeSessionCommand({ kind: 'write', session, seq, floor: seq, data });
 }
 
@@ -51,18 +51,18 @@ function idOf(data: Uint8Array): number {
   return id;
 }
 
-/** What became of an entry. `again`: it had been applied before, so that nothing happened now. */
+/** The result of applying an entry. `again` is true for a duplicate, which has no effect. */
 export type Applied =
   | Readonly<{ kind: 'opened'; output: number; command: 0 }>
   | Readonly<{ kind: 'done'; output: number; command: number; again: boolean }>
-  /** Nobody can tell any more whether it was applied before; now it was not. */
+  /** The session is gone. This entry had no effect, but an earlier attempt may have been applied. */
   | Readonly<{ kind: 'no-session'; command: number }>;
 
-/** Applied state. */
+/** The state that results from the applied entries. */
 export class KvMachine {
   readonly #sessions: Sessions;
   readonly #registers: number[] = [];
-  /** Indexes at which a swap won: what its repetition is answered. */
+  /** Indexes of the successful swaps, so that a retry receives the same result. */
   readonly #won = new Set<number>();
 
   constructor(sessions: Sessions) {
@@ -73,7 +73,7 @@ export class KvMachine {
     return this.#registers[key] ?? 0;
   }
 
-  /** What the entry at `index` was answered. */
+  /** Returns the result of the entry at `index`. */
   outputAt(index: number): number {
     return this.#won.has(index) ? 1 : 0;
   }
@@ -107,14 +107,14 @@ export class KvMachine {
     return 1;
   }
 
-  /** Equal for equal registers, and hardly ever for others. */
+  /** Returns a hash of the state. */
   digest(): number {
     let state = 0x811c9dc5 ^ this.#won.size;
     for (const value of this.#registers) state = Math.imul(state ^ value, 0x01000193);
     return state >>> 0;
   }
 
-  /** Sessions first, then numbers: two chunks. */
+  /** Encodes the state as two chunks, the sessions and the registers. */
   encode(): [sessions: Uint8Array, numbers: Uint8Array] {
     const numbers = [this.#registers.length, ...this.#registers, ...this.#won];
     return [this.#sessions.encode(), new Uint8Array(Float64Array.from(numbers).buffer)];

@@ -1,9 +1,12 @@
 /**
  * `npm run sim -- --seeds N [--from S] [--jobs J] [--profile P] [--events N] [--verbose]`
- * runs N seeds from S on, on J threads, and tells of each that failed: what was broken, what happened
- * last, and how to see it again. `npm run sim -- --mutants [--seeds N] [--only WORDS]` plants one bug
- * at a time and tells which seed noticed it. With `--managers` whole managers run, not cores alone.
- * With `--cluster [--agents N]` a whole cluster with services runs, on one thread (`cluster/`).
+ *
+ * Runs N seeds, starting at S, on J threads. For each failure, prints the violation, the last events and the command to
+ * repeat it.
+ *
+ * - `--mutants [--seeds N] [--only WORDS]` injects one bug at a time and prints the seed that detected it.
+ * - `--managers` runs whole managers instead of only Raft cores.
+ * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -12,7 +15,7 @@ import { runMutants } from './mutants.ts';
 import { PROFILES, type ProfileName } from './raft-profile.ts';
 import { type RunResult, runRaft } from './raft-run.ts';
 
-/** Seeds that a thread takes at a time. */
+/** Number of seeds that a worker thread receives at a time. */
 const CHUNK = 20;
 
 type Options = Readonly<{
@@ -39,7 +42,7 @@ function runOne(seed: number, { profile, events, managers }: Options): Outcome {
   }
 }
 
-/** A thread: takes chunks until there are no more. */
+/** Runs in a worker thread, and processes chunks of seeds until it is terminated. */
 function work(options: Options): void {
   parentPort?.on('message', ({ from, count }: Chunk) => {
     const outcomes: Outcome[] = [];
@@ -142,7 +145,7 @@ async function runAll({ from, count, jobs, options, take }: Job): Promise<void> 
   await Promise.all(threads);
 }
 
-/** Counts of a whole run of the program. */
+/** Accumulates statistics over all seeds. */
 class Tally {
   readonly #verbose: boolean;
   readonly #startedMs = performance.now();
@@ -200,6 +203,6 @@ class Tally {
   }
 }
 
-// Last: the classes above must be there.
+// This must come last, after the classes above are initialized.
 if (isMainThread) process.exitCode = await main();
 else work(workerData as Options);

@@ -26,18 +26,18 @@ import { hash, type RaftChecks } from './raft-checks.ts';
 import type { Answer, Request } from './raft-world.ts';
 import type { SeededRandom } from './random.ts';
 
-/** Between the node and its client, which are two threads. */
+/** Latency between the Raft node's thread and its client's thread. */
 const HOP_MS = 0.05;
 const COMMIT_SNAPSHOT_MAX_MS = 60;
 
-/** What one manager sends another. */
+/** A message between two managers. */
 export type Parcel =
   | Readonly<{ kind: 'message'; message: Message }>
   | Readonly<{ kind: 'snapshot'; message: SnapshotRequest; chunks: readonly Uint8Array[] }>
   | Readonly<{ kind: 'snapshot-sent'; to: RaftId; ok: boolean }>
   | Readonly<{ kind: 'removed' }>;
 
-/** What a manager shares with the others. */
+/** The environment that all simulated managers share. */
 export type ManagersWorld = Readonly<{
   clock: VirtualClock;
   network: SimNetwork<Parcel>;
@@ -58,8 +58,8 @@ class PowerFailure extends Error {}
 type Reply = (answer: Answer) => void;
 
 /**
- * One whole manager: the production node over a simulated disk and links, and beside it a state
- * machine that talks to it in batches, as another thread would. Whatever it does may be the last.
+ * A simulated manager. It runs the production Raft node on a simulated disk and network, with a state machine that
+ * exchanges batches with the node as another thread would. The manager can crash at any disk or network operation.
  */
 export class SimManager implements Served {
   readonly member: RaftMember;
@@ -75,7 +75,7 @@ export class SimManager implements Served {
   #gone = false;
   #outbox: Message[] = [];
   #peers = new Set<RaftId>();
-  /** Called this one, and said in the hello of the link where to answer. */
+  /** Peers that have connected to this manager, and whose hello therefore provided an address for replies. */
   readonly #introduced = new Set<RaftId>();
   #status: NodeStatus | undefined;
   #kv: KvMachine;
@@ -103,7 +103,7 @@ export class SimManager implements Served {
   get isPaused(): boolean {
     return this.#paused;
   }
-  /** Removed: it may not start from this disk any more. */
+  /** True if the manager was removed from the group and cannot restart from this disk. */
   get isGone(): boolean {
     return this.#gone;
   }
@@ -117,7 +117,7 @@ export class SimManager implements Served {
     return this.#node === undefined ? undefined : this.#status;
   }
 
-  // ------------------------------------------------------------------------------ life and death
+  // ----------------------------------------------------------------------------------- lifecycle
 
   start(start: NodeStart): void {
     if (this.#node !== undefined || this.#gone) return;
@@ -190,7 +190,7 @@ export class SimManager implements Served {
     for (const input of waiting) if (this.#epoch === epoch) this.#input(input);
   }
 
-  /** Power fails here, by chance: nothing that follows happens. */
+  /** Randomly simulates a power loss at this point, and throws so that no further code runs. */
   #mayDie(): void {
     if (!this.#world.fails()) return;
     this.#trace('power fails');
@@ -273,7 +273,7 @@ export class SimManager implements Served {
     };
   }
 
-  /** Only a leader sends these. */
+  /** Reports leadership to the checker if the message is one that only a leader sends. */
   #leads({ type, term }: Message): void {
     const leads = type === 'append' || type === 'heartbeat' || type === 'snapshot';
     if (leads) this.#world.checks.leads(this.id, term);

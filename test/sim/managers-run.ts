@@ -30,8 +30,8 @@ const EVENTS_TOLD = 40;
 
 type CreateNode = ManagersWorld['createNode'];
 /**
- * A run of whole managers: the production node, its orders about members, its snapshots and its way
- * with full disks, under crashes at each call to disk or links. Throws RunFailure when a promise breaks.
+ * Simulates whole managers with the production Raft node, including membership changes, snapshots and full disks. A
+ * crash can occur at any disk or network call. Throws RunFailure if an invariant is violated.
  */
 export function runManagers(
   seed: number,
@@ -75,7 +75,7 @@ class ManagersRun {
     this.#failRatio = random.pick([0, 0.0005, 0.003]);
     this.#chaosMs = random.pick([6_000, 10_000]);
     this.#faults = {
-      ordered: true, // as the sockets are
+      ordered: true, // Like the real TCP connections.
       minDelayMs: 0.2,
       maxDelayMs: random.pick([2, 30, 100]),
       lossRatio: random.pick([0, 0.01, 0.1]),
@@ -91,7 +91,7 @@ class ManagersRun {
       timing: {
         tickMs: 100,
         electionTicks: random.pick([5, 10]),
-        // Not drawn: seeds that have failed are tests, and must stay the runs that they were.
+        // Derived from the seed without drawing a random number, so that regression seeds keep producing the same runs.
         heartbeatTicks: seed % 4 === 0 ? 3 : 1,
         readMode: seed % 3 === 0 ? 'lease' : 'quorum',
       },
@@ -161,7 +161,7 @@ class ManagersRun {
 
   // ------------------------------------------------------------------------------------ members
 
-  /** The first one begins alone; the others are added one by one and promoted when they are ready. */
+  /** Bootstraps the first manager, and then adds the others one at a time, waiting until each is promoted to voter. */
   #found(): void {
     const empty = new KvMachine(new Sessions(this.#world.sessions));
     const state = [new Uint8Array(4), ...empty.encode()];
@@ -213,7 +213,7 @@ class ManagersRun {
     this.#clock.later(this.#random.between(30, 1_200), () => manager.start(start));
   }
 
-  // ------------------------------------------------------------------------------------ trouble
+  // ------------------------------------------------------------------------------------- faults
 
   #trouble(): void {
     this.#clock.later(this.#random.between(50, 1_200), () => {
@@ -364,12 +364,12 @@ class ManagersRun {
         read(manager, key, this.#history.now());
       }
     }
-    // One whose removal was under way when the faults ended may never be answered.
+    // A member that was being removed when the faults ended may never respond.
     const isDone = (manager: SimManager) => (open.get(manager) ?? 0) === 0;
     this.#expect('answers to the last reads', () => this.#members().every(isDone));
   }
 
-  /** True when the checker cannot tell. */
+  /** Throws if the history is not linearizable. Returns true if the checker could not decide. */
   #judge(): boolean {
     const verdict = checkHistory(tightened(this.#history.operations), UNIQUE_REGISTERS);
     if (verdict.kind !== 'illegal') return verdict.kind === 'undecided';

@@ -1,11 +1,11 @@
 /**
- * Goal: whole managers keep Raft's promises, and come together again once all is healed.
+ * Checks that whole managers maintain Raft's invariants, and converge after all faults are healed.
  *
- * Method: the production node with its orders about members, its snapshots and its way with full disks
- * on a virtual clock, disk and links; power fails at calls to the disk and the links, processes stand
- * still, links are cut, disks fill up, members come and go. Clients judge, as in raft.sim.test.ts.
+ * The production Raft node runs with a virtual clock, disk and network. The faults are power loss at disk and network
+ * calls, paused processes, cut links, full disks and membership changes. The clients' history is checked as in
+ * raft.sim.test.ts.
  *
- * Again, alone: `npm run sim -- --managers --from SEED --seeds 1`.
+ * To repeat one seed, run `npm run sim -- --managers --from SEED --seeds 1`.
  */
 import test from 'ava';
 import { runManagers } from './managers-run.ts';
@@ -25,7 +25,7 @@ for (let from = 1; from <= SEEDS; from += EACH_TEST) {
   });
 }
 
-/** A newcomer, or a member that was away, was led by one whose address it had never heard. */
+/** Regression seeds, in which a new or returning member had a leader whose address it had never learned. */
 for (const seed of [218, 371, 421]) {
   test(`a member finds the way to a leader that joined while it was away, seed ${seed}`, (t) => {
     t.true(runManagers(seed).acknowledged > 0);

@@ -1,17 +1,17 @@
 import type { ProfileName } from './raft-profile.ts';
 
-/** A bug put into the production text as it is loaded; the files themselves stay as they are. */
+/** A bug that is injected into the production source at load time. The files on disk are not changed. */
 export type Mutant = Readonly<{
-  /** What a manager with it does. */
+  /** Describes the faulty behavior, as the rest of the sentence "a manager that ...". */
   name: string;
-  /** Where the simulation looks for it: half of the profile's runs or one in a hundred may show it. */
+  /** The profile that is used to detect it. Between 1 % and 50 % of that profile's runs expose the bug. */
   profile?: ProfileName;
   edits: readonly Edit[];
 }>;
-/** `find` is there exactly once in a file of manager/raft/. */
+/** A text replacement. `find` must occur exactly once in `file`, which is relative to manager/raft/. */
 export type Edit = Readonly<{ file: string; find: string; replace: string }>;
 
-/** Bugs that have been made in real Raft implementations, or that skip one rule of the paper. */
+/** Bugs that have occurred in real Raft implementations, or that omit one rule of the Raft paper. */
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'acknowledges entries and votes before they are on disk',

@@ -1,16 +1,16 @@
 /**
- * Goal: the simulation would notice. Method: one bug at a time is put into the production text (see
- * mutants.ts), and the profile that leans toward it is run from seed 1 on until a check fails.
+ * Checks that the simulation detects bugs. Each test injects one bug into the production source (see mutants.ts), and
+ * runs the matching profile from seed 1 until a check fails.
  */
 import test from 'ava';
 import { MUTANTS } from './mutant-list.ts';
 import { catchMutant, loadMutant } from './mutants.ts';
 
-/** Several times what the rarest needs; those that show at all stop the search at once. */
+/** Several times the number of seeds that the rarest mutant needs. The search stops at the first detection. */
 const MOST_SEEDS = 600;
 
 for (const mutant of MUTANTS) {
-  // One after the other: they share the loader, and each may take seconds.
+  // The tests are serial because they share the module loader, and each can take seconds.
   test.serial(`the simulation notices a manager that ${mutant.name}`, async (t) => {
     const caught = await catchMutant(mutant, MOST_SEEDS);
     t.log(caught === undefined ? 'never' : `seed ${caught.seed}: ${caught.why}`);

@@ -4,7 +4,7 @@ import { runRaft } from './raft-run.ts';
 import type { Production } from './raft-world.ts';
 
 const RAFT = new URL('../../manager/raft/', import.meta.url).href;
-/** The core's own check of each Ready: out of the way, so that the simulation must notice by itself. */
+/** Disables the core's own check of each Ready, so that the simulation has to detect the bug without it. */
 const CONTRACT = {
   file: 'core/ready-contract.ts',
   find: 'check(ready: Ready): void {',
@@ -12,7 +12,7 @@ const CONTRACT = {
 } as const;
 let loaded = 0;
 
-/** The core and the sessions with a bug in them; see `loadEdited`. */
+/** Loads the Raft core and the sessions with a bug injected. See `loadEdited`. */
 export async function loadMutant({
   name,
   edits,
@@ -32,9 +32,9 @@ export async function loadMutant({
 }
 
 /**
- * A module below `root` with edits in it or in those that it imports from there. They are loaded
- * once more under another address, so that the sound ones beside them are not touched. Throws when a
- * text to be replaced is not there (any more): a mutant that does nothing would prove nothing.
+ * Imports a module under `root` with edits applied to it or to its imports from that directory. The modules are loaded
+ * again under a different URL, so the unmodified ones are not affected. Throws unless each edit matches exactly once,
+ * because a mutant without effect would prove nothing.
  */
 export async function loadEdited(
   name: string,
@@ -48,7 +48,7 @@ export async function loadEdited(
     resolve(specifier: string, context: ResolveHookContext, next) {
       const resolved = next(specifier, context);
       const inside = context.parentURL?.endsWith(mark) === true && resolved.url.startsWith(root);
-      // The simulated disk throws the error class of this one: there must be one class only.
+      // Do not duplicate this module. The simulated disk throws its error class, which `instanceof` must recognize.
       if (resolved.url === `${RAFT}node/ports.ts`) return resolved;
       return inside ? { ...resolved, url: `${resolved.url}${mark}` } : resolved;
     },
@@ -84,15 +84,15 @@ function sourceText(source: unknown): string {
 }
 
 export type MutantRun = Readonly<{
-  /** For each mutant. */
+  /** Maximum number of seeds per mutant. */
   mostSeeds?: number;
-  /** Only those whose name has these words. */
+  /** Selects the mutants whose name contains this string. */
   only: string;
   tell: (line: string) => void;
 }>;
 const MOST_SEEDS = 2_000;
 
-/** False when one of them was not noticed. Throws when one does not fit the text any more. */
+/** Returns false if a mutant was not detected. Throws if a mutant no longer matches the source. */
 export async function runMutants({
   mostSeeds = MOST_SEEDS,
   only,
@@ -113,10 +113,10 @@ export async function runMutants({
   return missed === 0;
 }
 
-/** Seeds are tried from 1 on, so that `seed` is also how many were needed. */
+/** Seeds are tried starting at 1, so `seed` is also the number of seeds that were needed. */
 export type Catch = Readonly<{ seed: number; why: string }>;
 
-/** The first seed that notices it. */
+/** Returns the first seed that detects the mutant. */
 export async function catchMutant(mutant: Mutant, mostSeeds: number): Promise<Catch | undefined> {
   const production = await loadMutant(mutant);
   for (let seed = 1; seed <= mostSeeds; seed++) {

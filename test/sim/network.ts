@@ -1,9 +1,9 @@
 import type { VirtualClock } from './clock.ts';
 import type { SeededRandom } from './random.ts';
 
-/** How every link behaves. Delays are uniform. */
+/** The behavior of every link. Delays are uniformly distributed. */
 export type LinkFaults = Readonly<{
-  /** Messages of one link arrive in the order they were sent, as in a TCP stream; else they overtake. */
+  /** If true, each link delivers messages in order, like TCP. Otherwise they can be reordered. */
   ordered: boolean;
   minDelayMs: number;
   maxDelayMs: number;
@@ -11,14 +11,14 @@ export type LinkFaults = Readonly<{
   duplicateRatio: number;
 }>;
 
-/** A datagram network between named ends. What is lost is lost silently. */
+/** A datagram network between named endpoints. Messages are lost silently. */
 export class SimNetwork<Payload> {
   faults: LinkFaults;
   readonly #clock: VirtualClock;
   readonly #random: SeededRandom;
   readonly #receivers = new Map<string, (from: string, payload: Payload) => void>();
   readonly #cut = new Set<string>();
-  /** When the last message of a link arrives. */
+  /** Arrival time of the last message on each link. */
   readonly #lastArrivalMs = new Map<string, number>();
 
   constructor(clock: VirtualClock, random: SeededRandom, faults: LinkFaults) {
@@ -39,7 +39,7 @@ export class SimNetwork<Payload> {
       if (this.#random.chance(lossRatio)) continue;
       const delayMs = minDelayMs + this.#random.next() * (maxDelayMs - minDelayMs);
       this.#clock.later(this.#queued(key, delayMs), () => {
-        // Judged on arrival: a link that is cut loses what is under way, too.
+        // Check on arrival, so that cutting a link also drops the messages in flight.
         if (!this.#cut.has(key)) this.#receivers.get(to)?.(from, payload);
       });
     }
@@ -53,7 +53,7 @@ export class SimNetwork<Payload> {
     return arrivalMs - now;
   }
 
-  /** One way only: `to` hears nothing of `from`, yet may be heard. */
+  /** Cuts the link in one direction. `to` can still send to `from`. */
   cut(from: string, to: string): void {
     this.#cut.add(link(from, to));
   }
@@ -66,7 +66,7 @@ export class SimNetwork<Payload> {
     this.#cut.delete(link(from, to));
   }
 
-  /** Both ways, between each two ends of different groups. */
+  /** Cuts all links between different groups, in both directions. */
   partition(...groups: readonly (readonly string[])[]): void {
     for (const group of groups) {
       for (const other of groups) {

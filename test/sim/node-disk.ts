@@ -12,23 +12,26 @@ import {
 import { SimDisk } from './disk.ts';
 import type { SeededRandom } from './random.ts';
 
-/** `whole`: synced and under its name. */
+/** `whole` is true once the file is synced and renamed. */
 type SnapshotFile = { meta: SnapshotMeta; chunks: Uint8Array[]; whole: boolean };
 
-/** What the running process says to each thing the disk is asked for: it may be the last. */
+/** Hooks of the running process. They are called before and after disk operations, and can crash the process. */
 export type DiskOwner = Readonly<{
   before: () => void;
   after: () => void;
-  /** Runs `fn` a little later, if the process still lives then. */
+  /** Runs `fn` after a short delay, if the process is still alive. */
   later: (fn: () => void) => void;
 }>;
 
-/** The disk of a whole manager: the log of `SimDisk`, snapshots as files, and notes. */
+/** The simulated disk of a whole manager. It holds a `SimDisk` log, snapshot files and key-value notes. */
 export class NodeDisk implements NodeStorage {
   readonly log = new SimDisk();
   readonly #files = new Map<string, SnapshotFile>();
   readonly #notes = new Map<string, Uint8Array>();
-  /** The file that a start begins with; its bytes count, not what was meant to be in it. */
+  /**
+   * The snapshot file that a restart loads. A restart sees the bytes that survived, not those that were meant to be
+   * written.
+   */
   #adopted: SnapshotFile | undefined;
   #owner: DiskOwner | undefined;
 
@@ -36,7 +39,7 @@ export class NodeDisk implements NodeStorage {
     return this.log.full;
   }
 
-  /** Undefined while nobody runs. */
+  /** Sets the process that uses the disk, or undefined if none is running. */
   ownedBy(owner: DiskOwner | undefined): void {
     this.#owner = owner;
   }
@@ -45,7 +48,7 @@ export class NodeDisk implements NodeStorage {
     this.log.crash(random);
     for (const [name, file] of this.#files) {
       if (file.whole) continue;
-      file.chunks.length = 0; // never synced
+      file.chunks.length = 0; // The data was never synced.
       this.#files.delete(name);
     }
   }
@@ -75,7 +78,7 @@ export class NodeDisk implements NodeStorage {
         if (this.full) throw new DiskFullError('/sim');
         file.chunks.push(chunk.slice());
       },
-      // Settled by the clock, not by the event loop: runs must not depend on that.
+      // Resolve on the virtual clock. Using the event loop would make runs nondeterministic.
       commit: () => {
         const settled = {
           // biome-ignore lint/suspicious/noThenProperty: a promise in all but its timing

@@ -4,7 +4,7 @@ import { loadEdited } from './mutants.ts';
 
 type NodeMutant = Pick<Mutant, 'name' | 'edits'>;
 
-/** Bugs in what surrounds the core: the order of effects, proposals, snapshots. */
+/** Bugs in the node that drives the core, which affect the order of effects, proposals and snapshots. */
 export const NODE_MUTANTS: readonly NodeMutant[] = [
   {
     name: 'sends its answers before it has written what they vouch for',

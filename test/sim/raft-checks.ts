@@ -1,19 +1,19 @@
 import type { Entry, RaftId, RaftStatus } from '../../manager/raft/core/types.ts';
 
 export type Invariant =
-  | 'election safety' // at most one leader a term
-  | 'log matching' // same index and term: same entry, same entry before it
-  | 'leader completeness' // a leader has every entry committed before
-  | 'commit is durable' // on the disks of a majority of the voters
-  | 'commit is final' // nobody ever commits another entry at that index
-  | 'commit never regresses' // on one node, while it runs
-  | 'state machine safety' // all apply the same entries in the same order, none twice
-  | 'equal state' // at equal index
-  | 'applied once' // a command that was tried again takes effect once
+  | 'election safety' // There is at most one leader per term.
+  | 'log matching' // Entries with the same index and term are equal and have the same predecessor.
+  | 'leader completeness' // A leader has every entry that was committed in earlier terms.
+  | 'commit is durable' // A committed entry is on the disks of a majority of voters.
+  | 'commit is final' // No different entry is ever committed at the same index.
+  | 'commit never regresses' // A running node's commit index never decreases.
+  | 'state machine safety' // All nodes apply the same entries in the same order, once each.
+  | 'equal state' // Nodes at the same index have the same state.
+  | 'applied once' // A retried command takes effect only once.
   | 'no acknowledged write lost'
   | 'reads are never stale'
-  | 'linearizability' // of what the clients saw
-  | 'convergence'; // liveness, once everything is healed
+  | 'linearizability' // The clients' history is linearizable.
+  | 'convergence'; // The cluster makes progress after all faults are healed.
 
 export class Violation extends Error {
   readonly invariant: Invariant;
@@ -23,46 +23,45 @@ export class Violation extends Error {
   }
 }
 
-/** What the checks look at in a node. */
+/** The part of a node that the checks inspect. */
 export interface ObservedNode {
   readonly id: RaftId;
   status(): RaftStatus;
-  /** Term of an entry handed to the disk or already there. */
+  /** Returns the term of an entry that is on disk or is being written. */
   termAt(index: number): number | undefined;
-  /** Nothing is on its way to the disk: `termAt` tells the whole log. */
+  /** Reports whether no write is in progress, so that `termAt` reflects the whole log. */
   isSettled(): boolean;
 }
 
-/** More terms than a run has. */
+/** An upper bound on the terms of a run. */
 const TERM_RANGE = 2 ** 20;
 const HASH_RANGE = 2 ** 32;
 
 type Seen = { leaderOf: number; commit: number; checkedCommit: number };
 
 /**
- * The all-knowing observer of a run: told of each thing that happens at any node, it throws at the
- * first one that Raft forbids. The list follows figure 3 of the paper and the invariants of etcd's
- * TLA+ model, plus what clients were told.
+ * A global observer that is notified of every event on every node, and throws at the first violation. The invariants
+ * are those of figure 3 of the Raft paper and etcd's TLA+ model, plus the guarantees given to clients.
  */
 export class RaftChecks {
-  /** For `commit is durable`: whether that voter's disk holds the entry. */
+  /** Reports whether a voter's disk holds an entry. Used for `commit is durable`. */
   readonly #onDisk: (id: RaftId, index: number, term: number) => boolean;
   readonly #leaders = new Map<number, RaftId>();
-  /** By index and term: what that entry is, and the term before it. By induction this is log matching. */
+  /** Each entry's content and preceding term, by index and term. By induction, their equality implies log matching. */
   readonly #entries = new Map<number, number>();
   /** Term of each committed entry, and the term in which it was committed. */
   readonly #committed: (Readonly<{ term: number; inTerm: number }> | undefined)[] = [];
-  /** What was applied at each index, as a chain: equal links mean equal histories up to there. */
+  /** The hash chain of the applied entries at each index. Equal hashes mean equal histories up to that index. */
   readonly #applied: (number | undefined)[] = [];
   readonly #states: (number | undefined)[] = [];
-  /** Commands that took effect, and where. */
+  /** The index at which each command took effect. */
   readonly #executed = new Map<number, number>();
-  /** By index: the command that a client was told of. */
+  /** The commands that were acknowledged to clients, by index. */
   readonly #acknowledged = new Map<number, number>();
   readonly #seen = new Map<RaftId, Seen>();
-  /** No read that begins now may answer from before this index. */
+  /** A read that starts now must reflect at least this index. */
   #visibleIndex = 0;
-  /** Told of each election; for those who wish to spoil it. */
+  /** Called after each election, so that the nemesis can target the new leader. */
   onElected: (id: RaftId) => void = () => undefined;
   acknowledgedCount = 0;
   readCount = 0;
@@ -110,7 +109,7 @@ export class RaftChecks {
     this.#commitMoved(node, status, seen);
   }
 
-  /** A node says what only a leader says. */
+  /** Records that a node acts as the leader of a term. */
   leads(id: RaftId, term: number): void {
     const other = this.#leaders.get(term);
     if (other !== undefined && other !== id) {
@@ -124,7 +123,7 @@ export class RaftChecks {
     this.onElected(node.id);
     for (let index = firstIndex; index < this.#committed.length; index++) {
       const committed = this.#committed[index];
-      // A candidate may win its term late, when a newer one has its leader and commits already.
+      // A candidate can win its term late, after the leader of a newer term has already committed entries.
       if (committed === undefined || committed.inTerm >= term) continue;
       if (node.termAt(index) !== committed.term) {
         throw new Violation(
@@ -143,7 +142,7 @@ export class RaftChecks {
       );
     }
     const leads = status.role === 'leader';
-    // One of an older term was learnt from a voter, just before: other members may have made it.
+    // Check only entries of the leader's own term. Older ones may have been committed under a different membership.
     const own = leads && node.termAt(status.commit) === status.term;
     if (own && status.commit > seen.commit) this.#checkDurable(node, status);
     seen.commit = status.commit;
@@ -178,7 +177,7 @@ export class RaftChecks {
     }
   }
 
-  /** `link` is the node's chain after the entry, from `chain`. */
+  /** Records an applied entry. `link` is the node's hash chain after the entry, as computed by `chain`. */
   applied(id: RaftId, index: number, link: number): void {
     const known = this.#applied[index];
     if (known === undefined) this.#applied[index] = link;
@@ -195,7 +194,7 @@ export class RaftChecks {
     }
   }
 
-  /** A machine let a command take effect, and not for the second time as far as it knows. */
+  /** Records that a state machine executed a command that it did not consider a duplicate. */
   executed(id: RaftId, index: number, command: number): void {
     const known = this.#executed.get(command);
     if (known === undefined) this.#executed.set(command, index);
@@ -207,14 +206,14 @@ export class RaftChecks {
     }
   }
 
-  /** A client was told that its write took effect with the entry at `index`. */
+  /** Records that a client's write was acknowledged with the entry at `index`. */
   acknowledged(index: number, command: number): void {
     this.acknowledgedCount++;
     this.#acknowledged.set(index, command);
     this.#visibleIndex = Math.max(this.#visibleIndex, index);
   }
 
-  /** A read that began when `floor` was the visible index was answered from state at `index`. */
+  /** Checks a read that began when the visible index was `floor` and was served from the state at `index`. */
   readAnswered(id: RaftId, floor: number, index: number): void {
     this.readCount++;
     if (index < floor) {
@@ -225,12 +224,12 @@ export class RaftChecks {
     }
   }
 
-  /** What a client saw must stay visible. */
+  /** Records that a client observed the state at `index`. Later reads must not be older. */
   observedByClient(index: number): void {
     this.#visibleIndex = Math.max(this.#visibleIndex, index);
   }
 
-  /** At the end: `commandAt` is the history that all nodes have converged to. */
+  /** Checks that no acknowledged write was lost. `commandAt` is the history to which all nodes have converged. */
   finish(commandAt: (index: number) => number | undefined): void {
     for (const [index, command] of this.#acknowledged) {
       if (commandAt(index) !== command) {
@@ -243,14 +242,14 @@ export class RaftChecks {
   }
 }
 
-/** FNV-1a over bytes, from a given state. */
+/** Returns the FNV-1a hash of the bytes, seeded with `from`. */
 export function hash(from: number, data: Uint8Array): number {
   let state = from ^ 0x811c9dc5;
   for (const byte of data) state = Math.imul(state ^ byte, 0x01000193);
   return state >>> 0;
 }
 
-/** The next link of a history: of what came before, and the entry. */
+/** Extends a hash chain with one entry. */
 export function chain(before: number, entry: Entry): number {
   const state = Math.imul(before ^ entry.term, 0x01000193) ^ entry.index;
   return hash(state, entry.data);

@@ -24,12 +24,12 @@ const CALM: LinkFaults = {
   duplicateRatio: 0,
 };
 const SOUND: Production = { createCore: (start) => new RaftCore(start), Sessions };
-/** Twice what the busiest of a million runs needed. */
+/** Twice the number of events that the busiest of a million runs needed. */
 const MOST_EVENTS = 300_000;
 const NO_DELAYS: NodeDelays = { syncMaxMs: 0, applyMaxMs: 0 };
-/** Whoever died of a failure of power or of its disk is started again within this time. */
+/** A node that crashed because of a power or disk failure restarts within this time. */
 const RESTART_MAX_MS = 1_000;
-/** Steps of the search for an order, each key: enough for all but the most tangled histories. */
+/** Step limit of the linearizability check per key. It is enough for all but the most concurrent histories. */
 const MAX_CHECK_STEPS = 200_000;
 
 export type ClusterOptions = Readonly<{
@@ -40,17 +40,17 @@ export type ClusterOptions = Readonly<{
   faults: LinkFaults;
   clients: number;
   client: ClientOptions;
-  /** Chance of a crash at each boundary between two effects; at `place` it may be higher. */
+  /** Probability of a crash at each boundary between two effects. `crashAt` overrides it for one boundary. */
   crashRatio: number;
   crashAt: Readonly<{ place: Place; ratio: number }> | undefined;
-  /** Chance of an error at each sync. */
+  /** Probability that a sync fails. */
   syncErrorRatio: number;
-  /** Ticks of the nodes differ by up to this share, both ways. */
+  /** Maximum fraction by which a node's tick interval is shorter or longer than nominal. */
   driftRatio: number;
   production?: Production;
 }>;
 
-/** Managers of one cluster on one virtual clock, one network, and under one pair of eyes. */
+/** A simulated Raft cluster, whose nodes share one virtual clock, one network and one observer. */
 export class RaftCluster {
   readonly clock = new VirtualClock(MOST_EVENTS);
   readonly random: SeededRandom;
@@ -64,7 +64,7 @@ export class RaftCluster {
   readonly #world: World<SimNode>;
   readonly #clients: SimClient[] = [];
   readonly #slow = new Map<SimNode, NodeDelays>();
-  /** Not before all have begun, nor once all is healed. */
+  /** Enables random faults. It is false during setup and after healing. */
   #faulty = false;
   #undecided = false;
 
@@ -120,7 +120,7 @@ export class RaftCluster {
     return [...this.nodes.values()].filter((node) => !node.isLost);
   }
 
-  /** A node without any state, not started. */
+  /** Adds a node that has no state and is not started. */
   addNode(): SimNode {
     const id = newId(this.random) as RaftId;
     const node = new SimNode(id, this.#world, this.random.fork());
@@ -129,14 +129,14 @@ export class RaftCluster {
     return node;
   }
 
-  /** Gives a node's clock a speed of its own. */
+  /** Gives a node's clock a random drift. */
   drift(node: SimNode): void {
     const { driftRatio, settings } = this.#options;
     if (driftRatio === 0) return;
     node.setTick(settings.tickMs * (1 + driftRatio * (2 * this.random.next() - 1)));
   }
 
-  /** A node's disk and state machine get slower, or as usual again. */
+  /** Slows down a node's disk and state machine. Passing undefined restores the normal speed. */
   slow(node: SimNode, delays: NodeDelays | undefined): void {
     if (delays === undefined) this.#slow.delete(node);
     else this.#slow.set(node, delays);
@@ -146,7 +146,7 @@ export class RaftCluster {
     return [...this.nodes.values()].filter((node) => node.isUp && !node.isPaused);
   }
 
-  /** Whoever believes to lead, the newest term first; there can be several. */
+  /** Returns the nodes that consider themselves the leader, highest term first. There can be several. */
   leaders(): SimNode[] {
     const leaders = this.up().filter((node) => node.leads());
     return leaders.sort((a, b) => b.status().term - a.status().term);
@@ -169,15 +169,15 @@ export class RaftCluster {
     return this.#chance(crashAt?.place === place ? crashAt.ratio : crashRatio);
   }
 
-  /** The history had too many orders to try them all. */
+  /** True if the linearizability check reached its step limit. */
   get undecided(): boolean {
     return this.#undecided;
   }
 
   /**
-   * Ends all faults, and demands what Raft promises then: one leader, a write that gets through, and
-   * all members with the same history and state. Then every manager is read once more, and what
-   * clients were told is held against that history.
+   * Heals all faults and checks that the cluster converges, with one leader, a successful write, and the same history
+   * and state on all members. Then reads from every manager, and checks the clients' observations against the final
+   * history.
    */
   healAndConverge(limitMs: number): void {
     this.note('all is healed');
@@ -218,7 +218,7 @@ export class RaftCluster {
     });
   }
 
-  /** Joint configurations that are not left by themselves are left by whoever entered them. */
+  /** Leaves a joint configuration that has no `autoLeave`, as the caller that entered it would. */
   #leaveJoint(): void {
     const [leader] = this.leaders();
     const conf = leader?.status().confState;
@@ -228,7 +228,7 @@ export class RaftCluster {
     if (!this.#agreed()) this.clock.later(500, () => this.#leaveJoint());
   }
 
-  /** Nobody writes any more: each manager must now answer with the last value of each key. */
+  /** Reads every key from every manager. Writes have stopped, so each read must return the final value. */
   #readEverywhere(limitMs: number): void {
     const [leader] = this.leaders();
     if (leader === undefined) throw new Violation('convergence', 'the leader is gone again');
@@ -247,7 +247,7 @@ export class RaftCluster {
     }
   }
 
-  /** As a client would: what is refused is asked again. */
+  /** Retries a rejected read, as a client would. */
   #readUntilAnswered(node: SimNode, key: number, call: number, done: () => void): void {
     node.request({ kind: 'read', key }, (answer) => {
       if (answer.kind !== 'ok') {
@@ -277,7 +277,7 @@ export class RaftCluster {
     );
   }
 
-  /** Ids by letters, in the order the nodes came. */
+  /** Returns a short name for a node id (N1, N2, ...), in the order of creation. */
   nameOf(id: string): string {
     if (id.length < 25) return id;
     const at = [...this.nodes.keys()].indexOf(id as RaftId);

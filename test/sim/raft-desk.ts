@@ -3,7 +3,7 @@ import type { KvMachine } from './kv.ts';
 import type { Answer, ReadRequest, Request, World, WriteRequest } from './raft-world.ts';
 
 type Reply = (answer: Answer) => void;
-/** `term`: undefined when it is known to be committed at its index. */
+/** `term` is undefined if the write is already known to be committed at its index. */
 type PendingWrite = Readonly<{ term: number | undefined; command: number; reply: Reply }>;
 type PendingRead = Readonly<{ key: number; floor: number; reply: Reply }>;
 
@@ -12,24 +12,24 @@ const ANSWERS_KEPT = 300;
 export type DeskPorts = Readonly<{
   id: RaftId;
   world: Pick<World<never>, 'checks'>;
-  /** Runs on the core, and carries out what comes of it. */
+  /** Runs an action on the core and performs the resulting effects. */
   run: (action: (core: Raft) => void) => void;
-  /** Whether this node leads, and may append by itself. */
+  /** Reports whether this node is the leader and can append directly. */
   leads: () => boolean;
-  /** Applied state, and up to where. */
+  /** Returns the state machine and its applied index. */
   machine: () => Readonly<{ index: number; kv: KvMachine }>;
 }>;
 
-/** Requests that wait at one manager for Raft. A crash forgets them all. */
+/** Tracks the client requests that are waiting for Raft on one manager. A crash discards them all. */
 export class Desk {
   readonly #ports: DeskPorts;
   readonly #writes = new Map<number, PendingWrite>();
   readonly #forwarded = new Map<number, Readonly<{ command: number; reply: Reply }>>();
   readonly #asked = new Map<number, PendingRead>();
-  /** Of the entries applied last, by index. */
+  /** Results of the most recently applied entries, by index. */
   readonly #answers = new Map<number, Answer>();
   #confirmed: (PendingRead & Readonly<{ index: number }>)[] = [];
-  /** Writes of one turn become one batch. */
+  /** Writes that will be proposed together as one batch. */
   #batch: Readonly<{ request: WriteRequest; reply: Reply }>[] = [];
   #nextContext = 1;
   constructor(ports: DeskPorts) {
@@ -43,10 +43,10 @@ export class Desk {
     this.#answers.clear();
     this.#confirmed = [];
     this.#batch = [];
-    // #nextContext goes on: a late answer must not meet a read that came after.
+    // #nextContext is not reset, so that a late response cannot match a newer read.
   }
 
-  /** True when a batch was begun, which `flush` is to end. */
+  /** Accepts a request. Returns true if it started a new batch, in which case the caller must schedule `flush`. */
   take(request: Request, reply: Reply): boolean {
     if (request.kind === 'read') {
       this.#read(request, reply);
@@ -56,7 +56,7 @@ export class Desk {
     return this.#batch.length === 1;
   }
 
-  /** Appends what is waiting, or sends it to the leader. */
+  /** Proposes the batched writes, or forwards them to the leader. */
   flush(): void {
     const batch = this.#batch;
     this.#batch = [];
@@ -102,7 +102,7 @@ export class Desk {
       this.#writes.set(outcome.first, { term: undefined, command, reply });
       return;
     }
-    // The entry was faster than the leader's word of it. What a snapshot brought nobody can tell.
+    // The entry was applied before the leader's response arrived. If it came in a snapshot, its result is unknown.
     const answer = this.#answers.get(outcome.first) ?? { kind: 'unknown' };
     if (answer.kind === 'ok') this.#done(outcome.first, command, answer.output, reply);
     else reply(answer);
@@ -128,7 +128,10 @@ export class Desk {
     reply({ kind: 'ok', output });
   }
 
-  /** Leadership before `term` is over: its entries may be kept by the next leader or not. */
+  /**
+   * Ends the pending writes of terms before `term` with an unknown outcome, because the next leader may or may not keep
+   * them.
+   */
   lostBefore(term: number): void {
     if (this.#writes.size === 0) return;
     for (const [index, pending] of this.#writes) {
@@ -138,7 +141,9 @@ export class Desk {
     }
   }
 
-  /** A snapshot took the place of entries that were never applied one by one. */
+  /**
+   * Ends the pending writes that a snapshot covers with an unknown outcome, because they were not applied individually.
+   */
   restoredTo(index: number): void {
     for (const [at, pending] of this.#writes) {
       if (at > index) continue;

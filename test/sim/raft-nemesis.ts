@@ -8,7 +8,7 @@ import type {
 import type { RaftCluster } from './raft-cluster.ts';
 import type { SimNode } from './raft-node.ts';
 
-/** Everything that can go wrong at one moment; `raft-profile.ts` draws how often each is chosen. */
+/** The kinds of faults. `raft-profile.ts` chooses their weights. */
 export const TROUBLES = [
   'crash',
   'crash-leader',
@@ -37,18 +37,18 @@ export type Trouble = (typeof TROUBLES)[number];
 export type NemesisOptions = Readonly<{
   minPauseMs: number;
   maxPauseMs: number;
-  /** How often each is chosen, against the others; missing is never. */
+  /** Relative frequency of each fault. A fault without a weight is never chosen. */
   weights: Readonly<Partial<Record<Trouble, number>>>;
-  /** A new leader falls within this time after its election, mostly; undefined to let it be. */
+  /** Most new leaders are crashed within this time after their election. Undefined disables this. */
   leaderLifeMs: number | undefined;
   maxNodes: number;
 }>;
 
 const NO_CONTEXT = new Uint8Array(0);
-/** Fewer voters than this never lose one for good: a majority must be left whatever is under way. */
+/** Minimum number of voters for a permanent disk loss, so that a majority remains whatever else is in progress. */
 const LEAST_VOTERS_TO_LOSE_ONE = 4;
 
-/** Breaks things at random moments until it is stopped, and mends some of them again. */
+/** Injects faults at random times until it is stopped, and repairs some of them. */
 export class RaftNemesis {
   readonly #cluster: RaftCluster;
   readonly #options: NemesisOptions;
@@ -83,7 +83,9 @@ export class RaftNemesis {
     });
   }
 
-  /** What a leader leaves behind half done is what its successors stumble over (figures 7 and 8). */
+  /**
+   * Crashes a new leader, so that its successors find partially replicated entries (figures 7 and 8 of the Raft paper).
+   */
   #fellSoonAfter(id: RaftId, leaderLifeMs: number): void {
     const { random, clock, nodes } = this.#cluster;
     if (this.#stopped || random.chance(0.2)) return;
@@ -122,7 +124,7 @@ export class RaftNemesis {
     this.#troubles[trouble]();
   }
 
-  /** Runs `fn` after a random time, unless all is healed by then. */
+  /** Runs `fn` after a random delay, unless the nemesis has been stopped by then. */
   #soon(minMs: number, maxMs: number, fn: () => void): void {
     const { random, clock } = this.#cluster;
     clock.later(random.between(minMs, maxMs), () => {
@@ -152,7 +154,7 @@ export class RaftNemesis {
     const { random, clock } = this.#cluster;
     const node = random.pick(among);
     node.pause();
-    // What its own clients ask first comes before anything that arrived meanwhile.
+    // On resume, serve a client's read before the messages that arrived during the pause.
     const read = () => node.request({ kind: 'read', key: 0 }, () => undefined);
     clock.later(random.between(200, 4_000), () => node.resume(read));
   }
@@ -189,7 +191,7 @@ export class RaftNemesis {
     if (leader === undefined) return;
     const { network, random } = this.#cluster;
     const others = this.#ids().filter((id) => id !== leader.id);
-    // With one companion at times: its entries then live on two nodes, and are still not committed.
+    // Sometimes isolate a follower with the leader, so that its entries reach two nodes without being committed.
     const companions = others.length > 2 && random.chance(0.5) ? [random.pick(others)] : [];
     network.partition(
       [leader.id, ...companions],
@@ -197,7 +199,7 @@ export class RaftNemesis {
     );
   }
 
-  /** The old leader hears nothing of its successor, and of nobody else. */
+  /** Transfers leadership and blocks all messages to the old leader, so that it does not learn of its successor. */
   #handOverAndIsolate(): void {
     const { network } = this.#cluster;
     const [leader] = this.#cluster.leaders();
@@ -207,7 +209,7 @@ export class RaftNemesis {
     this.#soon(500, 1_500, () => network.mendAll());
   }
 
-  /** Links stop one after the other, and come back in any other order. */
+  /** Cuts links one at a time, and then restores them in a different order. */
   #swizzle(): void {
     const { network, random } = this.#cluster;
     const ids = this.#ids();
@@ -228,7 +230,7 @@ export class RaftNemesis {
     }
   }
 
-  /** For a while the links lose, repeat and delay more than usual. */
+  /** Temporarily increases message loss, duplication and delay. */
   #badWeather(): void {
     const { network, random } = this.#cluster;
     const usual = network.faults;
@@ -265,8 +267,8 @@ export class RaftNemesis {
   }
 
   /**
-   * One voter loses all it had, for good: it must be removed, and comes back under a new id only.
-   * Never while any log anywhere holds a change that might make the rest smaller still.
+   * Permanently destroys one voter's disk. The voter must then be removed, and can return only with a new id. This is
+   * skipped while any log holds a pending membership change, which could reduce the remaining voters further.
    */
   #loseDisk(): void {
     const { random, nodes } = this.#cluster;
@@ -309,7 +311,10 @@ export class RaftNemesis {
     leader.control((core) => core.proposeConfChange(transition));
   }
 
-  /** Some go, some come, all at once: new and old majorities need not overlap. */
+  /**
+   * Returns a joint change that removes and adds several members at once, so the old and new majorities need not
+   * overlap.
+   */
   #jointChange({ voters, learners }: ConfState): ConfTransition {
     const { random } = this.#cluster;
     const leave = random.shuffled([...voters, ...learners]).slice(0, random.between(1, 3));
@@ -341,7 +346,7 @@ export class RaftNemesis {
     return changes;
   }
 
-  /** Of those whose disks are not gone, in each half. */
+  /** Reports whether a majority of the voters still has its disk, in both halves of a joint configuration. */
   #leavesMajority(conf: ConfState): boolean {
     return [conf.voters, conf.votersOutgoing].every((voters) => {
       const alive = voters.filter((id) => this.#cluster.nodes.get(id)?.isLost === false);
@@ -349,7 +354,7 @@ export class RaftNemesis {
     });
   }
 
-  /** A node that was started and never became a member, or a new one. Ids are never used again. */
+  /** Returns a started node that has never been a member, or else a new node. Ids are never reused. */
   #newcomer(): RaftId {
     for (const node of this.#cluster.up()) {
       if (node.machineIndex === 0) return node.id;

@@ -21,17 +21,17 @@ import type { SeededRandom } from './random.ts';
 
 const SNAPSHOT_REPORT_MS = 400;
 const INBOX_LIMIT = 500;
-/** Far more than any input gives reason for. */
+/** Limit on the Ready rounds per input, which detects an infinite loop. No valid input comes close to it. */
 const MAX_ROUNDS = 10_000;
-/** Between two steps of taking a snapshot. */
+/** Maximum delay between two steps of taking a snapshot. */
 const SNAPSHOT_STEP_MS = 40;
 
-/** Applied state: how far, the chain of everything up to there, and what came of it. */
+/** The state machine, with its applied index and the hash chain (`link`) of all entries up to that index. */
 type Machine = { index: number; term: number; link: number; confState: ConfState; kv: KvMachine };
 
 /**
- * One simulated manager: the production core, the production memory log, a simulated disk and a
- * state machine, driven in the order that `Ready` demands. Between each two effects it may crash.
+ * A simulated manager, which consists of the production Raft core and memory log, a simulated disk and a state machine.
+ * It performs effects in the order that `Ready` requires, and can crash between any two of them.
  */
 export class SimNode implements ObservedNode {
   readonly id: RaftId;
@@ -40,7 +40,7 @@ export class SimNode implements ObservedNode {
   readonly #random: SeededRandom;
   readonly #desk: Desk;
   #core: Raft | undefined;
-  /** As of the last time that anything was done to the core. */
+  /** Cached status of the core, which is cleared whenever the core changes. */
   #status: RaftStatus | undefined;
   #memory = new MemoryLog();
   #machine: Machine;
@@ -53,9 +53,9 @@ export class SimNode implements ObservedNode {
   #toApply: Entry[] = [];
   #applyScheduled = false;
   #takingSnapshot = false;
-  /** Bodies of snapshots that arrived, by index: the core may yet ask for any of them. */
+  /** Bodies of received snapshots, by index. The core can still ask to install any of them. */
   readonly #staged = new Map<number, readonly Uint8Array[]>();
-  /** Terms of entries handed to the disk, until they are in the memory log. */
+  /** Terms of the entries that are being written to disk and are not in the memory log yet. */
   readonly #writing = new Map<number, number>();
   constructor(id: RaftId, world: World<SimNode>, random: SeededRandom) {
     this.id = id;
@@ -74,7 +74,7 @@ export class SimNode implements ObservedNode {
     world.network.attach(id, (_from, packet) => this.#receive(packet));
   }
 
-  // ------------------------------------------------------------------------------ life and death
+  // ----------------------------------------------------------------------------------- lifecycle
 
   get isUp(): boolean {
     return this.#core !== undefined;
@@ -82,7 +82,7 @@ export class SimNode implements ObservedNode {
   get isPaused(): boolean {
     return this.#paused;
   }
-  /** Its disk is gone: it never comes back. */
+  /** True if the node has lost its disk and can never restart. */
   get isLost(): boolean {
     return this.#lost;
   }
@@ -138,20 +138,20 @@ export class SimNode implements ObservedNode {
     this.disk.crash(this.#random);
   }
 
-  /** The disk is gone with all that was on it. */
+  /** Permanently destroys the node's disk. */
   lose(): void {
     this.crash();
     this.#lost = true;
     this.#trace('loses its disk for good');
   }
 
-  /** The process stands still; what arrives waits. */
+  /** Pauses the process. Incoming messages are queued. */
   pause(): void {
     this.#paused = this.isUp;
     if (this.#paused) this.#trace('stands still');
   }
 
-  /** `first` runs before anything that arrived meanwhile: so does a client's request, by chance. */
+  /** Resumes the process. `first` runs before the queued messages, as a client's request can in practice. */
   resume(first?: () => void): void {
     if (!this.#paused) return;
     this.#trace('goes on');
@@ -163,18 +163,18 @@ export class SimNode implements ObservedNode {
     for (const input of waiting) if (this.#epoch === epoch) input();
     if (this.#epoch !== epoch) return;
     if (this.#outstanding !== undefined) this.#finish();
-    // Before anything is applied: the observer judges a commit by the members that made it.
+    // Pump before applying, because the observer checks a commit against the membership that committed it.
     this.#pump();
     this.#apply();
   }
 
-  /** Its clock runs at another speed from now on: ticks come each `tickMs`. */
+  /** Changes the speed of the node's clock by setting its tick interval. */
   setTick(tickMs: number): void {
     this.#tickMs = tickMs;
     this.#trace('ticks every', tickMs);
   }
 
-  /** Time jumps forward: many ticks at once. */
+  /** Simulates a forward clock jump by delivering many ticks at once. */
   jump(ticks: number): void {
     this.#trace('jumps ahead by ticks', ticks);
     const epoch = this.#epoch;
@@ -220,7 +220,7 @@ export class SimNode implements ObservedNode {
     return this.isUp && !this.#paused && this.status().role === 'leader';
   }
 
-  /** Runs on the core as its owner would, and carries out what comes of it. */
+  /** Runs an action on the core and performs the resulting effects. */
   #do<T>(action: (core: Raft) => T): T | undefined {
     if (this.#core === undefined || this.#paused) return undefined;
     const result = action(this.#core);
@@ -228,7 +228,7 @@ export class SimNode implements ObservedNode {
     return result;
   }
 
-  /** A client of this manager calls; no answer comes when it dies. */
+  /** Handles a client request. If the node crashes, the client receives no response. */
   request(request: Request, answer: (answer: Answer) => void): void {
     this.#input(() => {
       if (!this.#desk.take(request, answer)) return;
@@ -268,7 +268,7 @@ export class SimNode implements ObservedNode {
     this.#world.events.note(this.#world.clock.monotonicMs(), this.id, what, detail);
   }
 
-  // -------------------------------------------------------------------------- carrying out a Ready
+  // --------------------------------------------------------------------------- processing a Ready
 
   #pump(): void {
     let rounds = 0;
@@ -288,7 +288,7 @@ export class SimNode implements ObservedNode {
     this.#desk.lostBefore(role === 'leader' ? term : Number.POSITIVE_INFINITY);
   }
 
-  /** A disk that fails ends the program, whatever it was about to do. */
+  /** A disk error always crashes the node. */
   #onDiskError(error: unknown): void {
     if (!(error instanceof DiskError)) throw error;
     this.#trace('its disk answers', error.code);
@@ -353,7 +353,7 @@ export class SimNode implements ObservedNode {
       this.#memory.install(ready.snapshot);
       this.#machine = this.#restored(ready.snapshot, this.#stagedBody(ready.snapshot));
       const { index, link, kv } = this.#machine;
-      // A newer one may have come while this one was being written.
+      // Keep newer snapshots, which can arrive while this one is being written.
       for (const staged of this.#staged.keys()) if (staged <= index) this.#staged.delete(staged);
       this.#toApply = this.#toApply.filter((entry) => entry.index > index);
       this.#world.checks.applied(this.id, index, link);
@@ -378,7 +378,7 @@ export class SimNode implements ObservedNode {
     return true;
   }
 
-  /** False when it dies between two of them. */
+  /** Sends the messages. Returns false if the node crashed between two of them. */
   #send(messages: readonly Message[]): boolean {
     for (const message of messages) {
       const packet = this.#pack(message);
@@ -395,7 +395,7 @@ export class SimNode implements ObservedNode {
       const bytes = encodes ? encodeMessage(message) : undefined;
       return { message, bytes, body: undefined, arrived: false };
     }
-    // The newest there is, as a transport would read it: it may be newer than what the core saw.
+    // Like the real transport, send the newest stored snapshot, which can be newer than the one that the core chose.
     const stored = this.disk.readSnapshot();
     if (stored === undefined) throw new Error('a snapshot is to be sent but none is stored');
     const newest = { ...message, snapshot: stored.meta };
@@ -479,7 +479,10 @@ export class SimNode implements ObservedNode {
 
   // ----------------------------------------------------------------------------------- snapshots
 
-  /** Written beside, synced and renamed, marked, and only then the log is cut: each may be the last. */
+  /**
+   * Takes a snapshot if one is due. It is written, synced and renamed, and marked, and then the log is truncated. The
+   * node can crash after any step.
+   */
   #maybeSnapshot(): void {
     const { settings } = this.#world;
     const { index, term, confState, link, kv } = this.#machine;
@@ -510,7 +513,7 @@ export class SimNode implements ObservedNode {
     );
   }
 
-  /** A step on the disk, a chance to fail right after it, and the next step a little later. */
+  /** Runs one disk step after a short delay, possibly crashes, and then calls `next`. */
   #then(place: Place, step: () => void, next: () => void): void {
     const epoch = this.#epoch;
     const run = () => {
@@ -531,7 +534,7 @@ export class SimNode implements ObservedNode {
   }
 
   #adopt(meta: SnapshotMeta): void {
-    // A snapshot from the leader came in between: this one is older than that.
+    // Discard this snapshot if a newer one arrived from the leader in the meantime.
     if (this.#memory.term(meta.index) !== meta.term) return;
     if (meta.index <= (this.#memory.snapshot()?.index ?? 0)) return;
     this.disk.markSnapshot();
@@ -551,12 +554,15 @@ export class SimNode implements ObservedNode {
   }
 }
 
-/** The chain in the first chunk, then what the machine says of itself. */
+/** Encodes a snapshot body, with the hash chain in the first chunk and the state machine in the rest. */
 export function encodeState(link: number, kv: KvMachine): readonly Uint8Array[] {
   return [new Uint8Array(Uint32Array.of(link).buffer), ...kv.encode()];
 }
 
-/** The production node gives the ticks before a due one together, and later: none of them may do anything. */
+/**
+ * Ticks the core and checks that it does nothing before `dueTick`. The production node relies on this to batch idle
+ * ticks.
+ */
 function tickInTime(core: Raft): void {
   const mayAct = core.dueTick() === 1 || core.hasReady();
   core.tick();

@@ -4,8 +4,8 @@ import { PLACES } from './raft-world.ts';
 import type { SeededRandom } from './random.ts';
 
 /**
- * What kind of trouble a run looks for. `mixed` draws everything at large; the others lean to one
- * side, where it takes a rare coincidence to tell a sound implementation from a broken one.
+ * A profile selects the faults that a run focuses on. `mixed` draws from all of them. The others concentrate on one
+ * area, in which bugs appear only under rare combinations of events.
  */
 export const PROFILES = [
   'mixed',
@@ -23,7 +23,7 @@ export type Profile = Readonly<{
   chaosMs: number;
 }>;
 
-/** How often each is chosen when the seed chooses. */
+/** The weighted list from which a seed picks its profile. */
 const SHARES: readonly ProfileName[] = [
   ...Array.from({ length: 8 }, () => 'mixed' as const),
   ...Array.from({ length: 3 }, () => 'short-leaders' as const),
@@ -33,7 +33,7 @@ const SHARES: readonly ProfileName[] = [
   'leases',
 ];
 
-/** Draws sizes, timing, limits and fault rates of a run. */
+/** Draws the sizes, timing, limits and fault rates of a run. */
 export function drawProfile(random: SeededRandom, wanted?: ProfileName): Profile {
   const drawn = random.pick(SHARES);
   const mixed = drawMixed(random);
@@ -48,7 +48,7 @@ function leaning(mixed: Profile, name: ProfileName, random: SeededRandom): Profi
     case 'mixed':
       return mixed;
     case 'short-leaders':
-      // One entry in an append and slow links: a leader falls between its entries.
+      // With one entry per append and slow links, a leader often crashes partway through replication.
       return {
         ...mixed,
         name,
@@ -76,7 +76,7 @@ function leaning(mixed: Profile, name: ProfileName, random: SeededRandom): Profi
         },
       };
     case 'members':
-      // Changes that are committed and long not applied, while leaders come and go.
+      // Membership changes stay committed but unapplied for a long time while leadership changes.
       return {
         ...mixed,
         name,
@@ -119,7 +119,7 @@ function leaning(mixed: Profile, name: ProfileName, random: SeededRandom): Profi
         },
       };
     case 'leases':
-      // Leases trust that nobody's clock jumps or stands still, and that none drifts far.
+      // Leases assume that no clock jumps, pauses or drifts much.
       return {
         ...mixed,
         name,
@@ -157,7 +157,7 @@ function leaning(mixed: Profile, name: ProfileName, random: SeededRandom): Profi
   }
 }
 
-/** Some kinds of trouble and not others: too many kinds at once hide each other. */
+/** Enables a random subset of the faults, because too many kinds at once mask each other. */
 function drawWeights(random: SeededRandom): Partial<Record<Trouble, number>> {
   const weights: Partial<Record<Trouble, number>> = {};
   for (const trouble of TROUBLES) {

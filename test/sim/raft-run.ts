@@ -5,36 +5,36 @@ import type { Production } from './raft-world.ts';
 import { SeededRandom } from './random.ts';
 
 const CONVERGE_MS = 60_000;
-/** Keeps the profile's draws apart from those of the run. */
+/** Makes the profile's random numbers independent of the run's. */
 const PROFILE_SALT = 0x5eed;
 const EVENTS_TOLD = 40;
 
 export type RunOptions = Readonly<{
-  /** Drawn from the seed when it is not given. */
+  /** If omitted, the profile is chosen from the seed. */
   profile?: ProfileName;
-  /** The code under test, when it is not the sound one. */
+  /** A mutant to test instead of the production code. */
   production?: Production;
-  /** How many of the last events a failure tells. */
+  /** Number of recent events to include in a failure report. */
   events?: number;
 }>;
 export type RunResult = Readonly<{
   profile: ProfileName | 'managers';
   acknowledged: number;
   reads: number;
-  /** Calls in the clients' history. */
+  /** Number of calls in the clients' history. */
   calls: number;
-  /** Of them, those whose outcome is unknown. */
+  /** Number of those calls whose outcome is unknown. */
   unknown: number;
   lastTerm: number;
-  /** The checker of linearizability gave up: neither good nor bad. */
+  /** True if the linearizability checker reached its step limit without a verdict. */
   undecided: boolean;
-  /** How much happened. */
+  /** Number of events that the clock scheduled. */
   events: number;
-  /** What became of the run, in one number: equal runs have equal ones. */
+  /** A hash of the run's outcome. Identical runs have the same fingerprint. */
   fingerprint: number;
 }>;
 
-/** A run that broke a promise: which, where, and what happened last. */
+/** A failed run. The message has the violated invariant, the state of the nodes and the last events. */
 export class RunFailure extends Error {
   readonly seed: number;
   constructor(seed: number, message: string, cause: unknown) {
@@ -43,7 +43,7 @@ export class RunFailure extends Error {
   }
 }
 
-/** One whole run from a seed: trouble, then healing. Throws RunFailure at the first broken promise. */
+/** Simulates one seed, with a phase of faults followed by healing. Throws RunFailure at the first violation. */
 export function runRaft(
   seed: number,
   { profile, production, events = EVENTS_TOLD }: RunOptions = {},

@@ -10,22 +10,24 @@ import type { RaftChecks } from './raft-checks.ts';
 
 export type WriteRequest = Readonly<{
   kind: 'write';
-  /** 0 for the opening of a session. */
+  /** Id of the command, or 0 for a request that opens a session. */
   command: number;
   data: Uint8Array;
 }>;
 export type ReadRequest = Readonly<{ kind: 'read'; key: number }>;
-/** What clients ask of a manager. */
+/** A client's request to a manager. */
 export type Request = WriteRequest | ReadRequest;
-/** `refused`: certainly nothing happened. `unknown`: it may have, or may yet. */
+/**
+ * `refused` means that the request certainly had no effect. `unknown` means that it may have had one, or still could.
+ */
 export type Answer =
   | Readonly<{ kind: 'ok'; output: number }>
   | Readonly<{ kind: 'refused' }>
   | Readonly<{ kind: 'unknown' }>
-  /** As unknown; and the client's session is gone. */
+  /** Like `unknown`, and the client's session has expired. */
   | Readonly<{ kind: 'no-session' }>;
 
-/** A message of Raft, as it is or as bytes, and a snapshot's body beside it. */
+/** A Raft message, optionally encoded as bytes, and the body if it is a snapshot. */
 export type Packet = {
   readonly message: Message;
   readonly bytes: Uint8Array | undefined;
@@ -33,7 +35,7 @@ export type Packet = {
   arrived: boolean;
 };
 
-/** The boundaries between two effects, at each of which power may fail. */
+/** The boundaries between two effects at which a node can lose power. */
 export const PLACES = [
   'before-send',
   'between-sends',
@@ -55,22 +57,22 @@ export type NodeSettings = Readonly<{
   raft: Omit<RaftOptions, 'id'>;
   tickMs: number;
   compaction: CompactionPolicy;
-  /** Writes that come within this time may share a batch. */
+  /** Writes that arrive within this time can share a batch. */
   batchMaxMs: number;
-  /** Messages travel as bytes. */
+  /** If true, messages pass through the production codec. */
   encodes: boolean;
   sessions: SessionLimits;
 }>;
-/** Upper ends of uniform delays; 0 for none. */
+/** Upper bounds of uniformly distributed delays. 0 means no delay. */
 export type NodeDelays = Readonly<{ syncMaxMs: number; applyMaxMs: number }>;
 
-/** The code under test: the sound one, or one with a bug planted. */
+/** The code under test, which is either the production code or a mutant. */
 export type Production = Readonly<{
   createCore: (start: RaftStart) => Raft;
   Sessions: typeof Sessions;
 }>;
 
-/** What a node shares with the others. */
+/** The environment that all simulated nodes share. */
 export type World<Node> = Readonly<{
   clock: VirtualClock;
   network: SimNetwork<Packet>;
@@ -80,12 +82,12 @@ export type World<Node> = Readonly<{
   settings: NodeSettings;
   delays: (node: Node) => NodeDelays;
   production: Production;
-  /** Whether power fails at this boundary between two effects. */
+  /** Decides whether the node loses power at this boundary. */
   failsHere: (place: Place) => boolean;
-  /** Whether a disk fails at this sync. */
+  /** Decides whether this sync fails. */
   syncFails: () => boolean;
-  /** A node died of a failure of power or of its disk: somebody must start it again. */
+  /** Called when a node has crashed because of a power or disk failure. The callback must schedule a restart. */
   died: (node: Node) => void;
-  /** Command of every entry that was applied anywhere, by index; 0 for those without one. */
+  /** The command id of every entry that any node has applied, by index. It is 0 for entries without a command. */
   history: Map<number, number>;
 }>;

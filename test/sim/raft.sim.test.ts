@@ -1,14 +1,17 @@
 /**
- * Goal: Raft's promises hold whatever happens, and a healed cluster works again.
+ * Checks that Raft's invariants hold under any faults, and that a healed cluster makes progress again.
  *
- * Method: the production core, sessions and memory log on a virtual clock, network and disk, all drawn
- * from one seed: delay, loss, duplication, reordering, partitions also one-way, crashes at each
- * boundary between effects, unsynced writes lost, disks that are slow, full or failing, processes that
- * stand still, clocks that drift and jump, leadership handed over, members that come and go one by one
- * and jointly, snapshots and compaction. After each step an observer checks Raft's invariants; at the
- * end all must converge, and what the clients saw must be linearizable.
+ * The production core, sessions and memory log run with a virtual clock, network and disk. One seed determines all
+ * faults:
+ * - message delay, loss, duplication and reordering, and partitions, including one-way ones
+ * - crashes between any two effects, loss of unsynced writes, and slow, full or failing disks
+ * - paused processes, and clocks that drift or jump
+ * - leadership transfers, single and joint membership changes, snapshots and compaction
  *
- * Again, alone: `npm run sim -- --from SEED --seeds 1`.
+ * An observer checks the invariants after each step. At the end, all nodes must converge and the clients' history must
+ * be linearizable.
+ *
+ * To repeat one seed, run `npm run sim -- --from SEED --seeds 1`.
  */
 import test from 'ava';
 import { RaftCore, type RaftStart } from '../../manager/raft/core/core.ts';
@@ -34,7 +37,7 @@ for (let from = 1; from <= SEEDS; from += EACH_TEST) {
       if (result.undecided) undecided++;
     }
     t.log(`${acknowledged} writes acknowledged, ${calls} calls, ${undecided} undecided`);
-    // Runs in which hardly anything was done would show little.
+    // The runs are meaningful only if the clients made enough progress.
     t.true(acknowledged > 15 * EACH_TEST && calls > 30 * EACH_TEST);
     t.true(undecided <= EACH_TEST / 50);
   });

@@ -1,6 +1,6 @@
 import type { Random } from '../../shared/random.ts';
 
-/** Chance from a seed: equal seeds give equal runs on every machine (sfc32, seeded by splitmix32). */
+/** A seeded random number generator (sfc32, seeded by splitmix32). A seed gives the same sequence on every machine. */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;
@@ -20,7 +20,7 @@ export class SeededRandom implements Random {
     this.#a = split();
     this.#b = split();
     this.#c = split();
-    for (let i = 0; i < 12; i++) this.next(); // neighbouring seeds start alike without this
+    for (let i = 0; i < 12; i++) this.next(); // Without this warm-up, adjacent seeds start with similar values.
   }
 
   next(): number {
@@ -37,7 +37,7 @@ export class SeededRandom implements Random {
     return Uint8Array.from({ length }, () => Math.floor(this.next() * 256));
   }
 
-  /** Uniform integer in [low, high], both ends included. */
+  /** Returns a uniformly distributed integer from `low` to `high`, inclusive. */
   between(low: number, high: number): number {
     return low + Math.floor(this.next() * (high - low + 1));
   }
@@ -60,7 +60,7 @@ export class SeededRandom implements Random {
     return list;
   }
 
-  /** A generator of its own, so that drawing more numbers here does not shift those there. */
+  /** Returns an independent generator, so that drawing more numbers from one does not shift the other's sequence. */
   fork(): SeededRandom {
     return new SeededRandom(Math.floor(this.next() * 2 ** 32));
   }

@@ -1,8 +1,7 @@
 /**
- * Goal: with its default settings the autoscaler costs no more task-seconds than Kubernetes' HPA with its
- * own, and makes no more requests late, in at least eight of ten traces of load.
- * Method: the production decision and a separate HPA steer the same queueing model of a service with
- * the same chance (compare.ts); equal seeds give equal runs.
+ * Checks that with default settings, the autoscaler uses no more task-seconds and causes no more late requests than the
+ * Kubernetes HPA in at least eight of ten load traces. The production `decide` and an independent HPA implementation
+ * control the same queueing model with the same seed (compare.ts).
  */
 import test from 'ava';
 import { compareAll, isAsGood, SPEC } from './compare.ts';

@@ -6,7 +6,7 @@ import { TRACES, type Trace } from './traces.ts';
 
 export type Compared = Readonly<{ trace: Trace; shoal: Outcome; hpa: Outcome }>;
 
-/** Nothing but what an operator must say: the target, and how many at most. */
+/** Sets only the target and the maximum replica count. All other settings use their defaults. */
 export const SPEC: AutoscaleSpec = {
   mode: '',
   max: MAX,
@@ -14,7 +14,7 @@ export const SPEC: AutoscaleSpec = {
   schedules: [],
 };
 
-/** Each trace through both, with the same chance. */
+/** Runs each trace through both autoscalers with the same seed. */
 export function compareAll(seed: number, spec: AutoscaleSpec = SPEC): Compared[] {
   return TRACES.map((trace) => ({
     trace,
@@ -23,7 +23,7 @@ export function compareAll(seed: number, spec: AutoscaleSpec = SPEC): Compared[]
   }));
 }
 
-/** Better than HPA, or as good, by cost and by late requests. */
+/** Reports whether Shoal is at least as good as the HPA in both cost and late requests. */
 export function isAsGood({ shoal, hpa }: Compared): boolean {
   return shoal.overProvisioned <= hpa.overProvisioned && shoal.late <= hpa.late;
 }

@@ -1,11 +1,11 @@
 import type { PlantTask } from './plant.ts';
 
-/** Whoever decides about the count in a simulation. */
+/** An autoscaler under simulation. */
 export interface Controller {
   readonly intervalMs: number;
-  /** When in the interval it decides. */
+  /** Offset of each decision within the interval. */
   readonly phaseMs: number;
   decide(nowMs: number, replicas: number, tasks: readonly PlantTask[]): number;
-  /** The process that decides is another one from now on. */
+  /** Simulates a restart or failover of the autoscaler's process. */
   restart(nowMs: number, replicas: number): void;
 }

@@ -2,9 +2,9 @@ import type { Controller } from './controller.ts';
 import type { PlantTask } from './plant.ts';
 
 /**
- * Kubernetes' HPA v2 with the defaults of its controller and of the metrics server, written apart from
- * our own decision, so that the two can be compared: a pass every 15 s over 15 s means that are taken
- * every 15 s, tolerance 10 %, four tasks or a doubling in 15 s upwards, five minutes downwards.
+ * An independent implementation of Kubernetes HPA v2, with the defaults of its controller and the metrics server. It
+ * decides every 15 s, using 15 s averages that are scraped every 15 s, with a tolerance of 10 %. It scales up by at
+ * most four pods or 100 % per 15 s, and has a five-minute window for scaling down.
  */
 const SYNC_MS = 15_000;
 const SCRAPE_MS = 15_000;
@@ -18,7 +18,7 @@ type Scrape = Readonly<{ fromMs: number; cpu: number }>;
 
 export class HpaController implements Controller {
   readonly intervalMs = SYNC_MS;
-  /** Passes and scrapes are not in step: on average a scrape is half an interval old. */
+  /** Decisions and scrapes are not synchronized, so a scrape is half an interval old on average. */
   readonly phaseMs = 7_500;
   readonly #target: number;
   readonly #max: number;
@@ -97,12 +97,12 @@ export class HpaController implements Controller {
   }
 }
 
-/** The mean of the last whole scrape interval; undefined: it was not seen. */
+/** Returns the average over the last complete scrape interval, or undefined if the scrape was lost. */
 function scrapeOf(pod: PlantTask, nowMs: number): Scrape | undefined {
   const endMs = Math.floor(nowMs / SCRAPE_MS) * SCRAPE_MS;
   const fromMs = endMs - SCRAPE_MS;
   const seen = pod.samples.filter((sample) => sample.atMs > fromMs && sample.atMs <= endMs);
-  // It is the scrape that gets lost, and with it the whole interval.
+  // A lost scrape loses the whole interval.
   if (seen.at(-1)?.atMs !== endMs) return undefined;
   return { fromMs, cpu: seen.reduce((sum, { cpu }) => sum + cpu, 0) / seen.length };
 }

@@ -1,7 +1,7 @@
 import { compareAll, isAsGood } from './compare.ts';
 import type { Outcome } from './run.ts';
 
-/** npm run sim:autoscale [-- SEED]: the ten traces through our defaults and through HPA's. */
+/** `npm run sim:autoscale [-- SEED]` compares Shoal's defaults with the HPA's on the ten traces. */
 const seed = Number(process.argv[2] ?? 1);
 const WIDTHS = [24, 6, 10, 11, 10, 9, 7, 9] as const;
 const line = (cells: readonly (string | number)[]) =>

@@ -1,15 +1,15 @@
 import type { Random } from '../../../shared/random.ts';
 
 /**
- * A service as a queueing model: each task serves from its own queue at its own rate, requests come at random
- * and go to a ready task by chance. Time goes in ticks; what is measured is measured by the second.
+ * A queueing model of a service. Requests arrive at random and go to a random ready task, and each task serves its own
+ * queue. Time advances in ticks of this length, and samples are taken once per second.
  */
 export const TICK_MS = 100;
-/** Requests that a task serves in a second, at a whole core. */
+/** Requests per second that a task serves when it uses a whole core. */
 export const SERVICE_RATE = 50;
-/** A request that waits longer is late. */
+/** A request that waits longer than this is late. */
 export const SLO_MS = 500;
-/** Clients give up behind so many milliseconds of work. */
+/** Clients give up if the queue holds more than this many milliseconds of work. */
 const PATIENCE_MS = 5_000;
 
 export type Sample = Readonly<{ atMs: number; cpu: number; requests: number }>;
@@ -21,19 +21,19 @@ export type PlantTask = {
   queue: number;
   served: number;
   arrived: number;
-  /** Of whole seconds in which it was ready, oldest first. */
+  /** One sample for each full second in which the task was ready, oldest first. */
   samples: Sample[];
 };
 
 export type PlantOptions = Readonly<{
   startMs: number;
-  /** Share of the samples that are never seen. */
+  /** Fraction of the samples that are lost. */
   lossRatio: number;
 }>;
 
 export type Tick = Readonly<{ arrived: number; late: number }>;
 
-/** Samples older than that are of no use to anyone, milliseconds. */
+/** Samples older than this are discarded. */
 const KEPT_MS = 60_000;
 
 export class Plant {
@@ -47,7 +47,10 @@ export class Plant {
     this.#random = random;
   }
 
-  /** New tasks start after a while; of those there are, the youngest go first and take their queue along. */
+  /**
+   * Sets the replica count. New tasks become ready after `startMs`. The newest tasks are removed first, with their
+   * queues.
+   */
   scale(replicas: number, nowMs: number, startMs = this.#options.startMs): void {
     while (this.tasks.length > replicas) this.tasks.pop();
     while (this.tasks.length < replicas) {
@@ -87,7 +90,7 @@ export class Plant {
     return { arrived, late };
   }
 
-  /** At the end of each second. */
+  /** Takes a sample of each task. Called at the end of each second. */
   measure(nowMs: number): void {
     for (const task of this.tasks) {
       const whole = task.readyMs <= nowMs - 1000;

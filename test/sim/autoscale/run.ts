@@ -5,23 +5,23 @@ import type { Trace } from './traces.ts';
 
 export const TARGET = 0.7;
 export const MAX = 40;
-/** Seconds with a smaller share of late requests are good ones. */
+/** A second counts as healthy if no more than this fraction of its requests is late. */
 const LATE_SHARE = 0.01;
 
 export type Outcome = Readonly<{
-  /** The longest time in which each second had late requests, seconds. */
+  /** The longest run of consecutive seconds with too many late requests. */
   recoverySeconds: number;
-  /** Task-seconds above what the load needed at the target. */
+  /** Task-seconds in excess of what the load needed at the target utilization. */
   overProvisioned: number;
-  /** Requests that waited longer than they should. */
+  /** Number of requests that waited longer than `SLO_MS`. */
   late: number;
   requests: number;
-  /** When the count was changed, milliseconds of the trace. */
+  /** Times at which the replica count changed, relative to the start of the trace. */
   changedAtMs: readonly number[];
   most: number;
 }>;
 
-/** Plays a trace through a controller. The first minute, in which both find their count, is not judged. */
+/** Runs a trace through a controller. A warm-up minute precedes the trace and is not scored. */
 export function run(trace: Trace, controller: Controller, seed: number): Outcome {
   const plant = new Plant(trace.plant, new SeededRandom(seed));
   const needed = (rate: number) => Math.max(1, Math.ceil(rate / SERVICE_RATE / TARGET - 1e-9));

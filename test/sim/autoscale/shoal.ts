@@ -12,10 +12,10 @@ import { WrittenMemory } from '../../support/written-memory.ts';
 import type { Controller } from './controller.ts';
 import type { PlantTask } from './plant.ts';
 
-/** The production decision, fed as the leader feeds it: once a second, from samples of a second. */
+/** Calls the production `decide` as the leader does, once per second with one-second samples. */
 export class ShoalController implements Controller {
   readonly intervalMs = DECISION_INTERVAL_MS;
-  /** Samples are on their way for half a second. */
+  /** Samples take half a second to reach the leader. */
   readonly phaseMs = 500;
   readonly #spec: AutoscaleSpec;
   readonly #fastMs: number;
@@ -66,7 +66,7 @@ export class ShoalController implements Controller {
     let count = 0;
     for (let i = task.samples.length - 1; i >= 0; i--) {
       const sample = task.samples[i];
-      // A new leader has only what agents sent to it.
+      // A new leader has only the samples that arrived after its election.
       if (sample === undefined || sample.atMs <= Math.max(sinceMs, this.#ledSinceMs)) break;
       sum += sample.cpu;
       count++;

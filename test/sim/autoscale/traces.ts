@@ -2,14 +2,14 @@ import { withAutoscaleDefaults } from '../../../shared/model/autoscale.ts';
 import { nsToMs } from '../../../shared/model/units.ts';
 import type { PlantOptions } from './plant.ts';
 
-/** Load over time, and what is special about the service under it. */
+/** A load pattern, and the properties of the service that receives it. */
 export type Trace = Readonly<{
   name: string;
   durationMs: number;
   /** Requests per second. */
   rate: (atMs: number) => number;
   plant: PlantOptions;
-  /** The deciding process is another one each so many milliseconds; 0: never. */
+  /** Interval between restarts of the autoscaler's process. 0 disables restarts. */
   restartMs: number;
 }>;
 

@@ -24,7 +24,7 @@ import { Process, type World } from './world.ts';
 
 export type AgentDeps = Readonly<{ world: World; managers: readonly Manager[]; witness: Witness }>;
 
-/** The production session and task runners of one host, over simulated containers. */
+/** One node's production session and task runners, with simulated containers. */
 export class Agent {
   readonly host: string;
   readonly containers: Containers;
@@ -74,7 +74,7 @@ export class Agent {
     );
   }
 
-  /** The daemon alone: its containers run on. */
+  /** Kills only the daemon. Its containers keep running. */
   crash(): void {
     this.#process?.kill();
   }

@@ -19,7 +19,7 @@ type Faults = Generator<readonly [rule: string, detail: string]>;
 const SPECS = 'equals the specs';
 const isPending = (task: Task): boolean => stateOf(task) === TaskState.PENDING;
 
-/** The ways in which the cluster is not what its specs ask for. */
+/** Yields each difference between the cluster's state and its specs. */
 export function* differences({ agents, managers }: Cluster, observer: Observer): Generator<Breach> {
   const view = observer.store;
   const about = (subject: string, faults: Faults) =>
@@ -56,7 +56,7 @@ function* ofTask(view: ReadView, task: Task): Faults {
   }
 }
 
-/** No task waits for room that one task of a less urgent service holds and can spare. */
+/** Checks that no pending task could be placed by preempting one task of a lower-priority service. */
 function* ofPriority(view: ReadView, service: Service, waiting: Task | undefined): Faults {
   if (waiting === undefined) return;
   const priorityOf = ({ spec }: Service) => Number(spec?.labels['shoal.place-priority'] ?? 0);
@@ -90,7 +90,7 @@ function* ofService(view: ReadView, service: Service, tasks: readonly Task[]): F
     return;
   }
   for (const task of tasks) {
-    // An update that may fail leaves the old task beside a new one without room.
+    // An update that continues on failure can leave the old task running next to a pending replacement.
     const isRelieved = places.get(placeOf(task))?.some((one) => one !== task && isPending(one));
     if (!isRelieved && !isCurrent(view, service, task)) yield [SPECS, `${nameOf(task)} is old`];
   }
@@ -104,7 +104,10 @@ function isCurrent(view: ReadView, { spec }: Service, task: Task): boolean {
   return sameValue({ ...task.spec, placement: 0 }, { ...spec?.task, placement: 0 });
 }
 
-/** With budget left, no node has two tasks more than one with room; with a preference, no zone and no node within one. */
+/**
+ * Checks that a service with an ample rebalancing budget is spread evenly. No node has two more tasks than a node with
+ * free capacity. With a zone preference, the same holds between zones and between the nodes of a zone.
+ */
 function* ofSpread(view: ReadView, { id, spec }: Service, tasks: readonly Task[]): Faults {
   const [first] = tasks;
   if (first === undefined || spec?.labels['shoal.rebalance-budget'] !== '1000') return;
@@ -112,7 +115,7 @@ function* ofSpread(view: ReadView, { id, spec }: Service, tasks: readonly Task[]
   const zoneOf = (nodeId: string) => isByZone && view.get('node', nodeId)?.spec?.labels.zone;
   const failed = [...view.tasksOfService(id)].filter((task) => stateOf(task) === TaskState.FAILED);
   const free = nodesWithRoom(view, { ...first, spec: spec.task });
-  // The scheduler may choose a node that the rebalancer avoids: then nothing moves.
+  // No task moves if the scheduler could choose a node that the rebalancer avoids.
   if (free.some((to) => failed.filter(({ nodeId }) => nodeId === to.id).length > 1)) return;
   for (const { id: to } of free) {
     for (const { nodeId: from } of tasks) {

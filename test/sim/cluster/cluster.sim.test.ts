@@ -1,5 +1,6 @@
-// Goal: a cluster keeps its promises to services while hosts crash and links fail, and then equals its specs.
-// Method: production managers and agents on one virtual clock; specs, requests and faults from a seed (README.md).
+// Checks that the cluster keeps its guarantees to services while hosts crash and links fail, and then converges to the
+// specs. Production managers and agents run on one virtual clock, with specs, requests and faults generated from a
+// seed. See README.md.
 import test from 'ava';
 import { CLUSTER_MUTANTS, loadLoops } from './mutants.ts';
 import { report, runCluster } from './run.ts';
@@ -18,7 +19,7 @@ for (const [seed, agents] of [
 
 test.serial('a planted bug is noticed, and its seed repeats the run exactly', async (t) => {
   const all = [];
-  // Loading throws when a mutant no longer fits the product's text.
+  // Loading throws if a mutant no longer matches the production source.
   for (const mutant of CLUSTER_MUTANTS) all.push(await loadLoops(mutant));
   const [loops] = all;
   for (let seed = 1; seed <= 5 && loops !== undefined; seed++) {

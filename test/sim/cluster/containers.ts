@@ -6,9 +6,9 @@ import { SIGKILL } from '../../../shared/model/signal.ts';
 import { stateOf } from '../../agent/task/fakes.ts';
 import type { Process, World } from './world.ts';
 
-/** Sees what really runs, whatever the managers believe. */
+/** Observes the containers that actually run, independently of the managers' state. */
 export interface Witness {
-  /** Also one that the managers have removed. */
+  /** Returns a task, even if it has been removed from the store. */
   task(id: string): Task;
   started(task: Task): void;
   exited(task: Task, exitCode: number): void;
@@ -22,7 +22,7 @@ type Life = {
   readonly waiters: (() => void)[];
 };
 
-/** The containers of one host. They outlive its daemon. Jobs end by themselves, and so does the image `crashing`. */
+/** The simulated containers of one host, which outlive its daemon. Jobs and the image `crashing` exit on their own. */
 export class Containers {
   readonly #world: World;
   readonly #witness: Witness;

@@ -32,7 +32,7 @@ import { Process, type World } from './world.ts';
 export const LOOPS = { runAllocator, runOrchestrator, runCron, runScheduler, runRebalancer };
 export type Loops = typeof LOOPS;
 
-/** Between the thread of consensus and the main one. */
+/** Latency between the Raft thread and the main thread. */
 const HOP_MS = 0.05;
 const MOST_SKEW_MS = 400;
 const READY_WITHIN_MS = 10_000;
@@ -40,9 +40,9 @@ const READY_WITHIN_MS = 10_000;
 export type ManagerDeps = Readonly<{
   world: World;
   loops: Loops;
-  /** All of them, this one included. */
+  /** All managers, including this one. */
   managers: readonly Manager[];
-  /** Gets each entry that this manager applies. */
+  /** Called for each entry that this manager applies. */
   applied: (index: number, data: Uint8Array) => void;
 }>;
 
@@ -50,10 +50,10 @@ type Replica = Readonly<{ process: Process; store: Store; consensus: ConsensusCl
 export type Serving = Replica &
   Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderSide }>;
 
-/** The production parts of a manager, wired as in `manager/main.ts`, on a simulated disk and simulated links. */
+/** The production components of a manager, assembled as in `manager/main.ts`, with a simulated disk and network. */
 export class Manager {
   readonly member: RaftMember;
-  /** Undefined while it is down or starts. */
+  /** Undefined while the manager is down or starting. */
   serving: Serving | undefined;
   readonly #deps: ManagerDeps;
   readonly #disk = new NodeDisk();
@@ -162,7 +162,7 @@ export class Manager {
     ]);
   }
 
-  /** With the deadlines of `manager-channels.ts`. */
+  /** Returns the calls to the leader, with the same deadlines as in `manager-channels.ts`. */
   #calls(process: Process): ReportCalls {
     const { world, managers } = this.#deps;
     const at = async <T>(
@@ -221,7 +221,7 @@ export class Manager {
   }
 }
 
-/** A manager that believes that it leads. */
+/** Returns a manager that considers itself the leader. */
 export function leaderOf(managers: readonly Manager[]): Manager | undefined {
   return managers.find(({ serving }) => serving?.consensus.status().isLeader);
 }

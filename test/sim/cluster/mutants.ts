@@ -2,10 +2,10 @@ import type { Edit } from '../mutant-list.ts';
 import { loadEdited } from '../mutants.ts';
 import { LOOPS, type Loops } from './manager.ts';
 
-/** `entry`: the file of the room that exports the loop; `runner.ts` without it. */
+/** `room` is a directory in `manager/`. `entry` is its file that exports the loop, and defaults to `runner.ts`. */
 type ClusterMutant = Edit & Readonly<{ name: string; room: string; entry?: string }>;
 
-/** Bugs in the leader's loops, which the checks have to notice. */
+/** Bugs that are injected into the leader's loops. The checks must detect each of them. */
 export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
   {
     name: 'a new leader forgets what tasks reserve',

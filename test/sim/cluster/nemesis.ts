@@ -11,12 +11,12 @@ export type Cluster = Readonly<{
   operator: Operator;
 }>;
 
-/** Begins a fault and returns how to end it. */
+/** Starts a fault and returns a function that ends it. */
 type Fault = () => () => void;
 
 const MINUTE_MS = 60_000;
 
-/** Crashes, freezes and partitions. Each fault ends by itself, and a host has one at a time. */
+/** Injects crashes, freezes and partitions. Every fault is temporary, and a host has at most one at a time. */
 export class Nemesis {
   readonly #cluster: Cluster;
   readonly #struck = new Set<string>();
@@ -30,7 +30,10 @@ export class Nemesis {
     await Promise.all([this.#troubleManagers(untilMs), this.#troubleWorkers(untilMs)]);
   }
 
-  /** One fault after another, so that each minute has a leader for a while: no cron run may be lost then. */
+  /**
+   * Injects manager faults sequentially, so that there is a leader for part of every minute and no cron run is allowed
+   * to be lost.
+   */
   async #troubleManagers(untilMs: number): Promise<void> {
     const { world, managers } = this.#cluster;
     const { clock, random, network } = world;
@@ -38,7 +41,7 @@ export class Nemesis {
       await sleep(clock, random.between(8_000, 15_000));
       const leaderNowMs = leaderOf(managers)?.serving?.process.now() ?? clock.now();
       const toCronMs = MINUTE_MS - (leaderNowMs % MINUTE_MS);
-      // Just before or while the leader writes the run that is due.
+      // Aim the fault at the moment when the leader writes the next cron run.
       const isAimed = toCronMs < 25_000;
       const offMs = random.between(-network.faults.maxDelayMs, 2 * network.faults.maxDelayMs);
       if (isAimed) await sleep(clock, toCronMs + offMs);
@@ -92,7 +95,7 @@ export class Nemesis {
     );
     const [what, forMs, ...faults] = random.pick<[string, number, ...Fault[]]>([
       ['power loss', longMs, ...agents.map(powerLoss)],
-      // Short: `stop-after` needs a daemon that runs.
+      // Keep the crash short, because `stop-after` relies on a running daemon.
       ['agent crash', random.between(100, 6_000), ...agents.map(crash)],
       ['agent cut off', longMs, this.#cut(hosts, far), this.#cut(far, hosts)],
       ['agent deaf', longMs, this.#cut(far, hosts)],
@@ -110,7 +113,7 @@ export class Nemesis {
     return this.#strike(what, hosts, forMs, faults);
   }
 
-  /** Busy hosts are likelier. */
+  /** Picks random workers, favoring those that run more containers. */
   #someWorkers(count: number): Agent[] {
     const { world, agents, managers } = this.#cluster;
     const weightOf = (agent: Agent) =>
@@ -135,7 +138,7 @@ export class Nemesis {
     for (const host of hosts) this.#struck.delete(host);
   }
 
-  /** One way. */
+  /** Cuts the links from the senders to the receivers, in that direction only. */
   #cut(senders: readonly string[], receivers: readonly string[]): Fault {
     const { network } = this.#cluster.world;
     return () => {

@@ -10,29 +10,29 @@ import type { World } from './world.ts';
 
 /** Every schedule of the simulation is `* * * * *`. */
 const PERIOD_MS = 60_000;
-/** More than the longest time without a leader. */
+/** Maximum delay of a cron run. It is longer than the longest period without a leader. */
 const CRON_LATE_MS = 45_000;
-/** Faults bring a slot back to a node now and then. More often it moves in a circle. */
+/** Maximum number of moves of a slot away from one node. Faults cause a few, but more indicate a rebalancing loop. */
 const MOST_MOVES = 4;
-/** From a decision to its commit, and the skew of clocks. */
+/** Allowance for the delay between a decision and its commit, and for clock skew. */
 const RACE_MS = 2_000;
 
-/** Checks each committed entry, and each start and exit of a container, as it happens. */
+/** Checks invariants at each committed entry, and at each start and exit of a container. */
 export class Observer implements Witness {
-  /** All that is committed. */
+  /** The committed state. */
   readonly store = new Store();
   readonly #world: World;
   readonly #tasks = new Map<string, Task>();
   readonly #started = new Set<string>();
   /** Running tasks of `stop-after` services, by slot. */
   readonly #alone = new Map<string, Task>();
-  /** Ids of tasks whose process did the work of a job, by run and slot. */
+  /** Ids of the job tasks whose process succeeded, by run and slot. */
   readonly #completions = new Map<string, string[]>();
-  /** Tasks that the managers stopped without knowing their end. */
+  /** Tasks that the managers gave up on without learning how they ended. */
   readonly #givenUp = new Set<string>();
-  /** How often a slot was moved off a node. */
+  /** Number of times that each slot was moved off each node. */
   readonly #moves = new Map<string, number>();
-  /** The next time of each schedule. */
+  /** The next due time of each scheduled job. */
   readonly #dueMs = new Map<string, number>();
 
   constructor(world: World) {
@@ -81,12 +81,12 @@ export class Observer implements Witness {
     }
   }
 
-  /** `place`: a slot, or the node of a global job. */
+  /** Reports whether a run's work has been completed for `place`, which is a slot or the node of a global job. */
   isDone(service: Service, run: number, place: number | string): boolean {
     return this.#completions.has(workKey(service.id, run, place));
   }
 
-  /** Slots of a replicated job's run that no process has completed. */
+  /** Returns the slots of a replicated job's run that no process has completed. */
   slotsLeft(service: Service, run: number): number[] {
     const mode = service.spec?.mode;
     const length = mode?.$case === 'replicatedJob' ? (mode.value.totalCompletions ?? 0) : 0;
@@ -112,13 +112,16 @@ export class Observer implements Witness {
     this.#checkAddresses(task);
   }
 
-  /** A task that works on a sound node stops only for a successor that ran (start-first), or for a more urgent task (jobs). */
+  /**
+   * Checks that a running task on a healthy node is stopped only for a valid reason. A start-first task needs a
+   * replacement that has run, and a job's task needs to be preempted.
+   */
   #checkCause(task: Task, before: Task): void {
     const node = this.store.get('node', task.nodeId);
     const spec = this.store.get('service', task.serviceId)?.spec;
     if (stateOf(task) !== TaskState.RUNNING || node === undefined || spec === undefined) return;
     if (!isOpen(node) || !meets(node, task.spec) || !meets(node, spec.task)) return;
-    // The decision may be older than the last change of either.
+    // The decision to stop may predate the last change of the node or the task.
     const changedMs = Math.max(node.meta?.updatedAtMs ?? 0, before.meta?.updatedAtMs ?? 0);
     if ((task.meta?.updatedAtMs ?? 0) - changedMs < RACE_MS) return;
     const isRelieved = [...this.store.tasksOfService(task.serviceId)].some(

@@ -29,7 +29,9 @@ import { Process, type World } from './world.ts';
 const ANSWER_WITHIN_MS = 5_000;
 const MOST_SERVICES = 16;
 
-/** A user of the control API. Requests may be refused or lost: the checks go by what was committed. */
+/**
+ * A simulated user of the control API. Requests can be rejected or lost, so the checks rely only on committed state.
+ */
 export class Operator {
   readonly #world: World;
   readonly #managers: readonly Manager[];
@@ -55,7 +57,7 @@ export class Operator {
     this.#ask('create', name, (control) => control.create({ object }));
   }
 
-  /** One random request. */
+  /** Sends one random request. */
   act(): void {
     const { random } = this.#world;
     const services = [...this.#view.all('service')];
@@ -65,7 +67,7 @@ export class Operator {
     else this.#change(random.pick(services));
   }
 
-  /** Ends what would go on for ever, or waits for a person: schedules, bad images, paused updates. */
+  /** Lets the cluster settle by suspending schedules, replacing bad images and resuming paused updates. */
   tidy(): void {
     for (const service of this.#view.all('service')) {
       const spec = ServiceSpec.fromPartial(service.spec ?? {});
@@ -73,7 +75,7 @@ export class Operator {
         const labels = { ...spec.labels, 'cron.suspend': 'true' };
         this.#update('suspend', service, { ...spec, labels });
       } else if (this.#hasBadImage(service)) {
-        // All at once: this update needs no room, so it is never refused or held up.
+        // Update all tasks at once. That needs no spare capacity, so it is never rejected or blocked.
         const { 'shoal.update-canary': _, ...labels } = spec.labels;
         const all = ServiceSpec.fromPartial({ ...spec, labels, update: { parallelism: 0 } });
         this.#update('mend', service, this.#withImage(all, 'good'));
@@ -129,7 +131,7 @@ export class Operator {
     ])();
   }
 
-  /** Returns whether its update was paused. */
+  /** Resumes or promotes a paused update. Returns false if the update was not paused. */
   #goOn(service: Service): boolean {
     if (!service.updateStatus?.state.endsWith('paused')) return false;
     const serviceAction = service.updateStatus.heldBy === 'canary' ? 'promote' : 'resume';

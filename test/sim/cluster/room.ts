@@ -1,4 +1,4 @@
-// The rules of placement, written a second time: the checks share no code with the scheduler.
+// An independent implementation of the placement rules, so that the checks share no code with the scheduler.
 import type { ReadView } from '../../../manager/store/types.ts';
 import {
   type Node,
@@ -12,7 +12,7 @@ import {
 
 export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskState.NEW;
 export const shallRun = (task: Task): boolean => task.desiredState <= TaskState.RUNNING;
-/** Its slot, or its node where the service is global. */
+/** Returns the task's slot, or its node for a global service. */
 export const placeOf = (task: Task): number | string => task.slot || task.nodeId;
 
 export function holdsRoom(task: Task): boolean {
@@ -36,7 +36,7 @@ const AMOUNTS: Readonly<Record<string, (of: Resources | undefined) => number>> =
   GPUs: (of) => of?.generic.length ?? 0,
 };
 
-/** Names what the node would lack with `task` beside its others; undefined: nothing. */
+/** Returns the resource that the node would lack if it also ran `task`, or undefined if the task fits. */
 export function lackOf(view: ReadView, node: Node, task: Task, gone?: Task): string | undefined {
   const others = [...view.tasksOfNode(node.id)].filter(
     (one) => one !== task && one !== gone && holdsRoom(one),
@@ -55,7 +55,10 @@ export function lackOf(view: ReadView, node: Node, task: Task, gone?: Task): str
   return siblings.length >= most ? 'replicas' : named.find((one, i) => named.indexOf(one) < i);
 }
 
-/** The nodes that could take one more task like this, were the task `gone` not there. */
+/**
+ * Returns the nodes that could run another task like this one. If `gone` is given, checks only its node, without that
+ * task.
+ */
 export function nodesWithRoom(view: ReadView, like: Task, gone?: Task): Node[] {
   const task = { ...like, assignedResources: [] };
   const rules = neighbourRules(view, task.serviceName);

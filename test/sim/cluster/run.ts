@@ -15,9 +15,9 @@ const MANAGERS = 3;
 const AGENTS = 100;
 const TROUBLE_MS = 190_000;
 const LOOK_MS = 5_000;
-/** Without a change for so long the cluster is at rest: longer than any restart delay. */
+/** The cluster counts as settled after this long without a change. It is longer than any restart delay. */
 const REST_MS = 35_000;
-/** A move that finds no room is given up after ten minutes. */
+/** Time allowed for settling. A move that finds no capacity is abandoned only after ten minutes. */
 const REST_WITHIN_MS = 900_000;
 
 export type ClusterResult = Readonly<{
@@ -30,7 +30,7 @@ export type ClusterResult = Readonly<{
 
 export type ClusterOptions = Readonly<{ agents?: number; loops?: Loops }>;
 
-/** One run: three minutes of requests and faults, then quiet until the cluster is at rest. */
+/** Simulates three minutes of requests and faults, and then waits for the cluster to settle. */
 export async function runCluster(
   seed: number,
   options: ClusterOptions = {},
@@ -44,7 +44,10 @@ export async function runCluster(
   return { seed, agents: cluster.agents.length, breach, counts, journal };
 }
 
-/** The breach, the last `lines` about its subject and the faults, and the command that repeats the run. */
+/**
+ * Formats the violation, the last `lines` journal entries about its subject and the faults, and the command to repeat
+ * the run.
+ */
 export function report({ seed, agents, breach, journal }: ClusterResult, lines = 40): string {
   if (breach === undefined) return `seed ${seed} passed`;
   const concerns = new RegExp(`\\b${breach.subject}\\b| ! `);

@@ -9,12 +9,12 @@ type Search = Readonly<{
   events: number;
   /** Prints whole journals. */
   verbose: boolean;
-  /** Mutants whose name has these words. */
+  /** Selects the mutants whose name contains this string. */
   only: string;
   tell: (line: string) => void;
 }>;
 
-/** Returns whether all passed. */
+/** Runs the seeds and returns whether all of them passed. */
 export async function runSeeds(search: Search): Promise<boolean> {
   const { from, count, agents, events, verbose, tell } = search;
   const totals = new Map<string, number>();
@@ -33,7 +33,7 @@ export async function runSeeds(search: Search): Promise<boolean> {
   return failed === 0;
 }
 
-/** Returns whether some seed noticed each mutant. */
+/** Returns whether every mutant was detected by some seed. */
 export async function runMutantSeeds({
   from,
   count,

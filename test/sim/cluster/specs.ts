@@ -1,4 +1,5 @@
-// Random hosts and services. Few hosts have an SSD, and many services want one: so tasks compete for room.
+// Generates random nodes and services. Few nodes have an SSD and many services require one, so tasks compete for
+// capacity.
 import {
   Node,
   NodeRole,
@@ -19,17 +20,17 @@ export const ZONES = ['a', 'a', 'b', 'c'];
 export const DEADLINE_MS = 20_000;
 export const NETWORK = 'back';
 
-/** The first services of each run are one of each, in this order. */
+/** Each run starts by creating services of these kinds, in this order. */
 export const KINDS = ['web', 'cron', 'job', 'global', 'db', 'even', 'web', 'web'] as const;
 type Kind = (typeof KINDS)[number];
 type Labels = Record<string, string>;
 
-/** Also its id. */
+/** Returns a node's hostname, which is also its id. */
 export function hostName(index: number): string {
   return `h${index + 1}`;
 }
 
-/** One of `count` hosts, of which about ten have an SSD. */
+/** Returns one of `count` nodes, of which about ten have an SSD. */
 export function randomNode(
   random: SeededRandom,
   index: number,
@@ -64,7 +65,7 @@ export function randomNode(
   });
 }
 
-/** `others`: names of services that it may want to be near to, or apart from. */
+/** `others` lists the services to which the new service can have an affinity or anti-affinity. */
 export function randomService(
   random: SeededRandom,
   kind: Kind,

@@ -2,10 +2,10 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { Process, World } from './world.ts';
 
 const RESEND_MS = 400;
-/** Then the connection is dead, and nobody is notified. */
+/** After this many retransmissions, the connection is dead. Neither end is notified. */
 const MOST_RESENDS = 25;
 
-/** One direction of a TCP connection: ordered, and delayed while the link is cut. */
+/** One direction of a TCP connection. Delivery is ordered, and is delayed while the link is cut. */
 export class Wire {
   readonly #world: World;
   readonly #from: Process;
@@ -66,7 +66,7 @@ export class Inbox<T> {
   }
 }
 
-/** A unary call. After its deadline it may still take effect. */
+/** Simulates a unary RPC. The call can still take effect after its deadline. */
 export function call<T>(
   world: World,
   [from, to]: readonly [Process, Process],

@@ -8,18 +8,18 @@ import { SeededRandom } from '../random.ts';
 
 const MOST_EVENTS = 20_000_000;
 
-/** A promise that the cluster broke. `subject` names the service or host whose history explains it. */
+/** A violated invariant. `subject` names the service or host whose history explains it. */
 export type Breach = Readonly<{ rule: string; subject: string; detail: string }>;
 
-/** Time, chance, links and the journal of one run. */
+/** The clock, random number generator, network and journal of one run. */
 export class World {
   readonly clock = new VirtualClock(MOST_EVENTS);
   readonly random: SeededRandom;
   readonly network: SimNetwork<Parcel>;
   readonly journal: string[] = [];
-  /** How often each thing happened, to show what a run has covered. */
+  /** Number of occurrences of each kind of event, which shows the run's coverage. */
   readonly counts: Record<string, number> = {};
-  /** The first one. It ends the run. */
+  /** The first violation, which ends the run. */
   breach: Breach | undefined;
 
   constructor(seed: number) {
@@ -41,7 +41,7 @@ export class World {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
   }
 
-  /** Does not throw: callers run inside the product, which would catch it. */
+  /** Records a violation. It does not throw, because it is called from production code that would catch the error. */
   fail(rule: string, subject: string, detail: string): void {
     this.breach ??= { rule, subject, detail };
   }
@@ -51,7 +51,7 @@ export class World {
     work.catch((error: Error) => this.fail('no errors', subject, error.stack ?? error.message));
   }
 
-  /** The product logs errors only for its own bugs. */
+  /** Returns a logger that fails the run on any error, because production code logs errors only for its own bugs. */
   logOf(host: string): Log {
     const log: Log = {
       ...silentLog,
@@ -62,7 +62,7 @@ export class World {
     return log;
   }
 
-  /** Runs one event, then all promises that it resolved, then the next. Stops at a breach. */
+  /** Runs events one at a time, and drains the microtask queue after each. Stops at the first violation. */
   async run(durationMs: number): Promise<void> {
     let isOver = false;
     this.clock.later(durationMs, () => {
@@ -70,13 +70,15 @@ export class World {
     });
     await settle();
     while (!isOver && this.breach === undefined && this.clock.step()) {
-      // Asked for within a microtask, a tick comes after all microtasks, without a turn of the event loop.
+      // A nextTick that is scheduled from a microtask runs after all microtasks, without a turn of the event loop.
       await new Promise<void>((resolve) => process.nextTick(resolve));
     }
   }
 }
 
-/** The clock of one process. All its input comes by timers, so a killed process does nothing more. */
+/**
+ * The clock of one simulated process. All input arrives through its timers, so a killed process does nothing further.
+ */
 export class Process implements Clock {
   readonly host: string;
   isAlive = true;
@@ -117,7 +119,7 @@ export class Process implements Clock {
     this.isAlive = false;
   }
 
-  /** As SIGSTOP does. Returns how to continue. */
+  /** Pauses the process like SIGSTOP. Returns a function that resumes it. */
   freeze(): () => void {
     const waiting: (() => void)[] = [];
     this.#frozen = waiting;

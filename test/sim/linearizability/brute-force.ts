@@ -1,9 +1,9 @@
 import type { Model, Operation } from './checker.ts';
 
 /**
- * The definition, word by word: some choice among the calls of unknown outcome, in some order that no
- * two calls contradict in time, is legal. For a handful of operations only; it shares nothing with
- * the search that it is there to judge.
+ * Checks linearizability directly by its definition. A history is linearizable if, for some subset of the calls with
+ * unknown outcome, some order that respects real time is legal. This is feasible only for a few operations. It shares
+ * no code with the search that it is used to test.
  */
 export function isLinearizableByDefinition<State, Input, Output>(
   history: readonly Operation<Input, Output>[],

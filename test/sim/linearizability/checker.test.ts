@@ -1,6 +1,7 @@
 /**
- * Goal: the checker says what the definition says. Method: histories known to be good or bad, the
- * definition tried out on small random ones, and large ones made around points where each took effect.
+ * Checks that the checker agrees with the definition of linearizability. The tests use known valid and invalid
+ * histories, small random histories that are checked by brute force, and large histories that are valid by
+ * construction.
  */
 import test from 'ava';
 import fc from '../../support/properties.ts';
@@ -132,7 +133,7 @@ const operation: fc.Arbitrary<RegisterOperation> = fc
     unknown: fc.boolean(),
   })
   .map(({ input, output, call, takes, unknown }) => {
-    // A read that never came back says nothing; a write may.
+    // A read without a response carries no information, but a write without one can still take effect.
     const open = unknown && input.kind !== 'get';
     const answer = input.kind === 'cas' ? output & 1 : output;
     return {
@@ -154,7 +155,7 @@ test('the search and the definition agree on small histories', (t) => {
     }),
     { numRuns: 6_000, seed: 11 },
   );
-  // A comparison that only ever saw one side would show little.
+  // The comparison is meaningful only if both verdicts occur often.
   t.true(seen.linearizable > 200 && seen.illegal > 200, JSON.stringify(seen));
 });
 
@@ -162,7 +163,7 @@ test('tightening a history changes no answer', (t) => {
   const seen = { linearizable: 0, illegal: 0 };
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 6 }), (drawn) => {
-      // Values written once only: by their place. Some reads and swaps still speak of them.
+      // Make the written values unique by using their position. Some reads and swaps still refer to them.
       const history = drawn.map((one, i): RegisterOperation => {
         if (one.input.kind === 'get') return one;
         return { ...one, input: { ...one.input, value: i + 1 } };
@@ -177,7 +178,7 @@ test('tightening a history changes no answer', (t) => {
 });
 
 test('a write of unknown outcome that a lost swap names stays told from others', (t) => {
-  // The first swap lost because of the write, the second cannot have.
+  // The write explains why the first swap failed, so the second swap cannot have failed too.
   t.is(tight([put(1, NEVER, 3), cas(2, 3, 0, 2, 0), cas(4, 5, 3, 1, 0)]), 'illegal');
   t.is(tight([put(1, NEVER, 3), cas(2, 3, 0, 2, 0), cas(4, 5, 3, 1, 1)]), 'linearizable');
 });
@@ -191,7 +192,7 @@ test('a hundred writes of unknown outcome are no matter when tightened', (t) => 
   t.is(tight(wrong), 'illegal');
 });
 
-/** Each call takes effect at a point between its ends, so that an order exists. */
+/** Generates a linearizable history, in which each call takes effect at a point between its start and its end. */
 function goodHistory(seed: number, count: number): RegisterOperation[] {
   const random = new SeededRandom(seed);
   const state = [0, 0, 0];

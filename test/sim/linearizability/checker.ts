@@ -1,47 +1,51 @@
 /**
- * Whether a concurrent history could have been one at a time: the search of Wing and Gong (1993) with
- * Lowe's memory of configurations tried before (2017), as Porcupine does it. Exponential at worst, so
- * the work is bounded, and what was not decided within the bound is said to be undecided.
+ * A linearizability checker. Like Porcupine, it uses the search of Wing and Gong (1993) with Lowe's memoization of
+ * visited configurations (2017). The search is exponential in the worst case, so it has a step limit and can return
+ * `undecided`.
  */
 
-/** One call as its client saw it. Times come from one order of all events of the run. */
+/** One call as its client observed it. All times come from a single total order of the run's events. */
 export type Operation<Input, Output> = Readonly<{
-  /** Who called; for reports only. */
+  /** The calling client. Used only in reports. */
   client: number;
   input: Input;
-  /** Undefined: the answer never came. */
+  /** Undefined if no response arrived. */
   output: Output | undefined;
   call: number;
-  /** Infinity when the outcome is unknown: it may take effect at any later time, or never. */
+  /** Infinity if the outcome is unknown. The call can then take effect at any later time, or never. */
   return: number;
 }>;
 
-/** What the object does when calls come one at a time. */
+/** The sequential specification of the object. */
 export type Model<State, Input, Output> = Readonly<{
   initial: State;
-  /** Calls of different parts never meet: each part is checked alone. */
+  /** Partitions the history. Calls in different partitions are independent and are checked separately. */
   partOf: (input: Input) => number | string;
-  /** The next state, or undefined when that output cannot come of that input in that state. */
+  /** Returns the next state, or undefined if the input cannot produce this output in this state. */
   step: (state: State, input: Input, output: Output | undefined) => State | undefined;
-  /** Equal exactly for equal states. */
+  /** Returns a key that is equal if and only if the states are equal. */
   keyOf: (state: State) => number | string;
-  /** Whether a call that had this output leaves every state in which it can have had it as it is. */
+  /** Reports whether a call with this output never changes the state. */
   isIdle: (input: Input, output: Output | undefined) => boolean;
   /**
-   * Calls of unknown outcome that are equal in this do the same. Then only the one that was called
-   * first needs to be tried: it may stand wherever the others may.
+   * Groups equivalent calls of unknown outcome. The search only tries the earliest call of a class, because it can take
+   * the place of any of the others.
    */
   classOf?: (input: Input) => number | string;
   /**
-   * The key of the only state in which the call can have had this output, if there is one such. Given
-   * only where no state comes back once it is left: then all who saw it come before it is left.
+   * Returns the key of the only state in which the call can have this output, if there is exactly one. Provide this
+   * only if states never recur, because the search then requires all observers of a state to come before the next
+   * change.
    */
   seenBy?: (input: Input, output: Output | undefined) => number | string | undefined;
 }>;
 
 export type Verdict<Input, Output> =
   | Readonly<{ kind: 'linearizable' }>
-  /** `part` has no order; `longest` is the best that was found, `stuck` what could not follow it. */
+  /**
+   * `part` has no valid order. `longest` is the longest valid prefix found, and `stuck` lists the calls that could not
+   * follow it.
+   */
   | Readonly<{
       kind: 'illegal';
       part: number | string;
@@ -50,10 +54,10 @@ export type Verdict<Input, Output> =
     }>
   | Readonly<{ kind: 'undecided'; part: number | string }>;
 
-/** Steps of the search for each part: about a tenth of a second. */
+/** Default step limit per partition, which takes about 0.1 s. */
 const MAX_STEPS = 500_000;
 
-/** Checks every part; `illegal` of one part outweighs `undecided` of another. */
+/** Checks every partition. An `illegal` partition takes precedence over an `undecided` one. */
 export function checkHistory<State, Input, Output>(
   history: readonly Operation<Input, Output>[],
   model: Model<State, Input, Output>,
@@ -85,35 +89,37 @@ export function checkHistory<State, Input, Output>(
 }
 
 const HEAD = 0;
-/** A call in the order being built. `sure`: no other choice is worth trying in its place. */
+/** A call in the order under construction. If `sure` is true, backtracking does not need to try alternatives to it. */
 type Taken<State> = Readonly<{ event: number; before: State; sure: boolean }>;
 const WORD_BITS = 32;
 
 /**
- * Events lie in a doubly linked list in their order: calls, and returns of calls whose outcome is
- * known. Whatever stands before the first return may come next; a call that is taken leaves the list
- * together with its return, and is put back when it led nowhere.
+ * A backtracking search over a doubly linked list of events in time order. The events are the calls, and the returns of
+ * calls with a known outcome. Any call before the first return can be linearized next. Taking a call removes it and its
+ * return from the list, and backtracking reinserts them.
  */
 class Search<State, Input, Output> {
   longest: Operation<Input, Output>[] = [];
   readonly #model: Model<State, Input, Output>;
   readonly #operations: readonly Operation<Input, Output>[];
-  /** By event, 0 is the head: the operation, and for calls the event of the return (0: none). */
+  /**
+   * Indexed by event, where 0 is the list head. `#returnOf` has the return event of each call, or 0 if there is none.
+   */
   readonly #operationOf: Int32Array;
   readonly #returnOf: Int32Array;
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #taken: Uint32Array;
-  /** By operation: the one of its class that must be taken before it, or -1. */
+  /** For each operation, the operation of the same class that must be taken first, or -1. */
   readonly #firstOfClass: Int32Array;
-  /** By operation: the only state that it can have seen. */
+  /** For each operation, the only state that it can have observed. */
   readonly #seen: (number | string | undefined)[];
-  /** How many calls that are not taken must see this state. */
+  /** For each state, the number of remaining calls that must observe it. */
   readonly #viewers = new Map<number | string, number>();
   #takenHash = 0;
-  /** Returns still in the list. */
+  /** Number of returns that are still in the list. */
   #open = 0;
-  /** Sets of taken operations, with the state they led to, by hash. */
+  /** Visited configurations (the set of taken operations and the resulting state), by hash. */
   readonly #tried = new Map<number, { taken: Uint32Array; key: number | string }[]>();
 
   constructor(operations: readonly Operation<Input, Output>[], model: Model<State, Input, Output>) {
@@ -125,7 +131,7 @@ class Search<State, Input, Output> {
       events.push({ at: call, operation, isReturn: false });
       if (end < Number.POSITIVE_INFINITY) events.push({ at: end, operation, isReturn: true });
     }
-    // At one instant calls go first: those that touch are taken as concurrent.
+    // At equal times, calls sort before returns, so operations that touch count as concurrent.
     events.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn));
     const size = events.length + 1;
     this.#operationOf = new Int32Array(size);
@@ -173,7 +179,7 @@ class Search<State, Input, Output> {
     const path: Taken<State>[] = [];
     let state = this.#model.initial;
     let event = this.#next[HEAD] ?? HEAD;
-    // Calls whose outcome is unknown may be left over: they need not ever have happened.
+    // Calls with an unknown outcome can remain, because they may never have taken effect.
     for (let steps = 0; this.#open > 0; steps++) {
       if (steps >= maxSteps) return 'undecided';
       if (event === this.#next[HEAD]) {
@@ -195,7 +201,7 @@ class Search<State, Input, Output> {
         } else event = this.#next[event] ?? HEAD;
         continue;
       }
-      // The return of a call that should have been taken by now: one of the choices was wrong.
+      // The search reached the return of a call that it has not taken, so it must backtrack.
       if (path.length > this.longest.length) this.#keepLongest(path);
       const wrong = this.#backToChoice(path);
       if (wrong === undefined) return 'illegal';
@@ -206,9 +212,9 @@ class Search<State, Input, Output> {
   }
 
   /**
-   * A call that may come next and leaves any state as it is: taking it at once is never wrong, as
-   * whatever follows it later could as well follow it now. One that only leaves this state as it is, a write of
-   * what is there, may be needed later, to bring it back.
+   * Returns a call that can come next and never changes the state, or HEAD if there is none. Taking such a call
+   * immediately is always safe. That is not true of a write of the current value, which may be needed later to restore
+   * that value.
    */
   #idle(state: State): number {
     let event = this.#next[HEAD] ?? HEAD;
@@ -224,7 +230,7 @@ class Search<State, Input, Output> {
     }
   }
 
-  /** The state after a call that may come next; undefined when it cannot, or need not be tried. */
+  /** Returns the state after taking a call, or undefined if the call is illegal here or can be pruned. */
   #after(operation: number, state: State, last: Taken<State> | undefined): State | undefined {
     const first = this.#firstOfClass[operation] ?? -1;
     if (first >= 0 && !this.#isTaken(first)) return undefined;
@@ -233,7 +239,7 @@ class Search<State, Input, Output> {
     if (after === undefined || this.#viewers.size === 0) return after;
     const key = this.#model.keyOf(state);
     if (this.#model.keyOf(after) === key) return after;
-    // Only for calls that leave the state alone was it worth going where nobody had to go.
+    // Taking an optional call that leads to an unobserved state is useful only if a read-only call follows it.
     const isDetour = last !== undefined && (this.#returnOf[last.event] ?? 0) === 0;
     if (isDetour && !this.#viewers.has(key)) return undefined;
     const isOpen = this.#operations[operation]?.return === Number.POSITIVE_INFINITY;
@@ -241,7 +247,7 @@ class Search<State, Input, Output> {
       return undefined;
     }
     const others = (this.#viewers.get(key) ?? 0) - (this.#seen[operation] === key ? 1 : 0);
-    return others > 0 ? undefined : after; // they would never see that state again
+    return others > 0 ? undefined : after; // The remaining observers could never see this state again.
   }
 
   #take(path: Taken<State>[], taken: Taken<State>): void {
@@ -283,7 +289,9 @@ class Search<State, Input, Output> {
     return ((this.#taken[operation >>> 5] ?? 0) & (1 << (operation & (WORD_BITS - 1)))) !== 0;
   }
 
-  /** Notes the operation as taken; false when the same set of them has led to this state before. */
+  /**
+   * Marks the operation as taken, unless that configuration has already been visited, in which case it returns false.
+   */
   #isNew(operation: number, after: State): boolean {
     this.#flip(operation);
     const key = this.#model.keyOf(after);
@@ -305,7 +313,7 @@ class Search<State, Input, Output> {
   #flip(operation: number): void {
     const word = operation >>> 5;
     this.#taken[word] = (this.#taken[word] ?? 0) ^ (1 << (operation & (WORD_BITS - 1)));
-    this.#takenHash ^= scrambled(operation); // order does not matter, and twice is not at all
+    this.#takenHash ^= scrambled(operation); // XOR is independent of the order and is its own inverse.
   }
 
   #lift(call: number): void {
@@ -316,7 +324,7 @@ class Search<State, Input, Output> {
     this.#open--;
   }
 
-  /** In the opposite order, so that each finds the neighbours it was taken from. */
+  /** Reverses `#lift` in the opposite order, so that each event is relinked to its original neighbors. */
   #unlift(call: number): void {
     const end = this.#returnOf[call] ?? 0;
     if (end !== 0) {
@@ -345,7 +353,7 @@ function equal(a: Uint32Array, b: Uint32Array): boolean {
   return true;
 }
 
-/** Spreads small numbers over 32 bits (the finish of MurmurHash3). */
+/** Spreads small numbers over 32 bits, using the finalizer of MurmurHash3. */
 function scrambled(value: number): number {
   let mixed = (value + 0x9e3779b9) | 0;
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b);

@@ -1,12 +1,12 @@
 import type { Model, Operation } from './checker.ts';
 
-/** Registers by key, each holding a number, 0 at first. */
+/** An operation on a set of numeric registers, which are identified by key and start at 0. */
 export type RegisterInput =
   | Readonly<{ kind: 'put'; key: number; value: number }>
-  /** Writes `value` if the register holds `expected`; the answer tells whether it did. */
+  /** Writes `value` if the register holds `expected`. The output reports whether it did. */
   | Readonly<{ kind: 'cas'; key: number; expected: number; value: number }>
   | Readonly<{ kind: 'get'; key: number }>;
-/** Of `get` the value, of `cas` 1 or 0, of `put` 0. */
+/** The value for `get`, 1 (success) or 0 (failure) for `cas`, and 0 for `put`. */
 export type RegisterOutput = number;
 export type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
 
@@ -31,7 +31,7 @@ export const REGISTERS: Model<number, RegisterInput, RegisterOutput> = {
   classOf: (input) => JSON.stringify(input),
 };
 
-/** For histories in which no value is written twice, nor 0: no state comes back once it is left. */
+/** A faster model for histories that never write 0 or the same value twice, so that states never recur. */
 export const UNIQUE_REGISTERS: typeof REGISTERS = {
   ...REGISTERS,
   seenBy(input, output) {
@@ -40,18 +40,19 @@ export const UNIQUE_REGISTERS: typeof REGISTERS = {
   },
 };
 
-/** Never read by anyone. */
+/** Placeholder for values that no operation observed. */
 const UNSEEN = -1;
 
 /**
- * The same question with fewer answers open, for UNIQUE_REGISTERS. A write
- * of unknown outcome whose value was seen took effect before whoever saw it returned, and a swap so
- * seen had won. All values that nobody saw are alike, but for those that a swap names: it lost because the
- * register held another, or may have won.
+ * Returns an equivalent history with fewer unknown outcomes, for `UNIQUE_REGISTERS`.
+ *
+ * If the value of an unknown write was observed, the write succeeded before its first observer returned. All unobserved
+ * values are interchangeable and become `UNSEEN`. The exception is a value that a swap expects, because it affects that
+ * swap's outcome.
  */
 export function tightened(history: readonly RegisterOperation[]): RegisterOperation[] {
   let operations = [...history];
-  // Whoever turns out to have won a swap has seen a value, too: until nothing more turns up.
+  // A swap that turns out to have succeeded has also observed a value, so repeat until nothing changes.
   for (let found = true; found; ) {
     const seenUntil = ends(operations);
     found = false;
@@ -59,7 +60,7 @@ export function tightened(history: readonly RegisterOperation[]): RegisterOperat
       const { input, call, return: end } = operation;
       if (end < Number.POSITIVE_INFINITY || input.kind === 'get') return operation;
       const seen = seenUntil.get(`${input.key} ${input.value}`);
-      // Seen before it was called: no order can exist, and the search is to say so.
+      // A value that was observed before its write began is illegal. Leave it for the search to report.
       if (seen === undefined || seen < call) return operation;
       found = true;
       return { ...operation, output: input.kind === 'cas' ? 1 : 0, return: seen };
@@ -77,7 +78,7 @@ export function tightened(history: readonly RegisterOperation[]): RegisterOperat
   });
 }
 
-/** By key and value: when the first that saw it had returned. */
+/** Returns, for each key and value, the earliest return time of an operation that observed it. */
 function ends(history: readonly RegisterOperation[]): Map<string, number> {
   const seenUntil = new Map<string, number>();
   for (const { input, output, return: end } of history) {
