@@ -32,14 +32,19 @@ import type {
 } from './types.ts';
 import { TaskWirer } from './wire-tasks.ts';
 
-/** Changes of a burst become one round: a rolling update sends several views in this time. */
+/** Delay that batches a burst of changes into one round. A rolling update sends several views within this time. */
 const COALESCE_MS = 10;
-/** Tasks that start together share a round; a lone one should not wait for others. */
+/**
+ * Delay that batches tasks that start together into one round. It is short so that a single task does not wait long.
+ */
 const ATTACH_COALESCE_MS = 2;
 const VERIFY_MS = 60_000;
-/** While no task and no service uses a network there is little that others could break. */
+/** Verification interval while no task or service uses a network, when other tools can break very little. */
 const VERIFY_UNUSED_MS = 600_000;
-/** At most 2 % of the time goes into verifying, however large the tables are. */
+/**
+ * Minimum ratio of the verification interval to its duration. This limits verification to 2% of the time for large
+ * tables.
+ */
 const VERIFY_SHARE = 50;
 const RETRY = { firstMs: 100, lastMs: 30_000 };
 const DEFAULT_DATA_PATH_PORT = 4789;
@@ -51,19 +56,20 @@ export type DataPlaneDeps = Readonly<{
   ports: PortHolder;
   clock: Clock;
   log: Log;
-  /** Subnet of containers without networks, private to this host. */
+  /** Host-local subnet for containers that have no networks. */
   egressPool: string;
-  /** The host's own namespace for `ip link … netns`: a process id in it. */
+  /** Identifies the host's network namespace for `ip link … netns`, as the ID of a process in it. */
   hostNamespace: string;
   netnsDir: string;
   encryption: EncryptedWay;
-  /** In each round, before it is answered: who may ask for which names now. */
+  /** Updates the DNS servers with the current view and tasks. Called in each round before attach calls resolve. */
   onNames: (view: NetworkView | undefined, tasks: readonly AttachedTask[]) => Promise<void>;
 }>;
 
 /**
- * The data plane of a host: turns the view and the local tasks into kernel state, round by round. One round at
- * a time does everything, so nothing here races: attach, detach and views only leave a note and ask for a round.
+ * The data plane of a host. It reconciles the kernel with the view and the local tasks in rounds. Attach, detach and
+ * new views only record the desired state and request a round. One round runs at a time and makes all changes, so there
+ * are no races.
  */
 export class NetworkController implements DataPlane, TrafficMeter {
   readonly #deps: DataPlaneDeps;
@@ -78,15 +84,15 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #fault = '';
   #appliedRevision = 0;
   #warnings: readonly string[] = [];
-  /** Names of namespaces must be read: at start, and when verifying. */
+  /** Whether the next round must list the existing namespaces. Set at startup and for each verification. */
   #unlisted = true;
-  /** Filters of other tools must be looked at. */
+  /** Whether the next round must check the firewall rules of other tools. */
   #filtersChanged = false;
   #isUsed = false;
   #isBehindNat = false;
   #encrypts = false;
   #encryptionFault = '';
-  /** Until it is known whose containers run, every namespace might be one of theirs: nothing is done. */
+  /** No round runs before `adopt`, because until then any namespace might belong to a running container. */
   #adopted = false;
   readonly #rounds: Rounds;
   #verify: Timer | undefined;
@@ -128,7 +134,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   setView(view: NetworkView): void {
-    // The store's first index is 1: a view without one was made before any manager was heard.
+    // Store indexes start at 1, so revision 0 means that no manager has sent a view yet.
     if (view.revision === 0) return;
     this.#view = view;
     this.#ask(COALESCE_MS);
@@ -192,7 +198,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#deps.encryption.remove();
     this.#encrypts = false;
     await this.#deps.onNames(undefined, []);
-    // As new: the host may join another cluster.
+    // Reset to the initial state, because the host may join another cluster.
     this.#view = undefined;
     this.#appliedRevision = 0;
     this.#unlisted = true;
@@ -213,9 +219,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
     return { netnsPath, name: link.peer };
   }
 
-  /** Another program has changed packet filters of this host: the next look does not wait. */
+  /** Triggers an immediate check after another program has changed the host's firewall rules. */
   rulesChanged(change: RuleChange): void {
-    if (this.#verify === undefined) return; // nothing is made yet, or all was taken away
+    if (this.#verify === undefined) return; // Nothing has been set up yet, or everything was removed.
     if (change === 'lost') this.#distrust();
     this.#filtersChanged = true;
     this.#ask(0);
@@ -246,7 +252,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#deps.kernel.close();
   }
 
-  /** Ends rounds and turns away who waits. Nothing in the kernel changes. */
+  /** Stops reconciling and rejects pending calls. The kernel state is left unchanged. */
   async #stop(reason: ShoalError): Promise<void> {
     this.#stopped = true;
     this.#verify?.cancel();
@@ -273,7 +279,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     });
   }
 
-  /** The end of a round that has seen everything up to now. */
+  /** Resolves after a round that includes all changes made so far. */
   #roundDone(): Promise<void> {
     if (this.#stopped) return Promise.reject(stoppedError());
     return new Promise((resolve, reject) => {
@@ -324,14 +330,14 @@ export class NetworkController implements DataPlane, TrafficMeter {
     for (const listener of this.#faultListeners) listener(fault);
   }
 
-  /** True when the kernel is as it should be. */
+  /** Reconciles the kernel state. Returns true if it now matches the desired state. */
   async #carryOut(view: NetworkView | undefined): Promise<boolean> {
     const { kernel, clock, egressPool } = this.#deps;
     const namespaces = this.#namespaces;
     const startedMs = clock.monotonicMs();
     const verifying = this.#unlisted;
     this.#unlisted = false;
-    // Again with each look: settings of the host may have been loaded anew, too.
+    // Repeat this for each verification, because the host's sysctls may have been reloaded.
     if (verifying) await kernel.prepareHost();
     if (verifying) this.#isBehindNat = !(await kernel.hasAddress(this.#deps.hostAddress));
     const settings = this.#settings(view);
@@ -361,7 +367,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     return good;
   }
 
-  /** Nothing of it is made, and no time spent on it, before this host is on an encrypted network. */
+  /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
   async #bringEncryption(
     settings: HostSettings,
     view: NetworkView | undefined,
@@ -376,19 +382,19 @@ export class NetworkController implements DataPlane, TrafficMeter {
         await encryption.bring(planEncryptedWay(settings, view.hosts), look);
         this.#encrypts = true;
       } catch (error) {
-        // Other networks do not depend on it.
+        // Continue, because unencrypted networks do not depend on WireGuard.
         this.#encrypts = false;
         this.#encryptionFault = messageOf(error);
         this.#deps.log.warn('networks cannot be encrypted', { error: this.#encryptionFault });
       }
     } else if (view !== undefined) {
-      // A former process may have left it: costs one look for a file where there is none.
+      // A previous process may have left WireGuard configured. If it did not, this costs one file lookup.
       this.#encrypts = false;
       await encryption.remove();
     }
   }
 
-  /** Filters of other tools may have come, or been loaded anew, at any time. */
+  /** Lets Shoal's traffic through other tools' firewalls, which can be installed or reloaded at any time. */
   async #passForeign(): Promise<void> {
     const { kernel, log } = this.#deps;
     this.#filtersChanged = false;
@@ -416,12 +422,14 @@ export class NetworkController implements DataPlane, TrafficMeter {
     };
   }
 
-  /** Namespaces with our names that nothing asks for. Networks only when a view has said which there are. */
+  /**
+   * Removes Shoal namespaces that are no longer needed. Network namespaces are removed only after a view has arrived.
+   */
   async #removeLeftovers(existing: ReadonlySet<string>, hasView: boolean): Promise<void> {
     const wanted = new Set([
       ...this.#namespaces.names(),
       ...this.#tasks.ids().map(taskNamespace),
-      // A view from before a crash may lack the network that a container joined last.
+      // A view saved before a crash may lack the network that a container joined most recently.
       ...[...this.#tasks.usedNetworks()].map(networkNamespace),
     ]);
     const left = [...existing].filter(
@@ -432,10 +440,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#deps.kernel.removeNamespaces(left);
   }
 
-  /** Removes what tasks that left have had; their links and routes went with the plans. */
+  /**
+   * Removes the namespaces and port reservations of detached tasks. Reconciliation has already removed their routes.
+   */
   async #bury(leaving: readonly { entry: Entry; done: () => void }[]): Promise<void> {
     if (leaving.length === 0) return;
-    // A task of the same name may be back by now.
+    // Skip tasks that have been attached again in the meantime.
     const left = leaving.filter(({ entry }) => !this.#tasks.has(entry.task.taskId));
     const gone = left.flatMap(({ entry }) =>
       entry.task.guest === undefined ? [entry.task.taskId] : [],
@@ -455,7 +465,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     }
   }
 
-  /** Their containers may run on. */
+  /** Removes only the overlay interfaces of standalone containers, which may keep running. */
   async #unwireGuests(guests: readonly GuestLink[]): Promise<void> {
     const problems = await this.#deps.kernel.wire(
       guests.map(({ namespace, interfaceName }) => ({
@@ -465,12 +475,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
     );
     for (const [index, problem] of problems.entries()) {
       if (problem === undefined) continue;
-      // As a rule the container ended, and its namespace went with all that was in it.
+      // Usually the container has exited and the link was deleted with its namespace.
       this.#deps.log.debug('no link to remove', { ...guests[index], problem });
     }
   }
 
-  /** Forgets what the kernel holds. */
+  /** Discards the cached kernel state, so that the next round reads it again. */
   #distrust(): void {
     this.#unlisted = true;
     this.#namespaces.distrust();
@@ -486,7 +496,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 }
 
-/** Without a view the networks of before may be in use. */
+/**
+ * Reports whether any service may be using a network. Without a view, networks from before the restart may be in use.
+ */
 function isServing(view: NetworkView | undefined): boolean {
   return view === undefined || view.vips.size + view.endpoints.size > 0;
 }

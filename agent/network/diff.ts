@@ -2,35 +2,35 @@ import { LEGACY_BACKENDS, movedSubnets } from './legacy-flows.ts';
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from './names.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 
-/** Element changes of one table: one transaction. */
+/** A change to one nftables table, applied as one transaction. */
 export type TableChange =
   | Readonly<{ kind: 'none' }>
-  /** The whole table anew, in one transaction: flows keep their translation, as no hook is ever away. */
+  /** Replaces the whole table atomically. Flows keep their NAT mappings because the hooks are never absent. */
   | Readonly<{ kind: 'replace'; isInUse?: boolean }>
   | Readonly<{ kind: 'update'; remove: ElementChange[]; add: ElementChange[] }>;
 
 export type ElementChange = Readonly<{ set: string; key: string; value: string }>;
 
-/** A back-end that a VIP (or published port) leads to no more: its UDP flows must be cut. */
+/** A backend that was removed from a VIP or published port. Its UDP conntrack entries must be deleted. */
 export type CutFlow = Readonly<{ key: string; backend: string; isIpv6?: boolean }>;
 
 /**
- * What turns one state into another, in the order it must happen: links and routes come before the table
- * that leads to them, and go after it.
+ * The changes that turn one namespace state into another, in the order in which they must be applied. Links and routes
+ * are added before the nftables entries that use them, and removed after those entries.
  */
 export type Changes = Readonly<{
-  /** Links to make, with the state they shall have; container links are made from the container's side. */
+  /** Links to create, with their desired state. Container links are created from inside the container's namespace. */
   makeLinks: ReadonlyMap<string, LinkState>;
-  /** Lines for `ip -batch`, before the table; those for `ip -6` have `-6 ` in front. */
+  /** Lines for `ip -batch` to run before the table change. Lines for `ip -6` start with `-6 `. */
   before: readonly string[];
-  /** Lines for `bridge -batch`, before the table. */
+  /** Lines for `bridge -batch` to run before the table change. */
   forwarding: readonly string[];
   table: TableChange;
   table6?: TableChange;
   cut: readonly CutFlow[];
   /** Subnets whose connections must be marked before `after` removes their routes (see `legacy-flows.ts`). */
   pinned?: readonly string[];
-  /** Lines for `ip -batch`, after the table. */
+  /** Lines for `ip -batch` to run after the table change. */
   after: readonly string[];
 }>;
 
@@ -45,15 +45,15 @@ export function isEmpty(changes: Changes): boolean {
   );
 }
 
-/** Whether a link of this name is one end of a container's. */
+/** Reports whether a link name belongs to the outer end of a container's veth pair. */
 export function isContainerLink(name: string): boolean {
   return name.startsWith(EGRESS_LINK_PREFIX) || name.startsWith(CONTAINER_LINK_PREFIX);
 }
 
-/** The least changes that make `actual` into `desired`; `vxlan` is the name of the VXLAN device. */
+/** Returns the minimal changes that turn `actual` into `desired`. `vxlan` is the name of the VXLAN device. */
 export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: string): Changes {
   const links = diffLinks(actual, desired);
-  // What the kernel drops by itself with a device has to be made again on the new one.
+  // Deleting a device also deletes its addresses, routes and neighbors, so they must be added to the new device.
   const base = links.renewed.size === 0 ? actual : withoutLinks(actual, links.renewed, vxlan);
   const before = [...links.before];
   const after: string[] = [];
@@ -61,10 +61,10 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
 
   for (const entry of desired.addresses) {
     if (base.addresses.has(entry)) continue;
-    // Nobody else has it: no second is spent on asking.
+    // The address is unique, so skip IPv6 duplicate address detection, which takes a second.
     before.push(`addr replace ${addressWords(entry)}${entry.includes(':') ? ' nodad' : ''}`);
   }
-  // Neighbours first: a route through an unresolved next hop would drop packets for a moment.
+  // Add neighbors first, because a route through an unresolved next hop would briefly drop packets.
   for (const [key, mac] of desired.neighbours) {
     if (base.neighbours.get(key) === mac) continue;
     const [device, address] = pair(key);
@@ -102,7 +102,8 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
   return {
     makeLinks: links.make,
     before,
-    // A peer that left has no routes by now or loses them below; its entry harms nobody meanwhile.
+    // FDB entries of departed peers can be deleted early, because their routes are already gone or are removed in
+    // `after`.
     forwarding: [...forwarding, ...forwardingAfter],
     table: table.change,
     ...(table6 && { table6: table6.change }),
@@ -137,15 +138,16 @@ function diffLinks(actual: NamespaceState, desired: NamespaceState): LinkChanges
   }
   for (const [name, found] of actual.links) {
     if (desired.links.has(name)) continue;
-    // A deletion waits for a grace period of the kernel (22 ms measured); a container's link goes with its
-    // namespace, where many share one wait. Only one that stayed behind is deleted by name.
+    // Deleting a link waits for a kernel grace period, measured at 22 ms. A container link is therefore only set down,
+    // and is deleted with its namespace, where many deletions share one wait. It is deleted explicitly only if it is
+    // left behind.
     if (isContainerLink(name) && found.up) changes.after.push(`link set ${name} down`);
     else changes.after.push(`link del ${name}`);
   }
   return changes;
 }
 
-/** Links of `wanted` that are not there, or are another device than wanted and must be made anew. */
+/** Returns the links in `wanted` that are missing, or that must be recreated because the device differs. */
 export function missingLinks(
   actual: NamespaceState,
   wanted: ReadonlyMap<string, LinkState>,
@@ -165,7 +167,7 @@ function sameDevice(a: LinkState, b: LinkState): boolean {
   );
 }
 
-/** The state after these links were deleted: what hung on them is gone too. */
+/** Returns the state after deleting `devices`, including their addresses, routes, neighbors and FDB entries. */
 export function withoutLinks(
   state: NamespaceState,
   devices: ReadonlySet<string>,
@@ -183,7 +185,7 @@ export function withoutLinks(
   };
 }
 
-/** Changes of elements, and the flows that they strand. */
+/** Returns the change to an nftables table and the flows whose backends it removes. */
 export function diffTable(
   actual: TableState | undefined,
   desired: TableState | undefined,
@@ -271,14 +273,14 @@ function hasKey(table: TableState, key: string): boolean {
   return false;
 }
 
-/** Words of `route replace` and `route del`. */
+/** Returns the arguments for `route replace` and `route del`. */
 function routeWords(key: string, value: string): string {
   const [table, destination] = pair(key);
   const words = value === 'unreachable' ? `unreachable ${destination}` : `${destination} ${value}`;
   return table === 'main' ? words : `${words} table ${table}`;
 }
 
-/** Mark 0 needs its mask: without one the rule takes every packet. */
+/** Returns an `ip rule` command. Mark 0 needs an explicit mask, or the rule would match every packet. */
 function ruleLine(verb: 'add' | 'del', rule: string): string {
   const [, option = '', words = ''] = /^(-6 )?(.*)$/.exec(rule) ?? [];
   return `${option}rule ${verb} ${words.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
@@ -289,7 +291,7 @@ function addressWords(entry: string): string {
   return `${address} dev ${device}`;
 }
 
-/** Splits at the first blank. */
+/** Splits at the first space. */
 function pair(text: string): [string, string] {
   const at = text.indexOf(' ');
   return [text.slice(0, at), text.slice(at + 1)];

@@ -1,38 +1,38 @@
 import type { Host } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { isIpv4 } from './names.ts';
 
-// Encrypted networks have their VXLAN devices in a namespace whose only way to other hosts is WireGuard. There is nothing
-// that could carry a packet of theirs in clear, whatever state keys and peers are in.
+// The VXLAN devices of encrypted networks are created in a namespace whose only link to other hosts is WireGuard. Their
+// packets therefore cannot leave unencrypted, whatever the state of keys and peers.
 
-/** What WireGuard adds to a packet by IPv4: 20 bytes of IP, 8 of UDP, 32 of its own. */
+/** WireGuard's overhead per packet over IPv4, which is 20 bytes for IP, 8 for UDP and 32 for WireGuard. */
 export const WIREGUARD_OVERHEAD_BYTES = 60;
-/** Outer Ethernet, IPv4, UDP and VXLAN headers; the first is no part of a device's MTU. */
+/** VXLAN's overhead per packet, which is the IPv4, UDP and VXLAN headers plus one Ethernet header. */
 const VXLAN_BYTES = 50;
 
-/** Of 32 bytes, as `wg` takes it: one that it refuses would cost this host all others. */
+/** Matches a valid base64 key of 32 bytes. One invalid key would make `wg` reject the configuration for all peers. */
 const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 export type KeyPair = Readonly<{ privateKey: string; publicKey: string }>;
 
-/** Public keys that a host works with. */
+/** The public keys of this host and its peers. */
 export type KnownKeys = Readonly<{ own: string; peers: ReadonlySet<string> }>;
 
-/** What the way between hosts depends on, beside this host's own key. */
+/** The WireGuard configuration of a host, except for its private key. */
 export type EncryptedWayPlan = Readonly<{
   /** Underlay address of this host. */
   address: string;
   port: number;
   mtu: number;
-  /** Public key by underlay address, of the other hosts. */
+  /** Public keys of the other hosts, by underlay address. */
   peers: ReadonlyMap<string, string>;
-  /** This host's public key as the others are told of it now. */
+  /** The public key that the managers currently distribute for this host. */
   announcedKey: string;
 }>;
 
 export interface EncryptedWay {
-  /** Makes it so, and throws when it cannot; `look`: the kernel may have lost it. */
+  /** Applies the plan, or throws. With `look`, it checks the kernel instead of trusting the cached state. */
   bring(plan: EncryptedWayPlan, look: boolean): Promise<void>;
-  /** No error when there is none. */
+  /** Removes the WireGuard setup. Succeeds if there is none. */
   remove(): Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export function planEncryptedWay(
   const { nodeId, hostAddress, dataPathPort, mtu } = settings;
   const peers = new Map<string, string>();
   for (const { dataPathAddress, wireguardKey = '' } of hosts.values()) {
-    // Also a former node of this host has its address.
+    // Compare addresses rather than node IDs, because a former node on this host has the same address.
     if (dataPathAddress !== hostAddress && KEY.test(wireguardKey) && isIpv4(dataPathAddress)) {
       peers.set(dataPathAddress, wireguardKey);
     }
@@ -58,15 +58,19 @@ export function planEncryptedWay(
 }
 
 /**
- * Keys of the peers that a handshake is begun with at once. Of two hosts the one that learns of a key last begins, be it the
- * other's or its own: what the other one began before was refused, and is tried again after seconds only.
+ * Returns the keys of the peers to start a handshake with immediately. Of two hosts, the one that applies a new key
+ * last must initiate, whether the key is its own or the peer's. The other host's earlier attempt was rejected and is
+ * retried only after several seconds.
  */
 export function unmetPeers(before: KnownKeys | undefined, { own, peers }: KnownKeys): Set<string> {
   if (before?.own !== own) return new Set(peers);
   return new Set([...peers].filter((key) => !before.peers.has(key)));
 }
 
-/** In the words of `wg syncconf`. `unmet`: keys of peers that a handshake is begun with at once. */
+/**
+ * Returns the configuration for `wg syncconf`. The peers in `unmet` get a keepalive, which starts a handshake
+ * immediately.
+ */
 export function wireguardConfig(
   privateKey: string,
   { port, peers }: Pick<EncryptedWayPlan, 'port' | 'peers'>,

@@ -5,7 +5,7 @@ import { isEncrypted, MTU_OPTION } from '../../shared/model/network-options.ts';
 import { WIREGUARD_OVERHEAD_BYTES } from './encryption.ts';
 import type { LocalTask } from './types.ts';
 
-/** A container's link in the namespace of one network; what clients do with it may be counted. */
+/** A container's link in a network's namespace. `counted` enables traffic counters for it. */
 export type LocalLink = Readonly<{
   taskId: string;
   serviceId?: string;
@@ -24,12 +24,12 @@ export type OtherInterface = Readonly<{
   subnets6?: readonly string[];
 }>;
 
-/** A container without networks: its address of this host's own pool. */
+/** A container's direct link to the host, with its address from the host-local egress pool. */
 export type EgressLink = Readonly<{ taskId: string; address: string; counted: boolean }>;
 
-/** A host-mode port: `published` on this host leads to `address`:`target`. */
+/** A host-mode port, which forwards `published` on this host to `address`:`target`. */
 export type HostPort = Readonly<{
-  /** Network of the addresses. */
+  /** The network that `address` and `address6` belong to. */
   networkId: string;
   protocol: string;
   published: number;
@@ -38,7 +38,7 @@ export type HostPort = Readonly<{
   target: number;
 }>;
 
-/** A wired task with the addresses it sends from. */
+/** An attached task and its source addresses. */
 export type AttachedTask = Readonly<{
   task: LocalTask;
   addresses: readonly Readonly<{
@@ -60,17 +60,17 @@ export function hasIpv6(network: Network): boolean {
   return subnetsOf(network, 6).length > 0;
 }
 
-/** The subnets without those that lie in another one: an interval set takes no overlaps. */
+/** Removes subnets that are contained in another one, because an nftables interval set does not allow overlaps. */
 export function disjoint(subnets: Iterable<string>): string[] {
   const cidrs = [...new Set(subnets)].flatMap((subnet) => parseCidr(subnet) ?? []);
-  // The widest first: of two that overlap one contains the other.
+  // Sort the largest first. If two subnets overlap, one contains the other.
   cidrs.sort((a, b) => a.prefix - b.prefix);
   return cidrs
     .filter((cidr, index) => !cidrs.slice(0, index).some((wider) => cidrsOverlap(wider, cidr)))
     .map(formatCidr);
 }
 
-/** MTU of a network: the cluster's, or what its driver option asks for when that is less. */
+/** Returns a network's MTU, which is the cluster's MTU or the driver option if that is smaller. */
 export function networkMtu(network: Network, clusterMtu: number): number {
   const carried = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
   // The kernel disables IPv6 on a link with a smaller MTU. The hosts fragment the VXLAN packets instead.
@@ -83,20 +83,23 @@ export function isEncryptedNetwork({ spec }: Network): boolean {
   return isEncrypted(spec?.driverOptions);
 }
 
-/** Every IPv4 host can take packets of 576 bytes (RFC 791); below it something is misread. */
+/** Every IPv4 host accepts packets of 576 bytes (RFC 791). A smaller MTU is treated as invalid. */
 const MIN_MTU = 576;
 export const MIN_IPV6_MTU = 1280;
-/** Of Ethernet, less VXLAN's 50 bytes over IPv4. */
+/** The Ethernet MTU minus 50 bytes for VXLAN over IPv4. */
 const DEFAULT_MTU = 1450;
 
-/** The largest inner packet that all hosts carry: a larger one would be lost on its way to some. */
+/** Returns the smallest overlay MTU of all hosts, because larger packets would not reach some of them. */
 export function clusterMtu(hosts: Iterable<Pick<Host, 'overlayMtu'>>): number {
   let mtu = Number.POSITIVE_INFINITY;
   for (const { overlayMtu } of hosts) if (overlayMtu >= MIN_MTU) mtu = Math.min(mtu, overlayMtu);
   return Number.isFinite(mtu) ? mtu : DEFAULT_MTU;
 }
 
-/** Whether this network is wired by us: an overlay that the managers have given its number and subnet. */
+/**
+ * Reports whether the data plane can set up a network, which requires that the managers have allocated its VNI and
+ * subnet.
+ */
 export function isWirable(network: Network): boolean {
   return network.vni > 0 && subnetsOf(network).length > 0;
 }

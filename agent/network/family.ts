@@ -3,29 +3,29 @@ import { formatIp, parseIp } from '../../shared/model/cidr.ts';
 import { hasIpv6 } from './facts.ts';
 import { HOST_INNER_ADDRESS, NETWORK_INNER_ADDRESS } from './names.ts';
 
-/** All in which plans and tables of IPv6 differ from those of IPv4. */
+/** The values in which plans and nftables tables differ between IPv4 and IPv6. */
 export type Family = Readonly<{
   version: 4 | 6;
-  /** Of a table, and of addresses in its rules. */
+  /** The nftables table family, and the prefix of address expressions in rules. */
   ip: 'ip' | 'ip6';
   addressType: 'ipv4_addr' | 'ipv6_addr';
-  /** Expression for the transport protocol; IPv6 has it behind other headers. */
+  /** Expression for the transport protocol. In IPv6, it can follow extension headers. */
   protocol: 'ip protocol' | 'meta l4proto';
   icmp: 'icmp' | 'icmpv6';
   loopback: '127.0.0.0/8' | '::1';
-  /** The host as the networks' namespaces see it, and the other way round. */
+  /** The addresses of the host and of a network's namespace on the link between them. */
   hostInner: string;
   networkInner: string;
   /**
-   * What is sent to this host, in rules. Not to ::1: the kernel lets no packet from or to it through another link, so
-   * that clients of `localhost` would wait where they now go on with 127.0.0.1.
+   * Rule expression that matches packets addressed to this host. It excludes ::1, which the kernel never routes through
+   * another link. `localhost` clients would otherwise hang instead of falling back to 127.0.0.1.
    */
   toThisHost: string;
-  /** Length of one address as a subnet. */
+  /** Prefix length of a single address. */
   bits: 32 | 128;
-  /** Destination of a default route, as `ip` shows it by address family. */
+  /** Destination of the default route in route keys. */
   anywhere: 'default' | '::/0';
-  /** Options of `ip` for rules: those of IPv6 must be asked for. */
+  /** Prefix for `ip rule` commands, which need `-6` for IPv6. */
   rulePrefix: '' | '-6 ';
 }>;
 
@@ -44,7 +44,7 @@ export const IPV4: Family = {
   rulePrefix: '',
 };
 
-/** The inner addresses are of the subnet that a network with the number 0 would get: there is none. */
+/** The inner addresses come from the subnet that network number 0 would get. No network has that number. */
 export const IPV6: Family = {
   version: 6,
   ip: 'ip6',
@@ -64,7 +64,7 @@ export function familiesOf(network: Network): readonly Family[] {
   return hasIpv6(network) ? [IPV4, IPV6] : [IPV4];
 }
 
-/** The address of this family; empty where there is none. */
+/** Returns the address in the given family, or an empty string if there is none. */
 export function addressIn({ version }: Family, { address, address6 = '' }: Addressed): string {
   const wanted = version === 4 ? address : address6;
   return parseIp(wanted)?.family === version ? wanted : '';
@@ -72,7 +72,9 @@ export function addressIn({ version }: Family, { address, address6 = '' }: Addre
 
 export type Addressed = Readonly<{ address: string; address6?: string | undefined }>;
 
-/** Next hop on a network's VXLAN device to the host with this underlay address: that, or a link-local form of it. */
+/**
+ * Returns the next hop for a peer on the VXLAN device. It is the underlay address, or a link-local form of it for IPv6.
+ */
 export function nextHop({ version }: Family, underlay: string): string {
   const ip = parseIp(underlay);
   if (version === 4 || ip === undefined) return underlay;

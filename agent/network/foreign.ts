@@ -1,11 +1,14 @@
 import { BRIDGE_TABLE, HOST_INNER_ADDRESS, HOST_LINK_PREFIX, HOST_TABLE } from './names.ts';
 
-// Filters of other tools in the host's namespace. A packet must pass the base chains of all tables: one that drops
-// ends it, whatever ours say. iptables' own chains get rules that let ours pass, as Docker does it (its FORWARD has
-// the policy DROP, ufw's too), and firewalld gets our links in a zone that accepts. Where they pass, our own table judges
-// them. Native nftables tables belong to the administrator: what is missing there is said, with the command.
+// Handles the firewalls of other tools in the host's namespace. A packet must pass the base chains of every table, so a
+// drop in another table overrides Shoal's rules.
+// - iptables chains get rules that accept Shoal's traffic, as with Docker. Docker and ufw both set the FORWARD policy
+//   to DROP.
+// - firewalld gets Shoal's links in a zone that accepts everything.
+// - Native nftables tables belong to the administrator. Shoal only logs a warning with the commands to run.
+// Shoal's own table still filters the traffic that these firewalls accept.
 
-/** Hooks whose filters can be in our way. */
+/** Netfilter hooks at which another firewall can block Shoal's traffic. */
 export type ForeignHook = 'forward' | 'input';
 
 /** A base chain of another tool. */
@@ -17,19 +20,19 @@ export type ForeignChain = Readonly<{
   policy: string;
 }>;
 
-/** A base chain with what stands in it; for firewalld, in its whole table. */
+/** A base chain with its listing. For firewalld, `text` is the listing of the whole table. */
 export type ForeignFilter = ForeignChain & Readonly<{ text: string }>;
 
-/** Links of ours that a filter must let pass; names of interfaces, or beginnings that end in `*`. */
+/** Shoal's links that a firewall must allow. Each pattern is an interface name or a prefix that ends in `*`. */
 export type OwnLinks = Readonly<{
   patterns: readonly string[];
   /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
   legacyDnsAddress: string;
-  /** Whose traffic it is, for people to read. */
+  /** Description of the traffic, for warning messages. */
   of: string;
 }>;
 
-/** Of the cluster's networks. */
+/** The links of the cluster's overlay networks. */
 export const OVERLAY_LINKS: OwnLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
   legacyDnsAddress: HOST_INNER_ADDRESS,
@@ -37,7 +40,9 @@ export const OVERLAY_LINKS: OwnLinks = {
 };
 
 const FIREWALLD_TABLE = 'firewalld';
-/** Where administrators put their rules for containers. Docker evaluates it first; where no Docker does, we do. */
+/**
+ * The chain for administrators' container rules. Docker jumps to it first, and Shoal adds the jump if Docker has not.
+ */
 const DOCKER_USER = 'DOCKER-USER';
 const USER_JUMP = `jump ${DOCKER_USER}`;
 
@@ -68,7 +73,7 @@ function matchesOf(
   });
 }
 
-/** The base chains in the output of `nft -j list chains` that may be in our way. */
+/** Returns the base chains that could block Shoal's traffic, from the output of `nft -j list chains`. */
 export function foreignChains(json: string): ForeignChain[] {
   const { nftables = [] } = JSON.parse(json) as {
     nftables?: { chain?: Record<string, unknown> }[];
@@ -90,7 +95,9 @@ export function foreignChains(json: string): ForeignChain[] {
   });
 }
 
-/** Where iptables' filter has the administrator's chain, from the same output. */
+/**
+ * Returns the families whose iptables filter table has a DOCKER-USER chain, from the output of `nft -j list chains`.
+ */
 export function userChains(json: string): IptablesFamily[] {
   const { nftables = [] } = JSON.parse(json) as {
     nftables?: { chain?: Record<string, unknown> }[];
@@ -103,7 +110,7 @@ export function userChains(json: string): IptablesFamily[] {
   );
 }
 
-/** The `nft` command that shows what decides whether the chain lets us pass; undefined: it cannot be in our way. */
+/** Returns the `nft` command that lists a chain's rules, or undefined if the chain cannot block Shoal's traffic. */
 export function listCommand(chain: ForeignChain): string | undefined {
   const { family, table, name, policy } = chain;
   if (table === FIREWALLD_TABLE) return `list table ${family} ${table}`;
@@ -112,8 +119,8 @@ export function listCommand(chain: ForeignChain): string | undefined {
 }
 
 /**
- * `nft` commands for iptables' chains, whose texts were listed with handles: let us pass where they do not, but first
- * send what is ours through the administrator's chain.
+ * Returns the `nft` commands that make iptables' FORWARD chains send Shoal's traffic through DOCKER-USER and then
+ * accept it. The listings in `filters` must include rule handles.
  */
 export function passCommands(
   filters: readonly ForeignFilter[],
@@ -147,7 +154,7 @@ export function passCommands(
       ...plan.jumps.map((rule) => `insert ${chain} ${counted(rule)}`),
     ];
   });
-  // iptables makes its own chains when it needs them.
+  // iptables creates its built-in chains lazily, so FORWARD may not exist yet.
   const unmade = userFamilies.filter((family) => !forward.some((each) => each.family === family));
   const made = unmade.flatMap((family) => [
     `add chain ${family} filter FORWARD { type filter hook forward priority 0; policy accept; }`,
@@ -158,7 +165,7 @@ export function passCommands(
   return [...commands, ...made];
 }
 
-/** `nft` commands that take the rules away again. */
+/** Returns the `nft` commands that remove the rules added by `passCommands`. */
 export function unpassCommands(filters: readonly ForeignFilter[], own = OVERLAY_LINKS): string[] {
   return filters.filter(isIptables).flatMap((filter) => {
     const rules = new Set(
@@ -172,7 +179,9 @@ export function unpassCommands(filters: readonly ForeignFilter[], own = OVERLAY_
   });
 }
 
-/** Arguments of `iptables-legacy`, or `ip6tables-legacy`, for each rule that is missing, from the output of its `-S`. */
+/**
+ * Returns the `iptables-legacy` or `ip6tables-legacy` arguments for each missing rule. `listing` is the output of `-S`.
+ */
 export function legacyPassCommands(
   listing: string,
   own = OVERLAY_LINKS,
@@ -204,7 +213,7 @@ export function legacyPassCommands(
   return [...plan.accepts.map(insert(place)), ...plan.jumps.map(insert(1))];
 }
 
-/** Arguments of the same that take the rules away again. */
+/** Returns the arguments that remove the rules added by `legacyPassCommands`. */
 export function legacyUnpassCommands(
   listing: string,
   own = OVERLAY_LINKS,
@@ -223,16 +232,16 @@ export function legacyUnpassCommands(
 }
 
 type PassPlan = Readonly<{
-  /** Missing rules that let us pass, and the place of the rule they follow; none: at the top. */
+  /** Missing accept rules. They are inserted after the rule at index `after`, or at the top if that is undefined. */
   accepts: readonly string[];
   after: number | undefined;
-  /** Missing rules for the top, above those. */
+  /** Missing jumps to DOCKER-USER. They are inserted at the top, above the accept rules. */
   jumps: readonly string[];
 }>;
 
 /**
- * What one chain lacks. The administrator's rules count only if they come before ours; a jump that others made for all
- * traffic is enough where it does.
+ * Returns the rules that one chain lacks. DOCKER-USER takes effect only if the jump precedes Shoal's accept rules. An
+ * existing unconditional jump is sufficient if it comes first.
  */
 function passPlan(
   rules: readonly string[],
@@ -254,12 +263,15 @@ function passPlan(
   };
 }
 
-/** What the administrator has to know of chains that we leave alone; one sentence for each. */
+/**
+ * Returns a warning for each native nftables chain that drops Shoal's traffic, since Shoal does not modify those
+ * chains.
+ */
 export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY_LINKS): string[] {
   const warnings = filters.flatMap((filter) => {
     const { family, table, name, hook, text } = filter;
     if (hook !== 'forward' || isIptables(filter) || table === FIREWALLD_TABLE) return [];
-    // Whoever names our links there has thought of them.
+    // If the chain mentions Shoal's links, assume that the administrator has handled them.
     if (own.patterns.some((pattern) => names(text, pattern))) return [];
     const commands = matchesOf(own, filter).map(
       ({ nft }) => `nft insert rule ${family} ${table} ${name} ${nft} accept`,
@@ -272,8 +284,9 @@ export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY
 }
 
 /**
- * Our links, as firewalld writes them, that it has in a zone, and those that it has in none: it rejects what comes from
- * these. One that the administrator has put into a zone stays there. Neither where firewalld does not run.
+ * Splits Shoal's link patterns, in firewalld's syntax, into those that are in a zone and those that are not. firewalld
+ * rejects traffic from links without a zone. A link that the administrator put in a zone stays there. Both lists are
+ * empty if firewalld is not running.
  */
 export function linksInZones(
   filters: readonly ForeignFilter[],
@@ -288,7 +301,10 @@ export function linksInZones(
   return { zoned: written(true), zoneless: written(false) };
 }
 
-/** Arguments of `firewall-cmd`. The zone `trusted` accepts all, as the one that Docker makes for its bridges. */
+/**
+ * Returns arguments for `firewall-cmd`. The `trusted` zone accepts everything, like the zone that Docker creates for
+ * its bridges.
+ */
 export function zoneArguments(action: 'add' | 'remove', links: readonly string[]): string[] {
   return ['--zone=trusted', ...links.map((link) => `--${action}-interface=${link}`)];
 }
@@ -298,7 +314,7 @@ export function firewalldWarning(links: readonly string[], reason: string, of: s
   return `firewalld may reject traffic of ${of}, and its zones cannot be changed (${reason}): ${command} && firewall-cmd --reload`;
 }
 
-/** Whether a listing of nft has the links of this pattern, or some of them. */
+/** Reports whether an nft listing mentions any link that matches the pattern. */
 function names(text: string, pattern: string): boolean {
   return text.includes(`"${pattern.replace('*', '')}`);
 }
@@ -311,7 +327,7 @@ function isInTheWay({ policy, text }: ForeignFilter): boolean {
   return policy === 'drop' || /\b(drop|reject|REJECT)\b/.test(text.replace(/policy \w+;/, ''));
 }
 
-/** As we write them: iptables prints its own with other blanks, and all with counters. */
+/** Parses rules into the form that Shoal writes them in, by normalizing whitespace and removing counters. */
 function rulesOf(listing: string): { text: string; handle: string }[] {
   return listing.split('\n').flatMap((line) => {
     const rule = line.trim().replaceAll(/\s+/g, ' ');

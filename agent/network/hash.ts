@@ -1,6 +1,6 @@
 /**
- * FNV-1a over the text, then MurmurHash3's finalizer: 32 well mixed bits. Every host must get the same
- * number from the same text, for ever, so no runtime's own hash will do.
+ * Returns a 32-bit hash using FNV-1a followed by MurmurHash3's finalizer. The result must be identical on every host
+ * and in every version, so a hash provided by the runtime cannot be used.
  */
 export function hash32(text: string, seed = 0): number {
   let hash = (0x811c9dc5 ^ seed) >>> 0;

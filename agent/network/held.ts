@@ -3,7 +3,7 @@ import { addressIn, type Family, IPV4 } from './family.ts';
 import type { Backend } from './slots.ts';
 import type { NetworkSlice } from './view.ts';
 
-/** Who is tried by what: key of an element of the set `knocks` -> id of the service. */
+/** Maps elements of the nftables set `knocks` to the ID of the service whose connections they hold. */
 export type Held = ReadonlyMap<string, string>;
 
 const NOTHING: Held = new Map();
@@ -27,7 +27,7 @@ export function readyByService(
   return groups;
 }
 
-/** Ports that this service has on every host, as the host's table names them. */
+/** Returns a service's ingress ports, keyed as in the host's nftables table. */
 export function publishedKeys({ ports: published }: ServiceVip) {
   return published
     .filter(({ publishMode, publishedPort }) => publishMode !== 'host' && publishedPort !== 0)
@@ -37,7 +37,7 @@ export function publishedKeys({ ports: published }: ServiceVip) {
     }));
 }
 
-/** Virtual addresses of a network whose service has no back-end, and whose clients wait for one. */
+/** Returns the VIPs on a network whose services have no ready backend and hold connections until one starts. */
 export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): Held {
   return remembered(addresses[family.version], slice, (vip) => {
     const address = addressIn(family, vip);
@@ -45,7 +45,7 @@ export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): Held 
   });
 }
 
-/** Published ports of the same; `slice` is the ingress network's. */
+/** Returns the published ports of services that are holding connections. `slice` is the ingress network. */
 export function heldPorts(slice: NetworkSlice | undefined): Held {
   if (slice === undefined) return NOTHING;
   return remembered(ports, slice, (vip) =>
@@ -55,7 +55,7 @@ export function heldPorts(slice: NetworkSlice | undefined): Held {
   );
 }
 
-/** Once for each slice: this is asked several times a second. */
+/** Memoizes the result per slice, because it is requested several times a second. */
 function remembered(
   memo: WeakMap<NetworkSlice, Held>,
   slice: NetworkSlice,

@@ -2,60 +2,62 @@ import type { Changes, CutFlow } from './diff.ts';
 import type { NamespaceState } from './state.ts';
 import type { TableShape } from './tables.ts';
 
-/** A namespace of ours; `undefined` is the host's own, which the process runs in. */
+/** The name of a Shoal network namespace, or `undefined` for the host's namespace. */
 export type Namespace = string | undefined;
 
-/** What is done to the kernel, as the data plane needs it. Every call is complete when its promise is. */
+/** The kernel operations that the data plane needs. Each operation has taken effect when its promise resolves. */
 export interface Kernel {
-  /** Before all else, and with each look at the kernel: forwarding on the host. */
+  /** Enables IP forwarding on the host. Called first and again for each verification. */
   prepareHost(): Promise<void>;
-  /** Lets our traffic pass the filters of other tools on the host; gives what stays in the way, in words. */
+  /** Lets Shoal's traffic through other tools' firewalls. Returns warnings about those that still block it. */
   passForeign(): Promise<readonly string[]>;
   /** Reports whether an interface of the host has this IPv4 address. */
   hasAddress(address: string): Promise<boolean>;
-  /** Names of our namespaces that exist. */
+  /** Lists Shoal's namespaces. */
   namespaces(): Promise<string[]>;
-  /** False for a name with nothing behind it, as a power loss leaves it. */
+  /** Returns false for a stale name without a namespace, which a power loss can leave behind. */
   isNamespace(name: string): Promise<boolean>;
-  /** Those that exist already are left as they are. */
+  /** Creates namespaces. Existing ones are left unchanged. */
   makeNamespaces(names: readonly string[]): Promise<void>;
-  /** Their links go with them, some time later. Those that are gone are no error. */
+  /** Removes namespaces and ignores missing ones. The kernel deletes their links asynchronously. */
   removeNamespaces(names: readonly string[]): Promise<void>;
-  /** Kernel settings of a network's namespace or of the host's links; repeated with each `dump`. */
+  /** Applies the sysctls of a network's namespace or of the host's links. Repeated after each `dump`. */
   tune(namespace: Namespace, links: readonly string[], ipv6?: boolean): Promise<void>;
-  /** `table6`: with all of IPv6, which is not looked at otherwise. */
+  /** Reads the state of a namespace. IPv6 state is read only if `table6` is given. */
   dump(namespace: Namespace, table: TableShape, table6?: TableShape): Promise<NamespaceState>;
   /**
-   * Of sets that count, in one go; cheap enough to be asked several times a second. Throws when one is not there.
-   * `table` has its family in front: `ip sw`.
+   * Reads the element counters of several sets in one call, which is cheap enough to run several times a second. Throws
+   * if a set does not exist. `table` includes the family, as in `ip sw`.
    */
   counters(
     namespace: Namespace,
     table: string,
     sets: readonly string[],
   ): Promise<ReadonlyMap<string, Counters>>;
-  /** Lines of `ip -batch`. Throws when one fails. */
+  /** Runs `ip -batch` lines that create links. Throws if one fails. */
   makeLinks(lines: readonly string[], namespace?: Namespace): Promise<void>;
-  /** Deletes links by name; those that are gone are no error. */
+  /** Deletes links by name and ignores missing ones. */
   removeLinks(namespace: Namespace, names: readonly string[]): Promise<void>;
   /**
-   * Each container's commands in its own namespace; what exists already is no error. One answer for each:
-   * undefined, or what failed.
+   * Runs each container's commands in its namespace and ignores "already exists" errors. Returns an error message or
+   * undefined for each container.
    */
   wire(containers: readonly ContainerScript[]): Promise<(string | undefined)[]>;
-  /** Carries out all but `makeLinks`. Throws when a part fails: the state is unknown then. */
+  /** Applies all changes except `makeLinks`. If this throws, the state of the namespace is unknown. */
   apply(namespace: Namespace, changes: Changes, transactions: readonly string[]): Promise<void>;
   /** Removes the host's table, links and addresses, and what `passForeign` added. */
   removeHost(table: string): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Packets by element of a set. */
+/** Packet counts by set element. */
 export type Counters = ReadonlyMap<string, number>;
 
 export type ContainerScript = Readonly<{ namespace: string; lines: readonly string[] }>;
 
-/** The flows to cut, as arguments of `conntrack -D`. `keys` are VIPs or `udp . PORT`; back-ends may have ports. */
+/**
+ * Returns the `conntrack -D` arguments for a flow. `key` is a VIP or `udp . PORT`, and `backend` can include a port.
+ */
 export function conntrackArguments({ key, backend, isIpv6 }: CutFlow): string[] | undefined {
   const [protocolOrVip = '', port] = key.split(' . ');
   const address = backend.split(' . ')[0] ?? '';

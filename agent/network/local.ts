@@ -23,20 +23,20 @@ import {
 } from './names.ts';
 import type { LocalTask, Wiring } from './types.ts';
 
-/** One interface of a container, in the order eth0, eth1, … of the task's attachments. */
+/** One interface of a container. Interfaces are named eth0, eth1 and so on, in the order of the task's attachments. */
 export type Interface = Readonly<{
   networkId: string;
   name: string;
-  /** Without a prefix length. */
+  /** IPv4 address without a prefix length. */
   address: string;
-  /** As allocated. */
+  /** IPv4 address with its prefix length, as allocated. */
   cidr: string;
-  /** The same two of IPv6, where the network has it. */
+  /** The IPv6 equivalents, if the network has IPv6. */
   address6?: string | undefined;
   cidr6?: string | undefined;
   mac: string;
   mtu: number;
-  /** The other end, and the namespace it is in; undefined is the host's. */
+  /** The other end of the veth pair, and its namespace. Undefined means the host's namespace. */
   peer: string;
   peerNamespace: string | undefined;
   subnets: readonly string[];
@@ -47,15 +47,18 @@ export type Interface = Readonly<{
 export type ContainerPlan = Readonly<{
   namespace: string;
   interfaces: readonly Interface[];
-  /** The interface that everything else leaves by; undefined when all networks are internal. */
+  /** The interface with the default route. Undefined if all networks are internal. */
   gateway: Interface | undefined;
-  /** The same for IPv6: another one where the first has none. */
+  /** The interface with the IPv6 default route. It differs from `gateway` if that interface has no IPv6. */
   gateway6?: Interface | undefined;
-  /** Somebody else makes the namespace, and says what else is reached from it. */
+  /**
+   * Whether the namespace belongs to a standalone container. The bridge driver then creates it and sets its default
+   * route.
+   */
   isGuest?: boolean;
 }>;
 
-/** Where `hostPorts` lead to: the interfaces that answers leave by. */
+/** Returns the target addresses for host-mode ports, which belong to the interfaces that replies leave through. */
 export function portAddresses({ gateway, gateway6, interfaces }: ContainerPlan): Addressed {
   const other = interfaces.find(({ address6 }) => address6 !== undefined);
   return {
@@ -65,10 +68,12 @@ export function portAddresses({ gateway, gateway6, interfaces }: ContainerPlan):
 }
 
 /**
- * The interfaces of a task. Its networks must be in `networks`. What is on none of them goes by the ingress
- * network where the task is on it, else by the host's link, else by the first one that is not internal: published ports keep the
- * clients' addresses, and a UDP server that listens on all addresses answers them from that of the route.
- * Throws ShoalError `failed-precondition` for networks that cannot be wired.
+ * Plans a task's interfaces. All of its networks must be in `networks`. Throws `failed-precondition` if one cannot be
+ * attached.
+ *
+ * The default route uses the ingress network if the task is on it, then the direct link to the host, and then the first
+ * non-internal network. This order matters because published ports preserve the client's address, and a UDP server that
+ * listens on all addresses replies from the source address of the route.
  */
 export function planContainer(
   task: LocalTask,
@@ -123,7 +128,7 @@ export function planContainer(
   return { namespace, interfaces, gateway: outward(open), ...(gateway6 && { gateway6 }) };
 }
 
-/** The link to the host itself. */
+/** Returns the interface that links a container directly to the host. */
 function exitOf(taskId: string, address: string, name: string, mtu: number): Interface {
   return {
     networkId: EGRESS_NETWORK,
@@ -140,8 +145,8 @@ function exitOf(taskId: string, address: string, name: string, mtu: number): Int
 }
 
 /**
- * Commands of `ip -batch` in the container's namespace. Running them again mends what is missing: `link add`
- * and `rule add` then say "File exists". `hostNamespace` is a name or a process id.
+ * Returns the `ip -batch` commands for the container's namespace. Running them again repairs missing state, in which
+ * case `link add` and `rule add` report "File exists". `hostNamespace` is a name or a process ID.
  */
 export function containerCommands(
   { interfaces, gateway, gateway6 }: ContainerPlan,
@@ -167,7 +172,7 @@ export function containerCommands(
     }
     if (link.address6 !== undefined) lines.push(...commands6(link, link === gateway6));
     if (interfaces.length > 1) {
-      // An answer leaves by the interface that the question came to, whoever else is reached by another.
+      // Use source-based routing, so that a reply leaves through the interface that received the request.
       const table = 100 + index;
       lines.push(
         `route replace default ${onward} table ${table}`,
@@ -178,7 +183,10 @@ export function containerCommands(
   return lines;
 }
 
-/** IPv6 asks for no address of its own, and looks for no neighbour: all are known. */
+/**
+ * Returns the IPv6 commands for an interface. Addresses and neighbors are static, so no autoconfiguration or discovery
+ * is needed.
+ */
 function commands6(
   { name, address6, cidr6, subnets6 = [] }: Interface,
   isGateway: boolean,
@@ -214,13 +222,13 @@ export function wiringOf(
   };
 }
 
-/** The first free address of the pool, the first two of it left out; undefined when all are taken. */
+/** Returns the first free address in the pool, skipping the first two. Returns undefined if the pool is exhausted. */
 export function freeEgressAddress(pool: string, taken: ReadonlySet<string>): string | undefined {
   const cidr = parseCidr(pool);
   if (cidr?.family !== 4) return undefined;
   for (let value = cidr.base + 2n; ; value++) {
     const ip = { family: 4 as const, value };
-    // The last one is the subnet's broadcast address.
+    // The last address is the subnet's broadcast address.
     if (!cidrContains(cidr, { family: 4, value: value + 1n })) return undefined;
     const address = formatIp(ip);
     if (!taken.has(address)) return address;

@@ -43,28 +43,28 @@ import { type NetworkSlice, sameHosts, sameItems, sameSlice, sliceView } from '.
 
 const PARALLEL_NAMESPACES = 4;
 
-/** A namespace that we keep: what it holds as far as known, and what its last plan was made from. */
+/** A managed namespace, with its cached kernel state and the inputs of its last applied plan. */
 type Space = {
-  /** Undefined: to be read first. */
+  /** Undefined if the state must be read from the kernel. */
   state: NamespaceState | undefined;
   madeFrom: readonly unknown[] | undefined;
 };
 
 type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean; readonly memo: SlotMemo };
 
-/** What the tasks of this host ask of its namespaces. */
+/** What the local tasks need in the namespaces. */
 export type LocalFacts = Readonly<{
   links: (networkId: string) => readonly LocalLink[];
   egressLinks: readonly EgressLink[];
   hostPorts: readonly HostPort[];
   egressPool: string;
-  /** Links of containers to this host that cannot be planned before the networks beside them are known. */
+  /** Direct host links of containers that cannot be planned until their other networks are known. */
   unplannedLinks: ReadonlySet<string>;
 }>;
 
 /**
- * The host's own namespace and those of its networks: knows what is in them, and makes them what the view and the
- * local tasks say. Not to be called while a call of it runs, except for the questions.
+ * Manages the host's namespace and the namespace of each network. It caches their state and reconciles them with the
+ * view and the local tasks. Methods that change state must not run concurrently.
  */
 export class Namespaces {
   readonly #kernel: Kernel;
@@ -79,17 +79,17 @@ export class Namespaces {
     this.#log = log;
   }
 
-  /** Why `apply` did not succeed the last time it did not. */
+  /** The reason for the most recent failure of `apply`. */
   get lastError(): string {
     return this.#lastError;
   }
 
-  /** Networks that are kept here. */
+  /** Returns the networks that are set up on this host. */
   slices(): NetworkSlice[] {
     return [...this.#networks.values()].map(({ slice }) => slice);
   }
 
-  /** Whether some of them are encrypted. */
+  /** Whether any network on this host is encrypted. */
   get needsEncryption(): boolean {
     return this.slices().some(({ network }) => isEncryptedNetwork(network));
   }
@@ -113,12 +113,12 @@ export class Namespaces {
     ]);
   }
 
-  /** The namespace's side of a container's interface; undefined when it is not there or not known. */
+  /** Returns the outer end of a container's veth pair, or undefined if it does not exist or its state is unknown. */
   peerLink(link: ContainerPlan['interfaces'][number]): LinkState | undefined {
     return this.#spaceOf(link)?.state?.links.get(link.peer);
   }
 
-  /** The other ends of a container's interfaces exist now, and are down until the next `apply`. */
+  /** Records that the outer ends of a container's veth pairs now exist. They are down until the next `apply`. */
   noteLinks(plan: ContainerPlan): void {
     for (const link of plan.interfaces) {
       const space = this.#spaceOf(link);
@@ -129,7 +129,7 @@ export class Namespaces {
     }
   }
 
-  /** Everything is read again before anything is written. */
+  /** Discards the cached state, so that every namespace is read again before it is changed. */
   distrust(): void {
     this.#host.state = undefined;
     for (const space of this.#networks.values()) space.state = undefined;
@@ -140,7 +140,10 @@ export class Namespaces {
     this.distrust();
   }
 
-  /** Takes up the networks of the view; those in `used` stay though they left it. Gives the names that go. */
+  /**
+   * Adopts the networks in the view. Networks in `used` are kept even if they left the view. Returns the namespaces to
+   * remove.
+   */
   choose(view: NetworkView, used: ReadonlySet<string>): string[] {
     const slices = sliceView(view);
     for (const [id, slice] of slices) {
@@ -158,7 +161,7 @@ export class Namespaces {
     return gone.map(networkNamespace);
   }
 
-  /** Makes the namespaces and devices that are missing, and reads what is not known. */
+  /** Creates missing namespaces and devices, and reads any state that is not cached. */
   async prepare(
     settings: HostSettings,
     existing: ReadonlySet<string> | undefined,
@@ -181,7 +184,7 @@ export class Namespaces {
     await this.#tune();
   }
 
-  /** Brings all of them up to date, networks before the host that leads to them. True when all went well. */
+  /** Reconciles all namespaces. Networks come before the host, which routes to them. Returns true on success. */
   async apply(
     settings: HostSettings,
     view: NetworkView | undefined,
@@ -216,7 +219,10 @@ export class Namespaces {
     return converting.size === 0 ? good : applyNetworks(new Set());
   }
 
-  /** Takes away networks' namespaces, their devices first: a namespace itself goes some time after its name. */
+  /**
+   * Removes network namespaces. Their devices are deleted first, because the kernel destroys a namespace
+   * asynchronously.
+   */
   async remove(names: readonly string[]): Promise<void> {
     await inParallel(names, async (name) => {
       await this.#kernel.removeLinks(name, [VXLAN_LINK, GATEWAY_LINK]).catch((error: unknown) => {
@@ -241,7 +247,7 @@ export class Namespaces {
     unknown: readonly [string, NetworkSpace][],
     found: ReadonlySet<string>,
   ): Promise<void> {
-    // A namespace that is made anew is known to be empty; what exists must be looked at.
+    // A new namespace is known to be empty. An existing one must be read.
     const fresh = unknown.filter(([id]) => !found.has(networkNamespace(id)));
     await this.#kernel.makeNamespaces(fresh.map(([id]) => networkNamespace(id)));
     for (const [, space] of fresh) space.state = EMPTY_NAMESPACE;
@@ -252,7 +258,10 @@ export class Namespaces {
     });
   }
 
-  /** Undefined for one that cannot be read now: containers may hang on it, so it is left as it is until it can. */
+  /**
+   * Reads a namespace, or recreates it if its name is stale. Returns undefined if it exists but cannot be read. It is
+   * then left unchanged, because containers may depend on it.
+   */
   async #readOrRemake(name: string, shapes: Shapes): Promise<NamespaceState | undefined> {
     try {
       return await this.#kernel.dump(name, ...shapes);
@@ -269,7 +278,7 @@ export class Namespaces {
     }
   }
 
-  /** VXLAN devices, and the links between host and networks. */
+  /** Creates the VXLAN devices and the links between the host and each network. */
   async #makeDevices(settings: HostSettings, canEncrypt: boolean): Promise<void> {
     const lines: string[] = [];
     const encrypted: string[] = [];
@@ -279,9 +288,9 @@ export class Namespaces {
       const host = this.#host.state ?? EMPTY_NAMESPACE;
       const wanted = networkDevices(settings, space.slice.network);
       const missing = new Set(missingLinks(state, wanted));
-      // The two ends of a pair live and die together, so one without the other is an old one.
+      // Both ends of a veth pair are created and deleted together, so an end without its peer is stale.
       if (!host.links.has(networkLink(id))) missing.add(GATEWAY_LINK);
-      // `apply` then misses its device, and says so of this network alone.
+      // `apply` then reports the missing device as a failure of this network only.
       if (isEncryptedNetwork(space.slice.network) && !canEncrypt) missing.delete(VXLAN_LINK);
       if (missing.size === 0) continue;
       const stale = [...missing].filter((name) => state.links.has(name));
@@ -298,7 +307,7 @@ export class Namespaces {
       const [vxlan, gateway] = [wanted.get(VXLAN_LINK), wanted.get(GATEWAY_LINK)];
       if (vxlan !== undefined && missing.has(VXLAN_LINK)) {
         const line = makeVxlan(VXLAN_LINK, networkNamespace(id), vxlan);
-        // A device sends by the namespace that it is made in, wherever it is.
+        // A VXLAN device sends through the namespace that it was created in, even after it is moved.
         (isEncryptedNetwork(space.slice.network) ? encrypted : lines).push(line);
       }
       if (gateway !== undefined && missing.has(GATEWAY_LINK)) {
@@ -416,7 +425,7 @@ export class Namespaces {
     return this.#bring(this.#host, undefined, shapes, state, desired, from, revision);
   }
 
-  /** From `actual` to `desired`; after a failure nothing is known any more. */
+  /** Applies the changes from `actual` to `desired`. After a failure, the cached state is discarded. */
   async #bring(
     space: Space,
     name: string | undefined,
@@ -453,7 +462,7 @@ export class Namespaces {
   }
 }
 
-/** Tables of a namespace: of IPv4, and of IPv6 where that is looked at. */
+/** The IPv4 table of a namespace, and its IPv6 table if IPv6 is managed there. */
 type Shapes = readonly [TableShape, TableShape?];
 
 function networkShapes(slice: NetworkSlice): Shapes {
@@ -461,7 +470,7 @@ function networkShapes(slice: NetworkSlice): Shapes {
   return hasIpv6(slice.network) ? [shape, networkTableOf(slice, IPV6)] : [shape];
 }
 
-/** After links were made, anew where they had been: they are down, and nothing hangs on them. */
+/** Returns the state after links were created or recreated. They are down and have no addresses or routes. */
 function withNewLinks(
   state: NamespaceState,
   made: readonly (readonly [string, LinkState])[],
@@ -472,7 +481,7 @@ function withNewLinks(
   return { ...cleared, links };
 }
 
-/** At most PARALLEL_NAMESPACES at a time: more would only queue at the kernel's routing lock. */
+/** Processes at most PARALLEL_NAMESPACES items at a time. More would only queue on the kernel's routing lock. */
 async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
   const queue = items.values();
   const worker = async () => {

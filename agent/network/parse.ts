@@ -3,7 +3,7 @@ import { LEGACY_RULE } from './legacy-flows.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from './names.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 
-/** Answers of `ip -j` and friends, one text each; an empty one reads as an empty list. */
+/** JSON output of `ip`, `bridge` and `nft` for one namespace. An empty string is parsed as an empty list. */
 export type Dump = Readonly<{
   /** ip -d -j link show */
   links: string;
@@ -19,18 +19,18 @@ export type Dump = Readonly<{
   forwarding: string;
   /** nft -j list table ip NAME; empty when there is none */
   table: string;
-  /** The same of IPv6, where it was asked for. */
+  /** The IPv6 equivalents, if they were requested. */
   ipv6?: Readonly<{ routes: string; rules: string; table: string; ruleCount: number }>;
 }>;
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** What is ours in a namespace of a network: everything in it but what the kernel put there. */
+/** Parses a network's namespace. Shoal owns everything in it except what the kernel creates. */
 export function parseNetwork(dump: Dump, rules: number): NamespaceState {
   return parse(dump, rules, (device) => device !== 'lo');
 }
 
-/** What is ours in the host's own namespace: our links and what hangs on them. */
+/** Parses Shoal's part of the host's namespace, which is its links and the state attached to them. */
 export function parseHost(dump: Dump, rules: number): NamespaceState {
   const state = parse(dump, rules, (device) => device.startsWith(HOST_LINK_PREFIX));
   const inner = [IPV4, IPV6].flatMap(({ hostInner, bits }) =>
@@ -44,7 +44,10 @@ export function parseHost(dump: Dump, rules: number): NamespaceState {
   };
 }
 
-/** `rules` is the number of rules our table has: with another one its fingerprint counts as unknown. */
+/**
+ * `rules` is the expected number of rules in Shoal's table. If the count differs, the fingerprint is treated as
+ * unknown.
+ */
 function parse(dump: Dump, rules: number, ours: (device: string) => boolean): NamespaceState {
   const { ipv6 } = dump;
   const table6 = ipv6 && parseTable(ipv6.table, ipv6.ruleCount);
@@ -101,7 +104,7 @@ function parseAddresses(json: string, ours: (device: string) => boolean): Set<st
     if (!ours(name)) continue;
     for (const entry of array(addr_info)) {
       const { local, prefixlen, scope } = object(entry);
-      // The kernel's own of IPv6; we give none.
+      // The kernel assigns IPv6 link-local addresses. Shoal never does.
       if (scope === 'link' && text(local).includes(':')) continue;
       addresses.add(`${name} ${text(local)}/${Number(prefixlen)}`);
     }
@@ -117,7 +120,7 @@ function parseRoutes(json: string, ours: (device: string) => boolean): Map<strin
     const key = `${table} ${text(route.dst)}`;
     const device = text(route.dev);
     if (route.type === 'unreachable') {
-      // In the host's namespace there are none of ours.
+      // Shoal has no unreachable routes in the host's namespace.
       if (ours(GATEWAY_LINK)) routes.set(key, 'unreachable');
     } else if (ours(device)) {
       const onlink = array(route.flags).includes('onlink') ? ' onlink' : '';
@@ -132,7 +135,7 @@ function parseRoutes(json: string, ours: (device: string) => boolean): Map<strin
   return routes;
 }
 
-/** IPv6 has no scopes of routes, and its default route is called as that of IPv4. */
+/** Parses IPv6 routes. They have no scope, and `ip` prints their default route as "default", as for IPv4. */
 function parseRoutes6(json = '', ours: (device: string) => boolean): Map<string, string> {
   return new Map(
     [...parseRoutes(json, ours)].map(([key, value]) => [
@@ -145,7 +148,7 @@ function parseRoutes6(json = '', ours: (device: string) => boolean): Map<string,
 function parseRules(json: string): Set<string> {
   const rules = new Set<string>();
   for (const { priority, fwmark, table, goto: target } of list(json)) {
-    // The three that every namespace is born with.
+    // Skip the three default rules of every namespace.
     if ([0, 32766, 32767].includes(Number(priority))) continue;
     const mark = fwmark === undefined ? '' : ` fwmark ${text(fwmark)}`;
     const end = target === undefined ? `lookup ${text(table)}` : `goto ${Number(target)}`;
@@ -154,7 +157,7 @@ function parseRules(json: string): Set<string> {
   return rules;
 }
 
-/** `nft -j list table`; `rulesExpected`: with another number of rules its fingerprint counts as unknown. */
+/** Parses `nft -j list table`. If the number of rules is not `rulesExpected`, the fingerprint is treated as unknown. */
 export function parseTable(json: string, rulesExpected: number): TableState | undefined {
   if (json.trim() === '') return undefined;
   const items = array(object(JSON.parse(json)).nftables).map(object);
@@ -190,7 +193,7 @@ export function parseTable(json: string, rulesExpected: number): TableState | un
   return { fingerprint, sets, slots };
 }
 
-/** Packets by element, of one set as `nft -j list set` shows it. */
+/** Returns packet counts by element, from the output of `nft -j list set`. */
 export function parseCounters(json: string): Map<string, number> {
   const counters = new Map<string, number>();
   for (const item of array(object(JSON.parse(json)).nftables)) {
@@ -203,7 +206,7 @@ export function parseCounters(json: string): Map<string, number> {
   return counters;
 }
 
-/** An element of a set in the words that `add element` takes. */
+/** Formats a set element in the syntax of `add element`. */
 function elementText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   const { concat, prefix, goto, elem } = object(value);
@@ -214,7 +217,7 @@ function elementText(value: unknown): string {
     return `${text(addr)}/${Number(len)}`;
   }
   if (goto !== undefined) return `goto ${text(object(goto).target)}`;
-  // Something we never write: no plan has it, so it is removed or the table is replaced.
+  // Shoal never writes this form. It matches no plan, so the element is removed or the table is replaced.
   return JSON.stringify(value);
 }
 

@@ -34,7 +34,7 @@ import { hostTable, networkTable, slotChain, slotMap, type TableShape } from './
 import { countedElements } from './traffic-rules.ts';
 import type { NetworkSlice } from './view.ts';
 
-/** What is the same for all plans of this host. */
+/** Settings shared by all plans of this host. */
 export type HostSettings = Readonly<{
   nodeId: string;
   /** Underlay address of this host, as the other hosts see it. */
@@ -57,7 +57,7 @@ export type NetworkInputs = Readonly<{
   isNatDeferred?: boolean;
 }>;
 
-/** Slot tables computed before: the same back-ends give the very same array, so that a diff skips them. */
+/** Cache of slot tables. Unchanged backends yield the identical array, which lets the diff skip it. */
 export type SlotMemo = Map<string, Readonly<{ signature: string; slots: readonly string[] }>>;
 
 export function networkTableOf(slice: NetworkSlice, family = IPV4): TableShape {
@@ -72,7 +72,7 @@ export function hostTableOf(
   return hostTable({ ...settings, family });
 }
 
-/** The two devices that a network's namespace has before any container. */
+/** Returns the VXLAN and gateway devices that every network's namespace has. */
 export function networkDevices(settings: HostSettings, network: Network): Map<string, LinkState> {
   const mtu = networkMtu(network, settings.mtu);
   // An encrypted network sends from the WireGuard device, which always has the advertised address.
@@ -88,13 +88,15 @@ export function networkDevices(settings: HostSettings, network: Network): Map<st
   ]);
 }
 
-/** The host's end of the second one. */
+/** Returns the host's end of a network's gateway link. */
 export function networkHostLink(settings: HostSettings, network: Network): LinkState {
   const mtu = networkMtu(network, settings.mtu);
   return { kind: 'veth', up: true, mtu, mac: gatewayMac(network.id, 'host') };
 }
 
-/** The namespace of one network on this host. `memo` may be any one; it is kept for the next plan. */
+/**
+ * Returns the desired state of one network's namespace. `memo` is only a cache, and it is updated for the next plan.
+ */
 export function planNetwork(
   settings: HostSettings,
   inputs: NetworkInputs,
@@ -120,7 +122,7 @@ export function planNetwork(
   return { links, ...ways, forwarding, table, ...(table6 && { table6 }) };
 }
 
-/** How packets find their way: of both families, filled by one after the other. */
+/** The routing state of a namespace, which the IPv4 and IPv6 parts of a plan both add to. */
 type Ways = {
   addresses: Set<string>;
   routes: Map<string, string>;
@@ -128,7 +130,7 @@ type Ways = {
   rules: Set<string>;
 };
 
-/** What slot tables are remembered by, and which of them this plan has used. */
+/** The slot table cache, and the keys that the current plan has used. */
 type Memory = Readonly<{ memo: SlotMemo; seen: Set<string> }>;
 
 function networkPart(
@@ -151,7 +153,8 @@ function networkPart(
   if (!internal) routes.set(`main ${anywhere}`, via(hostInner, GATEWAY_LINK));
   routes.set(`${HOST_MARK} ${anywhere}`, via(hostInner, GATEWAY_LINK));
   rules.add(`${rulePrefix}pref 99 fwmark 0x${HOST_MARK} lookup ${HOST_MARK}`);
-  // An address without a task answers at once, and its packets never leak to the default route. Ingress has an nft rule for this.
+  // Packets to an address without a task fail immediately and never leak to the default route. Ingress uses an nft rule
+  // for this.
   if (!ingress) for (const subnet of subnets) routes.set(`main ${subnet}`, 'unreachable');
 
   for (const address of new Set(peers.values())) {
@@ -159,13 +162,13 @@ function networkPart(
     const hop = nextHop(family, address);
     neighbours.set(`${VXLAN_LINK} ${hop}`, mac);
     if (!ingress) continue;
-    // Host number, mark and routing table of a peer are its underlay address: nothing to allot.
+    // A peer's underlay address serves as its mark and its routing table ID, so nothing has to be allocated.
     const mark = ipv4Number(address);
     vtep.set(mac, String(mark));
     routes.set(`${mark} ${anywhere}`, via(hop, VXLAN_LINK));
     rules.add(`${rulePrefix}pref 101 fwmark 0x${mark.toString(16)} lookup ${mark}`);
   }
-  // Without a mark, which is nearly always, the list of peers' rules is stepped over.
+  // Nearly all packets are unmarked, so let them skip the per-peer rules.
   if (vtep.size > 0) rules.add(`${rulePrefix}pref 100 fwmark 0 goto 32766`);
 
   for (const endpoint of endpoints) {
@@ -174,7 +177,7 @@ function networkPart(
     if (peer === undefined || address === '') continue;
     routes.set(`main ${address}`, via(nextHop(family, peer), VXLAN_LINK));
   }
-  // After the remote ones: what is wired here is here, whatever an older view says.
+  // Local tasks override the remote routes above, because the view may be stale.
   const here: { address: string; counted: boolean; serviceId: string }[] = [];
   const hairpin = new Map<string, string>();
   const otherSubnets: string[] = [];
@@ -219,14 +222,14 @@ export type HostInputs = Readonly<{
   /** Ids of the networks that can have connections from before the host was converted. */
   legacy?: ReadonlySet<string>;
   egressLinks: readonly EgressLink[];
-  /** Subnet of the containers without networks. */
+  /** Subnet for containers that have no networks. */
   egressPool: string;
   hostPorts: readonly HostPort[];
-  /** There is a table for IPv6: it is kept up to date after the last network that has it, too. */
+  /** Whether an IPv6 table exists. It is still maintained after the last IPv6 network is removed. */
   hasTable6?: boolean;
 }>;
 
-/** Our part of the host's own namespace. */
+/** Returns the desired state of Shoal's part of the host's namespace. */
 export function planHost(settings: HostSettings, inputs: HostInputs): NamespaceState {
   const { networks, hosts, egressLinks, egressPool } = inputs;
   const links = new Map<string, LinkState>();
@@ -298,12 +301,12 @@ function hostPart(
     }
   }
   const loops = version === 4 ? inputs.egressLinks.map(({ taskId }) => egressLink(taskId)) : [];
-  // Without IPv6 on the ingress network, its clients are nobody's to hold.
+  // Hold connections only in the address families that the ingress network has.
   const isServed =
     inputs.ingress !== undefined && familiesOf(inputs.ingress.network).includes(family);
   const held = elementsOf(isServed ? heldPorts(inputs.ingress).keys() : []);
   const own = {
-    // nft lists a single address without its length.
+    // nft lists a single address without its prefix length.
     egress: elementsOf(disjoint(egress).map((subnet) => subnet.replace(`/${bits}`, ''))),
     closed,
     loops: elementsOf(loops.map((link) => `${link} . ${link}`)),
@@ -446,8 +449,8 @@ function forget(memo: SlotMemo, seen: ReadonlySet<string>): void {
 }
 
 /**
- * Underlay addresses of the other hosts that this network reaches, by node. On the ingress network that is
- * all of them: any host may take a client's connection and must get its answers.
+ * Returns the underlay addresses of a network's peer hosts, by node ID. On the ingress network, all hosts are peers,
+ * because any host can accept a client's connection and must receive the replies.
  */
 function peersOf(settings: HostSettings, inputs: NetworkInputs): Map<string, string> {
   const wanted =

@@ -4,17 +4,18 @@ import { hash32 } from './hash.ts';
 import { CONTAINER_LINK_PREFIX, GATEWAY_LINK } from './names.ts';
 import type { NetworkSlice } from './view.ts';
 
-// Who may connect to whom on a network, judged on the host of the task that is connected to: there packets have the address
-// of the task that sent them, whether they came by a virtual address or not.
+// Network policies control which services can connect to each other. They are enforced on the destination task's host.
+// There, a packet has the source task's address, whether or not it was sent to a VIP.
 
-/** Whether some service on this network takes connections of certain services only. */
+/** Reports whether any service on this network restricts which services can connect to it. */
 export function isGuarded({ network, vips }: NetworkSlice): boolean {
   return network.spec?.ingress !== true && vips.some(({ allowFrom }) => allowFrom !== undefined);
 }
 
 /**
- * The slice with services that were removed while their tasks are still ending: until then they keep others away, and are let
- * in where they were. Their virtual addresses may be another's by now.
+ * Returns the slice including removed services whose tasks are still stopping. Until those tasks are gone, their
+ * policies and their access to other services still apply. Their VIPs are cleared, because they may have been
+ * reassigned.
  */
 export function withEndingServices(before: NetworkSlice, now: NetworkSlice): NetworkSlice {
   if (!isGuarded(before)) return now;
@@ -26,12 +27,15 @@ export function withEndingServices(before: NetworkSlice, now: NetworkSlice): Net
   return ending.length === 0 ? now : { ...now, vips: [...now.vips, ...ending.map(withoutAddress)] };
 }
 
-/** The same object where there is none, so that equal slices are seen as such. */
+/**
+ * Clears a service's VIPs. Returns the same object if they are already empty, so that slices still compare as
+ * identical.
+ */
 function withoutAddress(vip: ServiceVip): ServiceVip {
   return vip.address || vip.address6 ? { ...vip, address: '', address6: undefined } : vip;
 }
 
-/** Names of the sets that its rules look into. */
+/** Names of the sets that the policy chain uses. */
 export const POLICY_SETS = ['guarded', 'allowed', 'peers'] as const;
 
 export function policySets({ addressType }: Family): string[] {
@@ -43,8 +47,9 @@ export function policySets({ addressType }: Family): string[] {
 }
 
 /**
- * Every packet towards a task is judged, not the first of a connection alone: a policy that changes ends what it forbids.
- * A sender that this host has not heard of yet is not told no: its next try may find that it may.
+ * Returns the chain that enforces policies. It checks every packet to a task, so a policy change also ends existing
+ * connections. Packets from an unknown source are dropped rather than rejected, because a retry may succeed once this
+ * host learns about the sender.
  */
 export function policyChain({ ip }: Family, refuse: string) {
   return {
@@ -64,7 +69,7 @@ export function policyChain({ ip }: Family, refuse: string) {
   };
 }
 
-/** Elements of the sets above, for the tasks of this host. */
+/** Returns the elements of the policy sets for this host's tasks. */
 export function policyElements(
   { vips, endpoints }: NetworkSlice,
   family: Family,
@@ -92,7 +97,7 @@ export function policyElements(
   }
   for (const id of here) {
     const names = new Set(policies.get(id)?.allowFrom?.services);
-    // Its own tasks may be members of one cluster.
+    // Tasks of the same service can always connect to each other, because they may form a cluster.
     const open = vips.filter(
       ({ serviceId, serviceName }) => serviceId === id || names.has(serviceName),
     );
@@ -111,7 +116,7 @@ function addTo(senders: Map<string, string[]>, { serviceId }: Endpoint, address:
   else known.push(address);
 }
 
-/** Never 0, which stands for no policy. */
+/** Returns a service's packet mark. It is never 0, which means no policy. */
 function markOf(serviceId: string): number {
   return hash32(serviceId) || 1;
 }

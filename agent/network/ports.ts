@@ -1,11 +1,16 @@
-/** A port of this host kept from other processes: packets to it are translated before they would reach it. */
+/**
+ * A host port that is bound to reserve it against other processes. NAT redirects packets before they reach the socket.
+ */
 export type HeldPort = Readonly<{ port: number; release(): Promise<void> }>;
 
-/** Where connections go that reach the port's own socket. */
+/** Returns the destination for connections that do reach the reserving socket. */
 export type Relay = () => Readonly<{ host: string; port: number }> | undefined;
 
 export interface PortHolder {
-  /** Port 0 takes any free one; without `address` on all IPv4 addresses. Undefined when the port is taken. */
+  /**
+   * Reserves a port, or returns undefined if it is in use. Port 0 picks a free port. `address` defaults to all IPv4
+   * addresses.
+   */
   hold(
     protocol: string,
     port: number,

@@ -3,12 +3,12 @@ import { POLICY_SETS } from './policies.ts';
 import type { LinkState, TableState } from './state.ts';
 import { type TableShape, tableText } from './tables.ts';
 
-/** Elements in one transaction at most: a long commit holds up everybody's netlink (0.1 s for 10,000). */
+/** Maximum number of elements per transaction. A long commit blocks other netlink users (0.1 s for 10,000 elements). */
 const ELEMENTS_PER_TRANSACTION = 5_000;
 
 /**
- * The nft transactions that carry out `change`, in order, each to be applied whole. The last one also records
- * the revision. Empty when there is nothing to do.
+ * Returns the nft transactions that apply `change`, in order. Each must be applied atomically, and the last one also
+ * records the revision. Returns an empty array if nothing changes.
  */
 export function tableTransactions(
   shape: TableShape,
@@ -20,7 +20,7 @@ export function tableTransactions(
     case 'none':
       return [];
     case 'replace':
-      // Between the parts of a large table, services would have no backends.
+      // Replace a live table in one transaction. Between separate transactions, services would have no backends.
       return change.isInUse
         ? [replacement(shape, desired, revision).join('\n')]
         : replacement(shape, desired, revision);
@@ -28,7 +28,7 @@ export function tableTransactions(
       const lines = [
         ...elements('delete', shape, change.remove),
         ...elements('add', shape, change.add),
-        // Both old and new are named by key alone in a deletion, whatever they hold.
+        // Deletions refer to elements by key only, so the old revision does not need to be known.
         ...revisionLines(shape, revision),
       ];
       return [lines.join('\n')];
@@ -64,8 +64,9 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
       [tableText(shape), ...elements('add', shape, [...slots, ...others, ...marks])].join('\n'),
     ];
   }
-  // Too much for one: policies with the rules that would let everybody pass without them, the slots before the verdicts that
-  // lead to them, the fingerprint last, so that a table which was interrupted half way is seen as another one.
+  // The table is too large for one transaction, so split it in a safe order. Policy elements go with the rules, which
+  // would otherwise accept everything. Slots precede the verdicts that use them. The fingerprint is last, so an
+  // interrupted table is detected as outdated.
   const isPolicy = ({ set }: ElementChange) => POLICY_SETS.some((name) => name === set);
   const first = [tableText(shape), ...elements('add', shape, others.filter(isPolicy))].join('\n');
   const rest = others.filter((element) => !isPolicy(element));
@@ -77,8 +78,8 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
 }
 
 /**
- * The revision, by elements that are replaced: both deletions succeed because a table of ours always has them.
- * Marks are 32 bits wide, a revision may have 53.
+ * Returns the commands that store the revision. The deletion cannot fail, because Shoal's tables always have both
+ * elements. It takes two elements because a mark has 32 bits and a revision has up to 53.
  */
 function revisionLines({ family, name }: TableShape, revision: number): string[] {
   const [low, high] = [revision % 2 ** 32, Math.floor(revision / 2 ** 32)];
@@ -105,7 +106,10 @@ function elements(
   );
 }
 
-/** `ip` command that makes a network's VXLAN device. Its UDP socket stays in the namespace that this is run in. */
+/**
+ * Returns the `ip` command that creates a network's VXLAN device. Its UDP socket stays in the namespace where the
+ * command runs.
+ */
 export function makeVxlan(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
   // Linux NAT corrupts the outer checksum of a tunnel packet whose inner checksum is still offloaded, as it is on virtual links.
@@ -114,7 +118,7 @@ export function makeVxlan(name: string, namespace: string, link: LinkState): str
   return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} nolearning`;
 }
 
-/** `ip` command, run in the host's namespace, that makes the link between host and network. */
+/** Returns the `ip` command that creates the link between the host and a network. Run it in the host's namespace. */
 export function makeGateway(
   host: Readonly<{ name: string; link: LinkState }>,
   network: Readonly<{ name: string; namespace: string; link: LinkState }>,

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 
-/** Work that is asked for from many sides and done one round at a time; wishes that come together share one. */
+/** Runs a job on request, one round at a time. Requests that arrive close together share a round. */
 export class Rounds {
   readonly #clock: Clock;
   readonly #work: () => Promise<void>;
@@ -14,7 +14,7 @@ export class Rounds {
     this.#work = work;
   }
 
-  /** A round that begins after this call, in at most `delayMs` or right after the one that runs. */
+  /** Requests a round that starts after this call, within `delayMs` from now or from the end of the running round. */
   ask(delayMs: number): void {
     if (this.#running !== undefined) {
       this.#again = Math.min(this.#again ?? delayMs, delayMs);
@@ -37,7 +37,7 @@ export class Rounds {
     this.#timer = { timer, dueMs };
   }
 
-  /** Waits for the round that runs; those that were asked for are not made. */
+  /** Cancels requested rounds and waits for the running one. */
   async end(): Promise<void> {
     this.#timer?.timer.cancel();
     this.#timer = undefined;

@@ -1,14 +1,17 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 
-/** `changed`: rules of other tools are others now. `lost`: our own are gone. */
+/** `changed` means that another tool's rules changed. `lost` means that Shoal's own rules were deleted. */
 export type RuleChange = 'changed' | 'lost';
 
-/** A firewall is loaded by several transactions. */
+/** Debounce delay, because loading a firewall takes several transactions. */
 const SETTLE_MS = 100;
-/** Some tools change rules all the time; a look costs tens of milliseconds. */
+/**
+ * Minimum interval between notifications. Some tools change rules constantly, and each check costs tens of
+ * milliseconds.
+ */
 const LEAST_GAP_MS = 2_000;
 
-/** Notices of changes to packet filters, few enough to look at the kernel after each. */
+/** Debounces and rate-limits firewall change notifications, so that listeners can check the kernel after each one. */
 export class RuleChanges {
   readonly #clock: Clock;
   readonly #listeners = new Set<(change: RuleChange) => void>();
@@ -20,7 +23,7 @@ export class RuleChanges {
     this.#clock = clock;
   }
 
-  /** Gives the function that ends it. */
+  /** Adds a listener and returns a function that removes it. */
   listen(listener: (change: RuleChange) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

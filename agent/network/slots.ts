@@ -2,24 +2,25 @@ import { hash32 } from './hash.ts';
 
 export type Backend = Readonly<{ taskId: string; address: string }>;
 
-/** Sizes of a service's slot table; each has a map and a chain of its own in the kernel. */
+/** Possible sizes of a service's slot table. Each size has its own nftables map and chain. */
 export const SLOT_COUNTS = [16, 64, 256, 1024, 4096] as const;
 export type SlotCount = (typeof SLOT_COUNTS)[number];
 
 /**
- * At least eight slots for each back-end, so that shares differ by 12 % at most; past 512 back-ends the
- * largest table does. It follows from the number of back-ends alone: all hosts choose the same.
+ * Returns the slot table size for a number of backends. Each backend gets at least eight slots, so their shares differ
+ * by at most 12%. Above 512 backends, the largest size is used. All hosts compute the same size.
  */
 export function slotCountFor(backends: number): SlotCount {
   return SLOT_COUNTS.find((count) => count >= backends * 8) ?? 4096;
 }
 
 /**
- * Which back-end's address each slot of a service leads to (Maglev, Eisenbud et al. 2016, section 3.4).
- * Back-ends take turns in claiming their next preferred slot, so their shares differ by one at most, and
- * a back-end that comes or goes moves few slots of the others. A function of its arguments alone: every
- * host computes the same table, whatever it knew before. `key` tells services apart (the VIP).
- * Expected S ln S steps for S slots: 34,000 for the largest.
+ * Assigns a backend address to each slot of a service, using Maglev hashing (Eisenbud et al. 2016, section 3.4).
+ * Backends take turns claiming their next preferred slot. Their shares therefore differ by at most one slot, and adding
+ * or removing a backend moves few other slots.
+ *
+ * The result depends only on the arguments, so every host computes the same table. `key` identifies the service, for
+ * example by its VIP. The expected cost is S ln S steps for S slots, or 34,000 for the largest table.
  */
 export function assignSlots(key: string, backends: readonly Backend[]): readonly string[] {
   const count = slotCountFor(backends.length);
@@ -28,7 +29,7 @@ export function assignSlots(key: string, backends: readonly Backend[]): readonly
   const claims = sorted.map(({ taskId, address }) => ({
     address,
     next: hash32(`${key}/${taskId}`, 1) % count,
-    // Odd, and the number of slots is a power of two: the walk visits every slot once.
+    // The step is odd and the slot count is a power of two, so the sequence visits every slot once.
     step: (hash32(`${key}/${taskId}`, 2) % count) | 1,
   }));
   const slots = new Array<string | undefined>(count).fill(undefined);

@@ -1,40 +1,43 @@
 /**
- * What a network namespace holds, as far as it is ours: planned from the view, or parsed from the kernel.
- * Keys and values are the words of the commands, in one canonical form, so that two states are compared as text.
+ * The state that Shoal manages in a network namespace, either planned from the view or parsed from the kernel. Keys and
+ * values use command syntax in a canonical form, so that two states can be compared as strings.
  */
 export type NamespaceState = Readonly<{
   links: ReadonlyMap<string, LinkState>;
-  /** `DEVICE ADDRESS/LENGTH`, of both families, as are the next three. */
+  /** Entries are `DEVICE ADDRESS/LENGTH`. Addresses, routes, neighbors and rules cover both IPv4 and IPv6. */
   addresses: ReadonlySet<string>;
   /** `TABLE DESTINATION` -> `unreachable`, `dev D scope link` or `via G dev D onlink`. */
   routes: ReadonlyMap<string, string>;
   /** `DEVICE ADDRESS` -> MAC address; permanent entries only. */
   neighbours: ReadonlyMap<string, string>;
-  /** MAC address -> underlay address, of the VXLAN device. */
+  /** FDB entries of the VXLAN device, from MAC address to underlay address. */
   forwarding: ReadonlyMap<string, string>;
-  /** `pref P fwmark M lookup T`, or `pref P fwmark M goto P2`; those of IPv6 have `-6 ` in front. */
+  /** Entries are `pref P fwmark M lookup T` or `pref P fwmark M goto P2`. IPv6 rules start with `-6 `. */
   rules: ReadonlySet<string>;
-  /** Absent: there is no such table. */
+  /** The IPv4 nftables table, or undefined if it does not exist. */
   table: TableState | undefined;
-  /** The same for IPv6: only where something has addresses of it. */
+  /** The IPv6 table, which exists only where IPv6 is in use. */
   table6?: TableState | undefined;
 }>;
 
 export type LinkState = Readonly<{
   kind: 'veth' | 'vxlan';
   up: boolean;
-  /** Where it is undefined in the plan it is as it was made. */
+  /** If a plan leaves these undefined, the link keeps the values that it was created with. */
   mtu?: number | undefined;
   mac?: string | undefined;
   vxlan?: Readonly<{ vni: number; port: number; local: string }>;
 }>;
 
 export type TableState = Readonly<{
-  /** Of the chains' text; another one in the kernel means that the whole table is replaced. */
+  /** Hash of the table's fixed part. If the kernel has a different one, the whole table is replaced. */
   fingerprint: number;
-  /** Elements of sets (value '') and maps, by the set's name, then key. */
+  /** Elements by set or map name and then by key. Set elements have an empty value. */
   sets: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  /** `MAP KEY` -> value by slot number; '' where the kernel has none. The map's name ends in the count. */
+  /**
+   * Maps `MAP KEY` to the values by slot number. A missing slot is an empty string. The map's name ends in the slot
+   * count.
+   */
   slots: ReadonlyMap<string, readonly string[]>;
 }>;
 

@@ -25,7 +25,7 @@ import {
   refuseOrHold,
 } from './traffic-rules.ts';
 
-/** The fixed part of an nft table: what is in its sets and maps changes, this does not. */
+/** The fixed part of an nftables table, which is everything except the elements of its sets and maps. */
 export type TableShape = Readonly<{
   family: 'ip' | 'ip6' | 'inet';
   name: string;
@@ -37,7 +37,8 @@ export type TableShape = Readonly<{
 
 const SEED = 'seed 0x5eed';
 /**
- * The type of a slot's number. Not the hash itself: nft 1.0.6 reads that, but crashes when anybody lists the table.
+ * Placeholder expression that declares the type of a slot number. nft 1.0.6 accepts the real hash expression here, but
+ * then crashes when the table is listed.
  */
 const NUMBER = 'numgen inc mod 16';
 const DNAT_FLOWS = 'ct status dnat';
@@ -51,7 +52,7 @@ const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
 /** Slot tables exist for virtual addresses and, on the ingress network, for published ports. */
 export type SlotKind = 'vip' | 'port';
 
-/** Chain, and map, of a slot table: `s64` looks into `m64`, and `ps64` into `pm64`. */
+/** Returns the chain name for a slot table. Chain `s64` uses map `m64`, and chain `ps64` uses map `pm64`. */
 export function slotChain(count: number, kind: SlotKind = 'vip'): string {
   return `${kind === 'port' ? 'p' : ''}s${count}`;
 }
@@ -60,22 +61,23 @@ export function slotMap(count: number, kind: SlotKind = 'vip'): string {
 }
 
 /**
- * Returns the table of a network's namespace. It translates VIPs and published ports to backends, and outbound traffic to the
- * network's NAT address. Replies are routed by mark, because a client's address may lie in the network's own subnet.
+ * Returns the table of a network's namespace. It translates VIPs and published ports to backends, and outbound traffic
+ * to the network's NAT address. Replies are routed by mark, because a client's address may lie in the network's own
+ * subnet.
  *
- * The slot is a hash of the flow and not a random number: a flow whose conntrack entry was lost then mostly
- * finds its back-end again.
+ * The slot is a hash of the flow rather than a random number, so a flow that loses its conntrack entry usually reaches
+ * the same backend.
  */
 export function networkTable(kind: {
   internal: boolean;
   ingress: boolean;
-  /** Some service there takes connections of certain others only. */
+  /** Whether any service on the network has a network policy. */
   guarded?: boolean;
   family?: Family;
 }): TableShape {
   const { family = IPV4, guarded = false, ingress } = kind;
   const { ip, addressType, icmp, protocol, hostInner } = family;
-  // Two addresses of IPv6 and the map's key are more than nft 1.0.6 has registers for.
+  // nft 1.0.6 does not have enough registers for two IPv6 addresses plus the map key, so IPv6 hashes the port instead.
   const service = family.version === 4 ? 'ip daddr' : 'th dport';
   const hash = (count: number) =>
     `${ip} daddr . jhash ${ip} saddr . th sport . ${service} mod ${count} ${SEED}`;
@@ -114,11 +116,11 @@ export function networkTable(kind: {
       },
       ...(ingress ? ingressChains(family) : []),
       {
-        // Before dstnat, which cannot reject, and after conntrack, so that draining flows live on.
+        // This runs before dstnat, which cannot reject packets, and after conntrack, so that draining flows continue.
         name: 'guard',
         hook: 'type filter hook prerouting priority -150',
         rules: [
-          // Where no setting of the kernel does it: a container sends with its own address.
+          // Prevent source address spoofing. IPv6 has no rp_filter sysctl that would do this.
           ...(family.version === 6 ? [`${FROM_TASK} fib saddr . iif oif missing drop`] : []),
           `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
           markReplies,
@@ -147,8 +149,8 @@ export function networkTable(kind: {
           `ct mark != 0 ${ip} saddr . ${ip} daddr @hairpin snat to ${hostInner}`,
           // A UDP server would send its reply into its other network.
           `ct mark != 0 meta l4proto udp oifname "${CONTAINER_LINK_PREFIX}*" ${ip} saddr @othersubnets snat to ${hostInner}`,
-          // A task that reaches itself through a VIP sees the VIP as its client: its own address would be answered
-          // inside, and one out of the network's subnet by another interface.
+          // A task that reaches itself through a VIP sees the VIP as the client. A reply to its own address would stay
+          // inside the container, and a reply to an address outside the subnet would leave through another interface.
           `${ip} saddr . ${ip} daddr @hairpin snat to ct original ${ip} daddr`,
         ],
       },
@@ -196,7 +198,8 @@ function ingressChains(family: Family): TableShape['chains'] {
     })),
     apartByHost(),
     {
-      // Nobody chooses to be on the ingress network, so its subnet must not hide the site's servers from a task.
+      // Tasks do not opt in to the ingress network, so its subnet must not hide external servers that use the same
+      // addresses.
       name: 'outside',
       rules: [
         `${ip} daddr . ${protocol} . th dport @targets return`,
@@ -209,11 +212,11 @@ function ingressChains(family: Family): TableShape['chains'] {
 
 function ingressGuards({ ip, protocol }: Family, published: string): string[] {
   return [
-    // With each packet, not the first only: a client's next flow from the same port may come by another host.
+    // Set the mark on every packet, because a client's next flow from the same port may arrive through another host.
     `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
     `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
     `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
-    // The host holds the clients of this port, but its table is updated after this one.
+    // The host holds connections to this port, but its table is updated after this one. Drop them in the meantime.
     `ct state new ${protocol} . th dport @held ${published} drop`,
   ];
 }
@@ -228,10 +231,12 @@ function rejectWithoutTask({ ip, icmp, version }: Family): string {
 }
 
 /**
- * Two flows of one client may differ in nothing but the host that was asked: Linux gives connections to several
- * addresses the same port, and what comes from 127.0.0.1 has the same address on all hosts. To conntrack they are
- * one flow, whose answers would all go by the host that was asked last. So each host's flows are tracked apart, in
- * their first direction only: in the other they meet, and the second gets another port towards the task.
+ * Returns the chain that assigns a conntrack zone per peer host. Two flows can differ only in the host that the client
+ * contacted. Linux reuses a source port for different destinations, and traffic from 127.0.0.1 gets the same source
+ * address on every host. Conntrack would merge such flows and send all replies through the most recent host.
+ *
+ * The zone applies only to the original direction. The flows still collide in the reply direction, so the second one
+ * gets a different source port towards the task.
  */
 function apartByHost(): TableShape['chains'][number] {
   return {
@@ -251,7 +256,7 @@ function apartByHost(): TableShape['chains'][number] {
 export function hostTable(kind: { dataPathPort: number; family?: Family }): TableShape {
   const { family = IPV4 } = kind;
   const { ip, addressType, protocol, hostInner, loopback } = family;
-  // The hosts talk to each other by IPv4.
+  // The underlay between hosts uses IPv4.
   const isUnderlay = family.version === 4;
   const ours = `"${HOST_LINK_PREFIX}*"`;
   const toInner = `snat to ${hostInner}`;
@@ -269,7 +274,8 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
     ],
     [
       ...legacyChains(family),
-      // Tunnelled packets are tracked inside: outside, every flow would cost one entry on each side.
+      // Tunneled packets are tracked in the network's namespace. Tracking the outer packets would cost each flow an
+      // entry on both hosts.
       ...(isUnderlay
         ? [
             {
@@ -312,13 +318,14 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
         hook: 'type nat hook postrouting priority 100',
         rules: [
           newConnection(family),
-          // Where the answer would not come by this host, or could not be told from the host's own.
+          // Rewrite the source if the reply would bypass this host or would be indistinguishable from the host's own
+          // traffic.
           `oifname ${ours} ${ip} saddr ${loopback} ${toInner}`,
-          // A NAT address means nothing on the host of the backend.
+          // A NAT address is local to this host and is not valid on the backend's host.
           `iifname "${NETWORK_LINK_PREFIX}*" oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
           `iifname . oifname @loops ${DNAT_FLOWS} ${toInner}`,
           `oifname @closed ${DNAT_FLOWS} ${toInner}`,
-          // A UDP server that shares another network with the client would answer by that one.
+          // A UDP server that shares another network with the client would reply through that network.
           `${protocol} udp iifname ${ours} oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
           `iifname ${ours} oifname != ${ours} ${ip} saddr @egress masquerade`,
         ],
@@ -347,7 +354,7 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
   );
 }
 
-/** `gen` holds the fingerprint and the revision. */
+/** Builds a table shape. It adds the map `gen`, which stores the fingerprint and the revision. */
 export function shape(
   name: string,
   declarations: readonly string[],
@@ -364,12 +371,15 @@ export function shape(
   };
 }
 
-/** Rules in all chains: a kernel's table with another number was changed by hand. */
+/** Returns the total number of rules. A different count in the kernel means that the table was modified externally. */
 export function ruleCount(table: TableShape): number {
   return table.chains.reduce((sum, { rules }) => sum + rules.length, 0);
 }
 
-/** The table without elements, in place of whatever has its name: one transaction with what follows it. */
+/**
+ * Returns the nft script that replaces any existing table of this name with an empty one. Appended commands join the
+ * same transaction.
+ */
 export function tableText(table: TableShape): string {
   const chains = table.chains.map(({ name, hook, rules }) => {
     const base = hook === undefined ? [] : [`    ${hook}; policy accept;`];

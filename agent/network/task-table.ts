@@ -19,7 +19,7 @@ export type Waiter = { resolve: (wiring: Wiring) => void; reject: (error: unknow
 
 export type Entry = {
   task: LocalTask;
-  /** `making` until wired for the first time; `broken` when it could not be mended. */
+  /** `making` until the task is first attached. `broken` if its attachment could not be repaired. */
   state: 'making' | 'wired' | 'broken';
   waiters: Set<Waiter>;
   failures: number;
@@ -27,15 +27,15 @@ export type Entry = {
   wiring?: Wiring;
   egressAddress?: string;
   held: HeldPort[];
-  /** With published ports filled in; undefined until they are held. */
+  /** Host-mode ports with dynamic port numbers filled in. Undefined until the ports are reserved. */
   hostPorts: readonly PortConfig[] | undefined;
 };
 
-/** What of the rest a task's wiring depends on. */
+/** The external state that a task's network attachment depends on. */
 export type Surroundings = Readonly<{
   slices: readonly NetworkSlice[];
   mtu: number;
-  /** Read from the kernel: which addresses a former run of this process gave to whom. */
+  /** The host's kernel state, which shows the addresses that a previous shoald process assigned. */
   host: NamespaceState | undefined;
   /** Returns the entries of the map `ports` in all namespaces. */
   boundPorts: () => Iterable<readonly [string, string]>;
@@ -48,7 +48,7 @@ export type TaskTableDeps = Readonly<{
   netnsDir: string;
 }>;
 
-/** The tasks of this host: their interfaces, addresses of their own pool, and the ports held for them. */
+/** Tracks this host's tasks with their interfaces, egress addresses and reserved ports. */
 export class TaskTable {
   readonly #deps: TaskTableDeps;
   readonly #entries = new Map<string, Entry>();
@@ -92,7 +92,7 @@ export class TaskTable {
     this.#entries.delete(taskId);
   }
 
-  /** Networks that a task is on. */
+  /** Returns the IDs of the networks that have a local task. */
   usedNetworks(): Set<string> {
     return new Set(
       this.all().flatMap(({ task }) => task.attachments.map(({ networkId }) => networkId)),
@@ -100,8 +100,8 @@ export class TaskTable {
   }
 
   /**
-   * Decides a task's interfaces and holds its ports. Throws ShoalError `failed-precondition` when a port is taken
-   * or a network cannot be wired, `resource-exhausted` without a free address.
+   * Plans a task's interfaces and reserves its ports. Throws `failed-precondition` if a port is in use or a network
+   * cannot be attached, and `resource-exhausted` if no egress address is free.
    */
   async plan(entry: Entry, around: Surroundings): Promise<void> {
     const { task } = entry;
@@ -117,7 +117,7 @@ export class TaskTable {
     entry.wiring = wiringOf(plan, `${this.#deps.netnsDir}/${plan.namespace}`, hostPorts);
   }
 
-  /** Links of tasks in a network's namespace, of those whose link exists there. */
+  /** Returns the task links that exist in a network's namespace. */
   localLinks(networkId: string, exists: (link: ContainerPlan['interfaces'][number]) => boolean) {
     const links: LocalLink[] = [];
     for (const { task, plan, state } of this.#entries.values()) {
@@ -179,7 +179,10 @@ export class TaskTable {
     });
   }
 
-  /** The address a container without networks has, or gets: links that exist tell who has which. */
+  /**
+   * Returns a container's egress address. An existing route to its link determines the address. Otherwise, a free one
+   * is allocated.
+   */
   #egressAddress(taskId: string, host: NamespaceState | undefined): string {
     const { egressPool } = this.#deps;
     const taken = new Set<string>();
@@ -207,7 +210,7 @@ export class TaskTable {
     const { ports, log } = this.#deps;
     const { address } = portAddresses(plan);
     const held: PortConfig[] = [];
-    // Several published ports may lead to one port of the container: each was bound once.
+    // Several published ports can have the same target port, so each existing binding must be matched only once.
     const spoken = new Set(entry.task.hostPorts.map(({ publishedPort }) => publishedPort));
     try {
       for (const port of entry.task.hostPorts) {
@@ -233,7 +236,7 @@ export class TaskTable {
     return held;
   }
 
-  /** Whether another task, or a service in ingress mode, has the port. */
+  /** Reports whether another task or an ingress-mode service publishes the port. */
   #isPublished(
     protocol: string,
     port: number,
@@ -265,7 +268,7 @@ export async function release(entry: Entry): Promise<void> {
   await Promise.all(held.map((port) => port.release()));
 }
 
-/** A published port that the kernel already leads to this target, other than those spoken for. */
+/** Returns a published port that the kernel already forwards to `target`, excluding the ports in `spoken`. */
 function boundPort(
   bound: Iterable<readonly [string, string]>,
   protocol: string,

@@ -1,12 +1,15 @@
 import type { Family } from './family.ts';
 
-// What of our tables counts, and what holds the clients of services that have no task. Sets whose elements have
-// counters: a packet is counted by looking its address up, so one rule serves all tasks, and no task costs a rule.
+// nftables rules that count traffic and hold connections to services without tasks. They use sets with per-element
+// counters. Looking up a packet's address increments its counter, so one rule serves all tasks.
 
-/** What is counted of one task; each is the name of a set of tasks' addresses. */
+/** The counters of a task. Each is the name of a set of task addresses. */
 export const COUNTED = ['requests', 'replies', 'connections'] as const;
 export type Counted = (typeof COUNTED)[number];
-/** Set of what is held: addresses in a network's table, protocols and ports in the host's. */
+/**
+ * The set that counts held connection attempts. It contains VIPs in a network's table and published ports in the host's
+ * table.
+ */
 export const KNOCKS = 'knocks';
 
 export function countedSets({ addressType }: Family): string[] {
@@ -23,14 +26,18 @@ export const HELD_PORTS_SETS = [
 const WRITES = 'tcp flags & (psh | syn | rst) == psh';
 const BEGINS = 'tcp flags & (fin | syn | rst | ack) == syn';
 
-/** In a chain of type nat: those see the first packet of each connection, and no other. */
+/**
+ * Returns the rule that counts connections. It must be in a nat chain, which sees only the first packet of each
+ * connection.
+ */
 export function newConnection({ ip }: Family): string {
   return `${ip} daddr @connections`;
 }
 
 /**
- * A sender's write ends with PSH, so of a protocol of questions and answers these are the questions, and the answers.
- * After the translation to a back-end, on the back-end's own host: each is counted once, whichever way it came.
+ * Returns the chain that counts requests and replies. Each write ends with a PSH packet, so these packets approximate
+ * the messages of a request-response protocol. The chain runs after DNAT on the backend's host, so each packet is
+ * counted once on any path.
  */
 export function countChain({ ip }: Family) {
   return {
@@ -44,9 +51,9 @@ export function countChain({ ip }: Family) {
 }
 
 /**
- * For VIPs without back-ends, in a filter chain before the translation. A client whose first packet is lost sends it
- * again after a second and so on: that is what holds its connection. A packet dropped here leaves no conntrack entry
- * that would keep the next one from a back-end. What is not a beginning is refused, held or not.
+ * Returns the rules for VIPs without backends, for a filter chain before DNAT. A connection is held by dropping its
+ * first packet, which the client retransmits after a second and again later. The dropped packet leaves no conntrack
+ * entry that would keep the retransmission from a backend. A packet that does not open a connection is always rejected.
  */
 export function refuseOrHold(refuse: string, { ip }: Family): string[] {
   return [
@@ -60,7 +67,7 @@ function toHeldPort({ protocol, toThisHost }: Family): string {
   return `${protocol} . th dport @held ${toThisHost}`;
 }
 
-/** The same for published ports. */
+/** Returns the chain that holds connections to published ports, like `refuseOrHold` does for VIPs. */
 export function holdPorts(family: Family) {
   const { protocol } = family;
   const held = `${toHeldPort(family)} ct state new,untracked`;
@@ -75,9 +82,9 @@ export function holdPorts(family: Family) {
 }
 
 /**
- * What a process of this host sends to a held port comes back by `lo`, and is dropped like others' there: dropping
- * it on its way out would tell the process so. But tracked on its way out, it would leave an entry that says that
- * the host itself is the server.
+ * Returns rules that exempt local traffic to held ports from conntrack. Such a packet is dropped when it comes back in
+ * through `lo`, because a drop in the output hook would return an error to the sender. If it were tracked on output, it
+ * would leave an entry that makes the host itself the server.
  */
 export function leaveHeldUntracked(family: Family): string[] {
   return [
@@ -86,7 +93,7 @@ export function leaveHeldUntracked(family: Family): string[] {
   ];
 }
 
-/** The elements of the counted tasks' addresses. */
+/** Returns the set elements for the addresses of counted tasks. */
 export function countedElements(
   links: readonly Readonly<{ address: string; counted: boolean }>[],
 ): Record<Counted, ReadonlyMap<string, string>> {

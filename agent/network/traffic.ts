@@ -7,10 +7,10 @@ import { COUNTED, KNOCKS } from './traffic-rules.ts';
 import type { Knocking, TaskTraffic } from './types.ts';
 import type { NetworkSlice } from './view.ts';
 
-/** Where something of ours is counted. */
+/** The namespace and table that contain a set of counters. */
 type Place = Readonly<{ namespace: Namespace; table: string }>;
 
-/** Reads what the rules of `traffic-rules.ts` counted: one call for each namespace that has something to tell. */
+/** Reads the counters of `traffic-rules.ts`, with one call per namespace and table. */
 export class TrafficReader {
   readonly #kernel: Pick<Kernel, 'counters'>;
 
@@ -19,8 +19,8 @@ export class TrafficReader {
   }
 
   /**
-   * Totals by task, over all its networks. A task of which one network cannot be read is left out: half a total would
-   * look like a counter that went back.
+   * Returns each task's totals over all of its networks. A task is omitted if any of its networks cannot be read,
+   * because a partial total would look like a counter reset.
    */
   async ofTasks(tasks: readonly AttachedTask[]): Promise<Map<string, TaskTraffic>> {
     const places = new Map<string, Place>();
@@ -47,12 +47,12 @@ export class TrafficReader {
     return totals;
   }
 
-  /** Whether something is held, on any network. */
+  /** Reports whether connections are being held on any network. */
   isHolding(slices: readonly NetworkSlice[]): boolean {
     return slices.some((slice) => heldAddresses(slice).size > 0 || heldPorts(slice).size > 0);
   }
 
-  /** Totals of tries, by place and element, with the service that each is for. */
+  /** Returns the number of held connection attempts for each set element, with the service that it belongs to. */
   async knocks(
     slices: readonly NetworkSlice[],
     used: ReadonlySet<string>,
@@ -77,15 +77,15 @@ export class TrafficReader {
     try {
       return await this.#kernel.counters(namespace, table, sets);
     } catch {
-      // A namespace that is being made or unmade. What was not read is absent, and the next reading tells all.
+      // The namespace is being created or removed. The counters are cumulative, so the next read catches up.
       return undefined;
     }
   }
 }
 
 /**
- * Published ports can be tried on every host; a network's addresses only from its own tasks, `used` being the
- * networks that have some here.
+ * Returns the tables in which held connections are counted. Published ports can be reached on every host. VIPs can be
+ * reached only from tasks on their network, and `used` lists the networks with local tasks.
  */
 function heldPlaces(
   slices: readonly NetworkSlice[],
@@ -107,7 +107,7 @@ function heldPlaces(
   return places;
 }
 
-/** Where each of a task's addresses is counted. */
+/** Returns the table in which each of a task's addresses is counted. */
 function countedPlaces(addresses: AttachedTask['addresses']): { place: Place; address: string }[] {
   return addresses.flatMap((each) =>
     [IPV4, IPV6].flatMap((family) => {

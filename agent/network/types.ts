@@ -1,52 +1,55 @@
 import type { Endpoint, Host, ServiceVip } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network, PortConfig } from '../../shared/gen/shoal/v1/objects.ts';
 
-/** By network id. */
+/** Interface names by network ID. */
 export type InterfaceNames = Readonly<Record<string, string | undefined>>;
 
-/** A task of this host as the data plane sees it: it is wired from `attach` to `detach`. */
+/** A task on this host, as the data plane sees it between `attach` and `detach`. */
 export type LocalTask = Readonly<{
   taskId: string;
   serviceId: string;
-  /** The container's hostname, for its own lookups. */
+  /** The container's hostname, which the container itself can resolve. */
   hostname: string;
-  /** Asked for names that are not the cluster's; undefined: the host's own. */
+  /** Upstream DNS servers for external names. Defaults to the host's DNS servers. */
   nameservers?: readonly string[] | undefined;
   attachments: readonly Readonly<{
     networkId: string;
     /** CIDR, as allocated by the manager. */
     address: string;
-    /** The same of IPv6, where the network has it. */
+    /** IPv6 address in CIDR notation, if the network has IPv6. */
     address6?: string | undefined;
   }>[];
-  /** It has a link to its host as well: its way outside, and its last interface. */
+  /**
+   * Whether the task also has a direct link to its host. That link is its last interface and carries its egress
+   * traffic.
+   */
   isBridged?: boolean;
-  /** Undefined: eth0, eth1, … in the order of its attachments. */
+  /** Custom interface names. The default is eth0, eth1 and so on, in the order of the attachments. */
   interfaceNames?: InterfaceNames | undefined;
-  /** Ports in host mode: bound on this host's addresses and forwarded to the task. */
+  /** Host-mode ports, which are bound on this host's addresses and forwarded to the task. */
   hostPorts: readonly PortConfig[];
   /**
-   * Of a container whose namespace somebody else makes and wires: it gets one interface more, with the way to its
-   * network alone.
+   * Set for a standalone container whose namespace is managed elsewhere. It gets one additional interface, with routes
+   * only to that network.
    */
   guest?: GuestLink;
 }>;
 
 export type GuestLink = Readonly<{
-  /** The container's, by its name under /run/netns; it is there before `attach`, and stays after `detach`. */
+  /** Name of the container's namespace under /run/netns. It exists before `attach` and remains after `detach`. */
   namespace: string;
   interfaceName: string;
   macAddress: string;
 }>;
 
-/** What `attach` made: the namespace for the container, and what its files shall say. */
+/** The result of `attach`, which is the container's network namespace and its network settings. */
 export type Wiring = Readonly<{
   netnsPath: string;
-  /** Nameserver lines and the rest of /etc/resolv.conf are made from these. */
+  /** DNS servers for the container's /etc/resolv.conf. */
   nameservers: readonly string[];
   /** Must be set in the container's network namespace (linux.sysctl of its OCI spec). */
   sysctls: Readonly<Record<string, string>>;
-  /** Host-mode ports with the published port that was bound (dynamic ones filled in). */
+  /** Host-mode ports, with dynamic port numbers filled in. */
   hostPorts: readonly PortConfig[];
   interfaces: readonly Readonly<{
     networkId: string;
@@ -56,16 +59,19 @@ export type Wiring = Readonly<{
     gateway6?: string | undefined;
     macAddress: string;
     name: string;
-    /** Of a task's interface on a node-local network. */
+    /** Set for a task's interface on a node-local network. */
     endpointId?: string;
-    /** It carries what comes by published ports, and what leaves the cluster: peers cannot reach the task there. */
+    /**
+     * Whether the interface only carries published-port and egress traffic. Other tasks cannot use it to reach this
+     * task.
+     */
     isIngress: boolean;
   }>[];
 }>;
 
 /**
- * What the managers told this host, whole: the last versioned view. `revision` is the store index it was
- * read at. Only networks that concern this host are in it (plus the ingress network).
+ * The complete network state that the managers last sent to this host. `revision` is the store index at which it was
+ * read. It contains only the networks that this host uses, plus the ingress network.
  */
 export type NetworkView = Readonly<{
   revision: number;
@@ -77,59 +83,67 @@ export type NetworkView = Readonly<{
   hosts: ReadonlyMap<string, Host>; // key node id, this host included
 }>;
 
-/** Packets of one task, since it is counted; they begin anew when its table is made anew. */
+/** Cumulative traffic counters of one task. They reset when the nftables table is replaced. */
 export type TaskTraffic = Readonly<{
-  /** Writes of clients, and of the task to them: with questions and answers each is one of both. */
+  /** Number of writes by clients and by the task. In a request-response protocol, each exchange adds one to both. */
   requests: number;
   replies: number;
   connections: number;
 }>;
 
-/** Tries to reach a service that has no task, by one of its ports or addresses; `total` may begin anew. */
+/** Number of attempts to reach a service without tasks through one of its ports or VIPs. `total` can reset. */
 export type Knocking = Readonly<{ key: string; serviceId: string; total: number }>;
 
-/** What the data plane counts on the way of packets. */
+/** Traffic counters of the data plane. */
 export interface TrafficMeter {
-  /** Counts these tasks' packets from the next round on, and no others'. */
+  /** Sets the tasks whose traffic is counted, starting with the next round. */
   count(taskIds: ReadonlySet<string>): void;
-  /** Those of the counted tasks that could be read. */
+  /** Returns the counters of all counted tasks that could be read. */
   traffic(): Promise<ReadonlyMap<string, TaskTraffic>>;
-  /** Whether some service's clients may be held here now. */
+  /** Whether this host currently holds connections for any service. */
   readonly isHolding: boolean;
   knocks(): Promise<readonly Knocking[]>;
 }
 
 /**
- * The data plane of this host. Everything in the kernel is derived from the view plus the local tasks:
- * at start, after an error and once a minute it is compared and mended, every ten minutes while nothing uses it. Crashing or stopping changes nothing.
+ * The data plane of this host. All kernel state is derived from the view and the local tasks. It is verified and
+ * repaired at startup, after an error, and once a minute, or every ten minutes while unused. A crash or shutdown leaves
+ * the kernel state unchanged.
  */
 export interface DataPlane {
-  /** Takes a new view; returns at once. Changes are coalesced; `appliedRevision` says how far the kernel is. */
+  /**
+   * Sets a new view and returns immediately. Changes are coalesced. `appliedRevision` is the last revision applied to
+   * the kernel.
+   */
   setView(view: NetworkView): void;
   readonly appliedRevision: number;
-  /** What on this host stands in the way of services, for the administrator; found at start and once a minute. */
+  /**
+   * Warnings for the administrator about host settings that block service traffic. Updated at startup and once a
+   * minute.
+   */
   readonly warnings: readonly string[];
   onApplied(listener: (revision: number) => void): () => void;
-  /** Told why rounds fail, and of nothing (empty) once they do not any more. */
+  /** Calls `listener` with the reason when reconciliation fails, and with an empty string when it recovers. */
   onFault(listener: (reason: string) => void): () => void;
   /**
-   * Makes the task's namespace and its links, addresses and routes; its networks must be in the view
-   * (waits for them until the signal aborts). Repeating it is safe: the same wiring comes back.
-   * Throws ShoalError `failed-precondition` when a host port is taken ("port 80/tcp is already in use on this host").
+   * Creates the task's namespace, links, addresses and routes. It waits until the task's networks are in the view or
+   * `signal` aborts. The call is idempotent. Throws `failed-precondition` if a host port is in use ("port 80/tcp is
+   * already in use on this host").
    */
   attach(task: LocalTask, signal: AbortSignal): Promise<Wiring>;
-  /** Takes it all away. No error when it is gone already. */
+  /** Removes everything that `attach` created. Succeeds if the task is not attached. */
   detach(taskId: string): Promise<void>;
   /**
-   * At start, before anything else is done (none on a fresh host): tasks whose containers still run, so that their
-   * wiring is kept. Everything else that is ours goes. Later again for those of them whose ports were not known then.
+   * Registers the tasks whose containers are still running, so that their attachments are kept and all other leftovers
+   * are removed. Call this first at startup, even with no tasks. Call it again later for tasks whose ports were not
+   * known at that time.
    */
   adopt(tasks: readonly LocalTask[]): Promise<void>;
-  /** Before `adopt`, of what is wired already: as if it were among its tasks. */
+  /** Registers already attached tasks before `adopt`, as if they were passed to it. */
   expect(tasks: readonly LocalTask[]): void;
-  /** Removes everything of ours from the kernel: on leaving a cluster. */
+  /** Removes all of the data plane's kernel state when the host leaves a cluster. */
   removeAll(): Promise<void>;
-  /** Host side interface of a task's attachment, for counters. */
+  /** Returns the outer interface of a task's attachment, for reading its counters. */
   hostInterface(taskId: string, networkId: string): { netnsPath: string; name: string } | undefined;
   close(): Promise<void>;
 }

@@ -4,8 +4,8 @@ import { EGRESS_LINK_PREFIX, VXLAN_LINK } from './names.ts';
 import type { NamespaceState } from './state.ts';
 
 /**
- * The plan of the host's namespace as long as no view has come. What a former run of this process left of networks
- * and published ports is right then: nothing of it may go yet. Containers on no network are planned all the same.
+ * Returns the plan for the host's namespace before the first view arrives. Networks and published ports left by the
+ * previous shoald process are assumed to be correct and are kept. Containers without networks are planned as usual.
  */
 export function keepUnseen(
   actual: NamespaceState,
@@ -17,8 +17,8 @@ export function keepUnseen(
 }
 
 /**
- * The host's state without containers that are on no network: those are planned with or without a view. Containers that are
- * linked to their host beside networks, `unplanned`, keep what they have.
+ * Returns the host's state without the containers that have no networks, because those can be planned without a view.
+ * Containers in `unplanned` have both networks and a direct host link, and they keep their state.
  */
 function withoutEgress(
   state: NamespaceState,
@@ -50,7 +50,7 @@ function withoutEgress(
   return { ...rest, table: { ...rest.table, sets } };
 }
 
-/** `planned` on top of `actual`. */
+/** Merges `planned` into `actual`. */
 function added(actual: NamespaceState, planned: NamespaceState): NamespaceState {
   const { table } = planned;
   const sets = new Map<string, ReadonlyMap<string, string>>();
@@ -59,7 +59,7 @@ function added(actual: NamespaceState, planned: NamespaceState): NamespaceState 
       sets.set(name, new Map([...(sets.get(name) ?? []), ...entries]));
     }
   }
-  // All that has IPv6 is on a network.
+  // IPv6 exists only on networks, so keep the IPv6 table as it is.
   const table6 = actual.table6 ?? planned.table6;
   const whole = table !== undefined && actual.table?.fingerprint === table.fingerprint;
   return {

@@ -13,7 +13,7 @@ export type NetworkSlice = Readonly<{
 
 const sliced = new WeakMap<NetworkView, ReadonlyMap<string, NetworkSlice>>();
 
-/** A view cut by network, once for each view. Networks that cannot be wired yet are left out. */
+/** Splits a view by network and memoizes the result. Networks without a VNI or subnet are omitted. */
 export function sliceView(view: NetworkView): ReadonlyMap<string, NetworkSlice> {
   const known = sliced.get(view);
   if (known !== undefined) return known;
@@ -37,7 +37,7 @@ function cut(view: NetworkView): Map<string, NetworkSlice> {
 
 const reduced = new WeakMap<Network, Network>();
 
-/** For a host whose kernel has no IPv6. Equal networks stay the same objects. */
+/** Removes IPv6 subnets from a view, for a kernel without IPv6. Unchanged networks keep their object identity. */
 export function withoutIpv6(view: NetworkView): NetworkView {
   const networks = [...view.networks].map(([id, network]) => {
     if (!hasIpv6(network)) return [id, network] as const;
@@ -54,7 +54,7 @@ export function taskWithoutIpv6(task: LocalTask): LocalTask {
   return { ...task, attachments };
 }
 
-/** Ports that services have on each host of the cluster: `tcp 80`. */
+/** Returns the ports that services publish on every host, in the form `tcp 80`. */
 export function publishedEverywhere(view: NetworkView | undefined): ReadonlySet<string> {
   const ports = [...(view?.vips.values() ?? [])].flatMap((vip) => vip.ports);
   return new Set(
@@ -65,8 +65,8 @@ export function publishedEverywhere(view: NetworkView | undefined): ReadonlySet<
 }
 
 /**
- * Whether two slices hold the very same objects. Items of a view that did not change stay the same objects,
- * so this costs one comparison each.
+ * Reports whether two slices contain identical objects. Unchanged items keep their identity between views, so each item
+ * needs only one comparison.
  */
 export function sameSlice(a: NetworkSlice, b: NetworkSlice): boolean {
   return (

@@ -6,20 +6,20 @@ import type { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
 import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
 
-/** Rounds a task may fail in before its `attach` says so. */
+/** Number of failed rounds after which `attach` rejects. */
 const ATTACH_ROUNDS = 3;
 
 export type TaskWirerDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
 
-/** What becomes of tasks that could not be wired. */
+/** Callbacks for tasks that could not be attached. */
 export type WirerEnds = Readonly<{
-  /** One failed and may be tried again. */
+  /** Requests another round to retry a failed task. */
   again(): void;
-  /** One is not tried again: nothing of it stays. */
+  /** Abandons a task and removes everything that was created for it. */
   giveUp(entry: Entry): void;
 }>;
 
-/** The containers' ends of the links, and who waits for them. For one round at a time. */
+/** Sets up the container side of links and resolves pending `attach` calls. Only one round can use it at a time. */
 export class TaskWirer {
   readonly #deps: TaskWirerDeps;
   readonly #tasks: TaskTable;
@@ -33,7 +33,7 @@ export class TaskWirer {
     this.#ends = ends;
   }
 
-  /** Makes the containers' ends of tasks that came, and mends those whose links have gone. */
+  /** Creates the links of new tasks and recreates links that have disappeared. */
   async wire(settings: HostSettings, verifying: boolean): Promise<void> {
     const { kernel, hostNamespace } = this.#deps;
     const todo: { entry: Entry; plan: ContainerPlan }[] = [];
@@ -44,7 +44,7 @@ export class TaskWirer {
       if (entry.state === 'making' || !whole) todo.push({ entry, plan });
     }
     if (todo.length === 0) return;
-    // Also for those to be mended: a new namespace is of no use to a running container, but harms nobody.
+    // This includes tasks under repair. A new namespace does not help a running container, but it is harmless.
     await kernel.makeNamespaces(todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])));
     const problems = await kernel.wire(
       todo.map(({ plan }) => ({
@@ -68,13 +68,13 @@ export class TaskWirer {
     if (direct.length > 0) await kernel.tune(undefined, direct);
   }
 
-  /** Tells those who wait for tasks that are wired now, or that fail again and again. */
+  /** Resolves the `attach` calls of tasks that are now attached, and rejects those of tasks that keep failing. */
   answer(good: boolean, fault: string): void {
     for (const entry of this.#tasks.all()) {
       const { plan } = entry;
       if (plan === undefined || entry.waiters.size === 0) continue;
       const up = plan.interfaces.every((link) => this.#namespaces.peerLink(link)?.up === true);
-      // Without the host's rules there are no names, egress or published ports.
+      // Without the host's rules, there is no DNS, egress or port publishing.
       if (entry.state === 'making' && up && this.#namespaces.hostState !== undefined) {
         entry.state = 'wired';
       }
@@ -87,7 +87,7 @@ export class TaskWirer {
     }
   }
 
-  /** The task's plan, when its networks are here and it is worth a try in this round. */
+  /** Returns a task's plan, or undefined if its networks are not set up yet or it should be skipped in this round. */
   async #planOf(
     entry: Entry,
     settings: HostSettings,
@@ -117,7 +117,7 @@ export class TaskWirer {
       entry.state = 'broken';
       return;
     }
-    // Half of a former try may be in the way, or the name may have nothing behind it.
+    // Start over, because an earlier attempt may have left partial state or the namespace name may be stale.
     if (!plan.isGuest) await kernel.removeNamespaces([plan.namespace]);
     this.#failOnce(entry, problem);
   }
@@ -130,7 +130,7 @@ export class TaskWirer {
     this.#refuse(entry, new ShoalError('unavailable', `cannot wire task ${taskId}: ${problem}`));
   }
 
-  /** A task that cannot be wired: nothing of it stays. One that runs already is kept as it is. */
+  /** Handles a task that cannot be attached. A new task is removed completely. A running task is left as it is. */
   #refuse(entry: Entry, error: unknown): void {
     const { taskId } = entry.task;
     if (entry.state === 'making') {

@@ -1,8 +1,11 @@
-/* Prints a line when packet filters of this network namespace change: shoal-rule-watch OWN_TABLE...
- *   lost      one of OWN_TABLE is gone, or changes were missed
- *   changed   chains or rules of other tables are others now
- * A transaction gives one line at most, "lost" before "changed". Elements of sets are not looked at.
- * Ends when nobody reads its output. */
+/* Prints a line when the nftables rules of this network namespace change.
+ * 
+ * Usage: shoal-rule-watch OWN_TABLE...
+ * - "lost" means that an OWN_TABLE was deleted or that notifications were missed.
+ * - "changed" means that chains or rules of other tables changed.
+ * 
+ * Each transaction prints at most one line, and "lost" takes precedence. Set elements are ignored. The program exits
+ * when its output is closed. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <linux/netfilter/nf_tables.h>
@@ -22,7 +25,7 @@ static int own_count;
 static bool gone[MOST_TABLES];
 static bool others;
 
-/* The first attribute of messages on tables, chains and rules is the table's name. */
+/* Returns the table name, which is the first attribute of table, chain and rule messages. */
 static const char *table_of(const struct nlmsghdr *message) {
   const size_t head = NLMSG_LENGTH(sizeof(struct nfgenmsg));
   if (message->nlmsg_len < head + sizeof(struct nlattr)) return "";
@@ -63,7 +66,7 @@ static void take(const struct nlmsghdr *message) {
     return;
   const int index = own_index(table_of(message));
   if (index < 0) others = true;
-  /* A table that is replaced is deleted and made in one transaction. */
+  /* A table that is deleted and recreated in one transaction was only replaced. */
   else if (kind == NFT_MSG_DELTABLE) gone[index] = true;
   else if (kind == NFT_MSG_NEWTABLE) gone[index] = false;
 }
@@ -79,7 +82,7 @@ int main(int count, char **words) {
     perror("shoal-rule-watch: cannot watch packet filters");
     return 1;
   }
-  /* Memory is taken only while messages wait. */
+  /* The buffer uses memory only while messages are queued. */
   setsockopt(rules, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof bytes);
   static char buffer[1 << 16] __attribute__((aligned(NLMSG_ALIGNTO)));
   struct pollfd either[] = {{.fd = rules, .events = POLLIN}, {.fd = STDOUT_FILENO}};
