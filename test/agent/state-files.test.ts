@@ -1,4 +1,4 @@
-// Small state files of the agent: damaged content, concurrent saves, and what a power loss leaves of unsynced files.
+// Tests the agent's small state files with damaged content, concurrent saves and unsynced data after a power loss.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -80,7 +80,7 @@ test('a check that ended while this program did not run has not exceeded its tim
     signal: stop.signal,
   });
   const first = verdicts.next();
-  await clock.advance(1_050); // the check has begun
+  await clock.advance(1_050); // The check has started.
   thread.stall(30_000);
   await clock.advance(31_000);
   t.deepEqual((await first).value, { healthy: true, output: '' });

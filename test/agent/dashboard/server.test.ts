@@ -1,4 +1,4 @@
-// The dashboard's HTTPS server over a host's real API: who gets in, and with which rights.
+// Tests authentication and permissions of the dashboard's HTTPS server, backed by a host's real API.
 
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -25,7 +25,7 @@ test.after.always(async (t) => {
 
 type Answer = Readonly<{ status: number; body: string; headers: IncomingMessage['headers'] }>;
 
-/** As a browser's page sends it, with a certificate that must be valid for the name. */
+/** Sends a same-origin request like a browser page, and verifies the server's certificate. */
 async function ask(
   { url }: Context['dashboard'],
   method: string,

@@ -1,4 +1,4 @@
-// The API over its real socket and the real control plane; the host's containers are played.
+// Tests the API over a real socket with the real control plane. The host's containers are fakes.
 
 import { statSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -35,7 +35,7 @@ async function createService(host: EngineHost, name: string, spec: object = SPEC
   return (answer.json as { ID: string }).ID;
 }
 
-/** The name of a container of this host that plays a task of the service. */
+/** Waits for a running container of the service on this host, and returns its id. */
 async function containerOf(host: EngineHost, service: string): Promise<string> {
   for (let tries = 0; tries < 4_000; tries++) {
     for (const { config, state } of host.runtime.containers.values()) {
@@ -226,7 +226,7 @@ const BAD: [
     400,
     '"until" is earlier',
   ],
-  // 404 would make clients pull the image that the container runs.
+  // A 404 would make clients pull the container's own image.
   [
     'a container with files of an image there is not',
     'POST',
@@ -490,7 +490,7 @@ test('an exec’s stdin ends with the client’s half of the connection, its out
   const stream = rest.join('\r\n\r\n');
   t.true(stream.includes('early ') && stream.includes('late'), stream);
   t.true(stream.includes('\x02\0\0\0\0\0\0\x05done\n'));
-  // Known at once when the stream has ended: the CLI asks right then.
+  // The exit code must be available as soon as the stream ends, because the CLI requests it immediately.
   const { json } = await httpJson(host.socketPath, 'GET', `/exec/${Id}/json`);
   t.like(json as object, { Running: false, ExitCode: 5, ContainerID: container });
   const again = await httpJson(host.socketPath, 'POST', `/exec/${Id}/start`, { Detach: true });
@@ -707,7 +707,7 @@ test('wait takes the condition that it is given', async (t) => {
   t.false(isRemoved);
   t.is((await http(host.socketPath, 'DELETE', `/containers/${ended.id}`)).status, 204);
   t.deepEqual(await removed.end, { StatusCode: 4 });
-  // Removed so soon after its end that no event told of that.
+  // The container is removed so soon after it exits that no `die` event is published.
   const running = containerConfig('true');
   host.runtime.add(running);
   const gone = await begin(running.id, 'removed');

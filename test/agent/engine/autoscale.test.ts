@@ -1,5 +1,4 @@
-// How services follow their load, over the real socket and the real control plane; what the leader's autoscaler
-// tells is played.
+// Tests the autoscaling API over a real socket with the real control plane. The leader's autoscaler is stubbed.
 
 import anyTest, { type TestFn } from 'ava';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';

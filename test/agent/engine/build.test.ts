@@ -1,4 +1,4 @@
-// `POST /build` without a builder: what the docker CLI and the SDKs send and read.
+// Tests `POST /build` with a fake builder, covering what the docker CLI and the SDKs send and receive.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
@@ -51,7 +51,7 @@ const failed = (exitCode: number) =>
     command: '/bin/sh -c make',
     source: { name: 'Dockerfile', content: '', firstLine: 2, lastLine: 2 },
   });
-/** They go when the client has its answer. */
+/** Returns the leftover contexts. It polls, because contexts are removed after the client has its response. */
 async function contextsLeft(): Promise<string[]> {
   for (let turn = 0; turn < 500; turn++) {
     const left = readdirSync(join(host.folder, 'contexts'));
@@ -229,7 +229,7 @@ test.serial('clients of version 2 get steps that they draw themselves', async (t
 });
 
 test.serial('credentials come by a session that dockerode opens', async (t) => {
-  // It has a body without length, which it ends before it speaks HTTP/2.
+  // dockerode sends a body without a length, and ends it before it starts HTTP/2.
   const headers = { Connection: 'Upgrade', Upgrade: 'h2c', 'X-Docker-Expose-Session-Uuid': 's1' };
   const opened = request({
     socketPath: host.socketPath,

@@ -9,7 +9,7 @@ test('keys are control characters and plain ones; a terminal has ctrl-p ctrl-q u
     t.throws(() => detachKeys(text, true), { message: `Invalid detach keys (${text}) provided` });
 });
 
-/** What passes of pieces, and whether they detach. */
+/** Feeds the pieces to a DetachWatch. Returns the input that was passed through and whether the client detached. */
 function typed(keys: string, ...pieces: string[]): [string, boolean] {
   const watch = new DetachWatch([...Buffer.from(keys)]);
   let passed = '';

@@ -1,5 +1,5 @@
-// The unmodified docker CLI against the API, over the real control plane: what an operator types and
-// sees. Where no docker CLI is installed these are skipped: api.test.ts covers the same routes.
+// Runs the unmodified docker CLI against the API with the real control plane. The tests are skipped if no docker CLI is
+// installed, since api.test.ts covers the same routes.
 
 import { spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -26,21 +26,21 @@ if (hasDocker) {
   (anyTest as TestFn<Context>).after.always((t) => t.context.host.close());
 }
 
-/** Runs the command, which must succeed, and gives what it printed. */
+/** Runs a command that must succeed, and returns its stdout. */
 async function docker(t: ExecutionContext<Context>, ...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await t.context.host.docker(args);
   t.is(code, 0, `docker ${args.join(' ')}: ${stdout}${stderr}`);
   return stdout;
 }
 
-/** The same with text for its stdin. */
+/** Like `docker`, with text for the command's stdin. */
 async function dockerWith(t: ExecutionContext<Context>, input: string, ...args: string[]) {
   const { code, stdout, stderr } = await t.context.host.docker(args, { input });
   t.is(code, 0, `docker ${args.join(' ')}: ${stdout}${stderr}`);
   return stdout;
 }
 
-/** Runs the command, which must fail, and gives what it complained. */
+/** Runs a command that must fail, and returns its stderr. */
 async function fails(t: ExecutionContext<Context>, ...args: string[]): Promise<string> {
   const { code, stderr } = await t.context.host.docker(args);
   t.not(code, 0, `docker ${args.join(' ')} did not fail`);
@@ -55,7 +55,7 @@ async function until(holds: () => Promise<boolean>): Promise<void> {
   throw new Error('not reached');
 }
 
-/** The container, on this host, of a service that nothing else here touches. */
+/** Returns the id of a local container whose service no other test changes. */
 async function steadyContainer(t: ExecutionContext<Context>): Promise<string> {
   const { host } = t.context;
   if ((await host.docker(['service', 'inspect', 'steady'])).code !== 0) {
@@ -149,11 +149,11 @@ test('every option of the list round-trips through create and inspect', async (t
     LogDriver: { Name: 'json-file' },
   });
   t.like(spec.UpdateConfig, { Parallelism: 2, Delay: 1e9, Order: 'start-first' });
-  // The CLI reads the spec and sends all of it back: only the label may change.
+  // The CLI reads the spec and sends all of it back. Only the label should change.
   await docker(t, 'service', 'update', '-d', '--label-add', 'l2=2', 'full');
   const updated = await inspect();
   for (const one of [spec, updated]) {
-    // In no order of its own: the CLI sorts them by source when it sends an update.
+    // Ignore the order of mounts, because the CLI sorts them by source when it sends an update.
     one.TaskTemplate.ContainerSpec.Mounts.sort((a: { Target: string }, b: { Target: string }) =>
       a.Target < b.Target ? -1 : 1,
     );
@@ -349,7 +349,7 @@ test('a volume has the options it was made with, and shows no credentials', asyn
   await docker(t, 'volume', 'create', ...options(o), 'share');
   t.regex(await fails(t, 'volume', 'create', ...options('guest'), 'share'), /must be unique/);
   t.regex(await fails(t, 'volume', 'create', '--opt', 'x=y', 'bad'), /invalid option: "x"/);
-  // What is elsewhere takes no room here.
+  // Remote volumes use no local space, so prune keeps them.
   t.notRegex(await docker(t, 'volume', 'prune', '-af'), /share/);
   await docker(t, 'volume', 'rm', 'share');
 });

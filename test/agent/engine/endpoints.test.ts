@@ -1,5 +1,5 @@
-// Every endpoint of API 1.51: each is served, or answers 501 with a name for what is missing; none
-// is an unknown page, and none leaves a client waiting.
+// Checks that every endpoint of API 1.51 either is served or returns 501 with the name of the missing feature. No
+// endpoint may return "page not found" or leave the client waiting.
 
 import anyTest, { type TestFn } from 'ava';
 import { EngineHost } from '../../support/engine-host.ts';

@@ -12,7 +12,7 @@ test('HeldMemory cuts those that have held some the longest, never the one that 
   t.deepEqual(cut, []);
   c.grow(20);
   t.deepEqual(cut, ['a']);
-  a.grow(1_000); // it has been cut: its last bytes count for nothing
+  a.grow(1_000); // The allocation was already evicted, so further growth is ignored.
   t.is(held.bytes, 70);
   c.release();
   c.release();

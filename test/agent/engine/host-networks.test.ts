@@ -1,4 +1,4 @@
-// Networks of this host by the docker CLI, beside those of the cluster; the kernel is played.
+// Tests host-local networks alongside cluster networks, using the docker CLI and a fake kernel.
 
 import anyTest, { type TestFn } from 'ava';
 import type { StandaloneRecord } from '../../../agent/runtime/standalone-record.ts';
@@ -139,7 +139,8 @@ test('a container that does not run joins and leaves networks for its next start
   t.is(await docker(t, 'network disconnect bridge web'), '');
   t.deepEqual(await networks(), ['back db']);
   t.regex(await docker(t, 'network disconnect bridge web'), /is not connected to network bridge/);
-  // Older versions of compose take a new container off its only network, to join it again with all of its names.
+  // Older Compose versions disconnect a new container from its only network, and then reconnect it with all of its
+  // aliases.
   t.is(await docker(t, 'network disconnect back web'), '');
   t.deepEqual(JSON.parse(await docker(t, 'inspect web'))[0].NetworkSettings.Networks, {});
   t.regex(await docker(t, 'network disconnect back web'), /is not connected to network back/);

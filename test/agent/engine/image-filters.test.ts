@@ -88,7 +88,7 @@ test('values that mean nothing are refused', async (t) => {
   t.regex(error?.message ?? '', /^invalid value for "until": "soon"/);
 });
 
-// As path.Match of Go answers them.
+// The expected results are those of Go's path.Match.
 const PATTERNS: readonly [pattern: string, name: string, matches: boolean][] = [
   ['web', 'web:1', true],
   ['web:*', 'web:1', true],

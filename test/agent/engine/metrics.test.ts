@@ -1,4 +1,4 @@
-// The metrics of a host over its real socket, and what a real Prometheus makes of them.
+// Tests a host's metrics over its real socket, and checks that a real Prometheus can scrape and query them.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -55,7 +55,7 @@ test('a host tells of itself, its containers and its manager', async (t) => {
     input: body,
     encoding: 'utf8',
   });
-  // Docker's own names, which its dashboards use.
+  // Ignore lint warnings about Docker's metric names, which existing dashboards depend on.
   const complaints = stderr
     .split('\n')
     .filter((line) => !/^(swarm_manager_\w+_total .*)?$/.test(line));
@@ -107,7 +107,7 @@ test('Prometheus reads them, and each query of the dashboard and the alerts has 
     targets.map(({ expr }) => ({ title, expr: expr.replaceAll('$__rate_interval', '1m') })),
   );
   t.true(queries.length > 15);
-  // Nothing is missing, and nothing is scaled here.
+  // These panels can be empty, because this cluster has no missing tasks and no autoscaled services.
   const mayBeEmpty = /missing|follow their load|against target/;
   for (const { title, expr } of queries) {
     const { status, error, data } = await ask(expr);

@@ -4,7 +4,7 @@ import { ManualClock, settle } from '../../support/manual-clock.ts';
 
 const PACE = { withinMs: 1_000, leastBytes: 100 };
 
-/** Reads a body whose chunks come so many milliseconds after each other, `readMs` at a time. */
+/** Reads a body in which each chunk arrives after its `afterMs`. The reader spends `readMs` on each chunk. */
 async function read(chunks: readonly { afterMs: number; bytes: number }[], readMs = 0) {
   const clock = new ManualClock();
   const pause = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));

@@ -8,7 +8,7 @@ import { FakeRuntime } from '../../support/fake-host.ts';
 
 const ID = 'a'.repeat(64);
 
-/** Asks for a port whose server never ends by itself. */
+/** Connects to a port whose server never closes the connection. */
 async function joined(signal: AbortSignal) {
   const runtime = new FakeRuntime();
   runtime.add(containerConfig('', { id: ID }));

@@ -1,4 +1,4 @@
-// What nothing uses is taken away, and nothing else, over the real socket and control plane.
+// Checks that prune removes unused objects and nothing else, over a real socket with the real control plane.
 
 import anyTest, { type TestFn } from 'ava';
 import { containerConfig } from '../../support/container-config.ts';
@@ -64,7 +64,7 @@ test('images: those without a name, or all that are unused; shared layers count 
   );
   t.deepEqual(await ask(host, 'POST', '/images/prune'), {
     ImagesDeleted: [{ Deleted: unnamed.id }],
-    SpaceReclaimed: 0, // its layers are the named one's, too
+    SpaceReclaimed: 0, // The named image shares its layers.
   });
   const all = await ask(host, 'POST', filtered('/images/prune', { dangling: ['false'] }));
   t.deepEqual(all, {
@@ -86,7 +86,7 @@ test('the reaper of Testcontainers takes all that has the labels of its session,
     await ask(host, 'POST', '/volumes/create', { Name: name, Labels });
     host.runtime.add({ ...withVolume(name), labels: Labels }, { status: 'running' });
   }
-  // Its calls, as testcontainers/ryuk makes them once its last client has gone.
+  // Make the calls that testcontainers/ryuk makes after its last client disconnects.
   const label = Object.entries(labelsOf('one')).map(([name, value]) => `${name}=${value}`);
   const found = await ask(host, 'GET', `${filtered('/containers/json', { label })}&all=1`);
   for (const { Id } of found as unknown as { Id: string }[]) {

@@ -1,4 +1,5 @@
-// Stale reads are asked for and marked; all others wait for the leader; both say at which index they were made.
+// Stale reads must be requested explicitly and are marked in the response. All other reads wait for the leader. Both
+// kinds report the index at which they were made.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
@@ -73,7 +74,7 @@ test('without a leader stale reads are answered, and no others', async (t) => {
   for (const path of paths) {
     const { status } = await http(host.socketPath, 'GET', encodeURI(withStale(path)));
     t.is(status, 200, path);
-    // A host's own networks are shown with the cluster's.
+    // This includes the network list, which combines host-local and cluster networks.
     const fresh = await http(host.socketPath, 'GET', encodeURI(path));
     t.is(fresh.status, 503, path);
     t.is(fresh.headers['shoal-index'], undefined, path);
@@ -107,7 +108,7 @@ test('events go on where they were when the manager was away', async (t) => {
         await delay(50);
         host.cutStreams();
         await make('meanwhile');
-        await delay(1_200); // until it is asked again
+        await delay(1_200); // Wait until the engine has reconnected to the manager.
         await make('after');
       });
     },

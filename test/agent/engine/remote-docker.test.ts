@@ -1,4 +1,4 @@
-// The unmodified docker CLI over TCP with TLS: what it does by hijacked connections above all.
+// Runs the unmodified docker CLI over TCP with TLS, mainly to test commands that hijack the connection.
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

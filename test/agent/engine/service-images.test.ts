@@ -1,4 +1,4 @@
-// Which image a service's tasks run: one for all nodes.
+// Tests how a service's image is resolved, so that all nodes run the same one.
 
 import test, { type ExecutionContext } from 'ava';
 import type { FoundImage } from '../../../agent/image/found-image.ts';
@@ -56,7 +56,7 @@ test('a service gets the digest of the image that this host has, and keeps it wh
   };
   const first = await declare('/services/create', 'web:1');
   t.is(first.image, `web:1@${HERE}`);
-  // As another manager's host would do it.
+  // Simulate an update through another manager, whose host does not have the image.
   host.images.images.clear();
   const second = await declare(`/services/one/update?version=${first.version}`, 'web:1');
   t.is(second.image, `web:1@${HERE}`);
@@ -90,7 +90,10 @@ test('a service gets the image of another node, unless a registry has one of its
 
 const TAG = 'registry.test/app:latest';
 
-/** Starts a host that pulled `TAG` earlier, and a registry whose digest for it the test controls. Without one it responds with 429. */
+/**
+ * Starts a host that pulled `TAG` earlier, and a registry whose digest for that tag the test controls. If the digest is
+ * unset, the registry responds with 429.
+ */
 async function withRegistry(t: ExecutionContext) {
   const host = await EngineHost.start();
   t.teardown(() => host.close());

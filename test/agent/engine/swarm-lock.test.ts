@@ -1,4 +1,4 @@
-// Locking and unlocking over the API, on a host of its own: it answers little while it is locked.
+// Tests locking and unlocking over the API. Each test has its own host, because a locked host rejects most requests.
 
 import anyTest, { type TestFn } from 'ava';
 import { EngineHost } from '../../support/engine-host.ts';

@@ -3,7 +3,7 @@ import { ClientFrames, closeFrame, dataFrame } from '../../../agent/engine/webso
 
 const MASK = [1, 2, 3, 4];
 
-/** A frame as clients send it. */
+/** Encodes a masked frame, as clients send it. */
 function client(kind: number, text: string, isLast = true): Buffer {
   const data = Buffer.from(text).map((byte, index) => byte ^ (MASK[index & 3] ?? 0));
   const length = data.length < 126 ? [data.length] : [126, data.length >> 8, data.length & 255];

@@ -14,7 +14,7 @@ test.after.always('nothing is left', async (t) => {
   if (api !== undefined) t.deepEqual(await api.close(), []);
 });
 
-/** An image of two layers' worth of files, so that something can be deleted and replaced. */
+/** Imports an image with extra files that a container can delete and replace. */
 async function image(): Promise<{ imageId: string; chainId: string }> {
   const folder = join(api.folder, 'image');
   mkdirSync(folder);

@@ -42,7 +42,7 @@ test.serial('a container becomes an image that runs at once, and stays', async (
   t.is(image.diffIds.length, 2);
   await host.runtime.remove(id, { force: true });
 
-  // Of a container at rest, from the image just made, without pausing.
+  // Commit a stopped container that was created from the new image, without pausing it.
   from = { imageId: image.id, chainId: image.chainId };
   id = await host.create('rm /one; rmdir /etc/gone; echo 2 > /two', from);
   await host.runtime.start(id, AbortSignal.timeout(100_000));
@@ -51,7 +51,7 @@ test.serial('a container becomes an image that runs at once, and stays', async (
   t.is(paused.length, 1);
   t.deepEqual(second.tags, []);
   await host.runtime.remove(id, { force: true });
-  // Waits for the garbage collector.
+  // Removing an image waits for the garbage collector.
   await host.images.remove('kept:1', { force: false, inUse: () => undefined });
   from = { imageId: second.id, chainId: second.chainId };
   t.deepEqual(await host.outputOf('ls -d /one /etc/gone /two 2>/dev/null; cat /two', from), [

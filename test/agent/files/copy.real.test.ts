@@ -1,4 +1,4 @@
-// `docker cp` with the real CLI, on running and resting containers of a private containerd.
+// Tests `docker cp` with the real CLI, on running and stopped containers of a private containerd.
 import { execFileSync } from 'node:child_process';
 import {
   lstatSync,
@@ -117,7 +117,7 @@ test.serial('links never lead out of the container', async (t) => {
   await copied(t, [secret, `${id}:/up/in/file`]);
   await copied(t, [secret, `${id}:/etc-link/file`]);
   t.is((await api.host.exec(id, 'cat /in/file /etc/file')).stdout, 'of the hostof the host');
-  // An archive whose own link is the way for what comes after it.
+  // This archive creates a symlink and then writes a later entry through it.
   mkdirSync(here('evil/sub'), { recursive: true });
   writeFileSync(here('evil/sub/planted'), 'x');
   const tar = execFileSync(
@@ -190,7 +190,7 @@ test.serial(
       await refused(['-', `${id}:/open`], Buffer.from('no tar'.repeat(200))),
       /invalid tar header/,
     );
-    // Its length counts to the middle of the blanks before it.
+    // The PAX record's length ends within the whitespace that precedes the length itself.
     const header = tarEntry('x', Buffer.from('\n\n\n\n\n5 '));
     const broken = Buffer.concat([header, tarEntry('0', Buffer.alloc(0))]);
     t.regex(await refused(['-', `${id}:/open`], broken), /invalid tar header/);

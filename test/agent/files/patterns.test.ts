@@ -1,4 +1,4 @@
-// The file tool leaves out what .dockerignore says, as the rest of the builder understands it.
+// Checks that the file tool interprets .dockerignore patterns in the same way as the rest of the builder.
 
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ const tool = new FileTool(await sanitized('shoal-files'));
 const folder = mkdtempSync(join(tmpdir(), 'shoal-patterns-'));
 test.after.always(() => rmSync(folder, { recursive: true }));
 
-/** Copies files of these names and answers those that came. */
+/** Creates and copies files with these paths, and returns the paths that were copied. */
 async function copied(
   name: string,
   paths: readonly string[],

@@ -1,6 +1,8 @@
-// Archives that are damaged or lie, read into memory. Each is loaded or refused with its cause, as the user's mistake.
-// Method: each value in each document of each kind of archive is replaced by odd ones and left out; then, from a seed,
-// files are left out, bytes flipped, ends cut off. A failure names the value or replays from the seed.
+// Loads damaged and inconsistent archives into memory. Each must either load or be rejected as a user error with a
+// clear cause.
+//
+// First, every value in every document of each archive format is replaced with unusual values and omitted. Then seeded
+// mutations drop files, flip bytes and truncate the archive. A failure reports the value or the seed.
 import { spawnSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
@@ -15,7 +17,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const SEEDS = 400;
 const PLATFORM = { os: 'linux', architecture: 'amd64' };
 type Files = Map<string, Buffer>;
-/** Makes an archive; `change` sees each of its documents before digests of them are taken. */
+/** Creates an archive. `change` can modify each document before its digest is computed. */
 type Kind = (change: (document: string, value: object) => unknown) => Files;
 const json = (value: unknown) => Buffer.from(JSON.stringify(value) ?? '');
 const blobPath = (data: Buffer) => `blobs/sha256/${sha256(data).slice(7)}`;
@@ -99,10 +101,10 @@ async function tarOf(files: Files): Promise<Buffer> {
 const ODD = [
   ...[null, true, 0, -1, 1e300, '', 'x', '../../etc/passwd', 'UPPER', `sha256:${'0'.repeat(64)}`],
   ...[[], [null], ['a:b'], {}, { a: null }],
-  undefined, // left out
+  undefined, // The value is omitted.
 ];
 
-/** The keys that lead to each value inside, to the whole first. */
+/** Returns the key path of every nested value, starting with the empty path for the value itself. */
 function pathsIn(value: unknown): string[][] {
   if (typeof value !== 'object' || value === null) return [[]];
   const inside = Object.entries(value).flatMap(([key, each]) =>
@@ -138,7 +140,10 @@ async function damaged(random: SeededRandom): Promise<Buffer> {
   return archive;
 }
 
-/** What is wrong with how an archive was refused, or nothing. */
+/**
+ * Loads an archive. Returns a description of the problem if it was rejected with the wrong kind of error, and undefined
+ * otherwise.
+ */
 async function misjudged(archive: Buffer): Promise<string | undefined> {
   const error: unknown = await load(archive).then(
     () => undefined,
@@ -204,7 +209,7 @@ for (const tool of ['cat', 'gzip', 'xz']) {
   test(`an archive is read no faster than it is stored, with ${tool}`, async (t) => {
     const size = 8 << 20;
     const body = Buffer.alloc(size);
-    // Does not compress, so that what is read and what is stored are of one size.
+    // Use incompressible data, so that the bytes read and the bytes stored are comparable.
     for (let at = 0, state = 1; at < size; at += 4) {
       state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
       body.writeUInt32LE(state, at);
@@ -226,7 +231,7 @@ for (const tool of ['cat', 'gzip', 'xz']) {
       for await (const chunk of (await open(0)).data) {
         stored += chunk.length;
         ahead = Math.max(ahead, read - stored);
-        // As containerd answers each piece.
+        // Yield after each chunk, as a write to containerd does.
         await new Promise((resolve) => setImmediate(resolve));
       }
       return { digest: sha256(''), sizeBytes: stored };

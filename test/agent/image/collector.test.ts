@@ -9,7 +9,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** A pulled image of one layer of its own. */
+/** Returns a pulled image with one layer that no other image shares. */
 function pulled(id: string, bytes: number, fields: Partial<Image> = {}): Image {
   return imageFixture({
     id: `sha256:${id}`,

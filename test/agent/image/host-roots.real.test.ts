@@ -3,7 +3,7 @@ import test from 'ava';
 import { useHostRoots } from '../../../agent/image/io/trust.ts';
 
 test('roots are found where a host has only a bundle of them', (t) => {
-  // In a mount namespace of its own the machine looks like Fedora: no hashed names below /etc/ssl/certs.
+  // Use a private mount namespace to imitate Fedora, which has no hashed certificate names in /etc/ssl/certs.
   const script = `set -e
     mount -t tmpfs none /opt
     mkdir -p /opt/upper /opt/work

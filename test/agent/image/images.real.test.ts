@@ -78,7 +78,10 @@ async function collectGarbage(): Promise<void> {
   await client.call(LeasesService.delete, { id: 'force-gc', sync: true });
 }
 
-/** A docker-archive as old `docker save` made them: the second image's first layer is a link to the first's. */
+/**
+ * Returns an archive in the old `docker save` format. The second image's first layer is a link to that of the first
+ * image.
+ */
 async function dockerArchive(): Promise<Buffer> {
   const [base, one, two] = [
     await layer('base', 'base'),
@@ -210,7 +213,7 @@ test.serial('archives and layers compressed with xz and bzip2 are read', async (
       /^invalid-argument: cannot read the archive: (xz: Unexpected end of input|bzip2: Compressed file ends)/,
     );
     if (tool === 'bzip2') continue;
-    // Layers so, in both kinds of archive; and one that is not what its media type says.
+    // Test compressed layers in both archive formats, and a layer whose compression does not match its media type.
     const list = [{ Config: 'c.json', RepoTags: [`docker-${tool}:1`], Layers: ['l.tar'] }];
     const docker: Entry[] = [
       ['c.json', config],
@@ -356,7 +359,7 @@ test.serial(
     await images.tag(old.id, 'moved:0');
     t.deepEqual((await images.get(old.id)).tags, ['moved:0']);
     t.is((await images.list()).filter(({ id }) => id === old.id).length, 1);
-    // Its last name takes it away: that it was nameless once does not keep it.
+    // Removing the last tag deletes the image, even though the image was dangling earlier.
     const removed = await images.remove('moved:0', IDLE);
     t.deepEqual(removed, [{ untagged: 'moved:0' }, { deleted: old.id }, { deleted: old.chainId }]);
     t.regex(await refused(images.get(old.id)), /^not-found/);

@@ -3,7 +3,7 @@ import { proxiesOfEnvironment, proxyFor, withoutCredentials } from '../../../age
 
 const PROXIES = { http: 'http://plain:3128', https: 'proxy:8080' };
 
-// As golang.org/x/net/http/httpproxy decides them, which dockerd uses.
+// The expected results are those of golang.org/x/net/http/httpproxy, which dockerd uses.
 const CASES: readonly [url: string, except: string, direct: boolean][] = [
   ['https://registry.example', '', false],
   ['https://registry.example', '*', true],

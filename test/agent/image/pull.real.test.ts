@@ -1,4 +1,4 @@
-// Pulls into a private containerd from a registry in this process that can be told to misbehave.
+// Tests pulls into a private containerd from an in-process registry with fault injection.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -140,7 +140,7 @@ test.serial('a digest in the name is that digest and no other', async (t) => {
   t.deepEqual(image.repoDigests, [`${name}@${digest}`]);
   t.is((await images.get(`${name}@${digest}`)).id, image.id);
   t.is((await images.ensure(`${name}:other@${digest}`, undefined, soon())).id, image.id);
-  // The registry answers with another manifest than the one asked for.
+  // The registry returns a different manifest than the one requested.
   const { body } = registry.manifests.get(digest) ?? { body: Buffer.alloc(0) };
   const wanted = `sha256:${'1'.repeat(64)}`;
   registry.manifests.set(wanted, { type: 'x', body });
@@ -166,7 +166,7 @@ test.serial(
       `invalid-argument: filesystem layer verification failed for digest ${digest}`,
     );
     t.regex(await refused(images.get(name)), /^not-found: No such image: /);
-    // Longer than promised.
+    // The blob is longer than its descriptor states.
     registry.blobs.set(digest, Buffer.concat([good.gzip, randomBytes(10)]));
     t.regex(await refused(images.pull(name, quiet())), /^invalid-argument: blob sha256:/);
     registry.blobs.set(digest, good.gzip);

@@ -1,4 +1,4 @@
-// Pushes out of a private containerd to Docker's own registry, and to one in this process that can be told to misbehave.
+// Tests pushes from a private containerd to Docker's registry and to an in-process registry with fault injection.
 import { randomBytes } from 'node:crypto';
 import anyTest, { type TestFn } from 'ava';
 import type { ContainerdImages } from '../../../agent/image/images.ts';
@@ -38,7 +38,7 @@ const refused = async (run: Promise<unknown>) => {
   );
   return isShoalError(error) ? `${error.code}: ${error.message}` : String(error);
 };
-/** An image of this host under a name of `registry`. */
+/** Creates a local image, tags it for `registry` and returns the tag. */
 async function imageFor(name: string, ...texts: string[]): Promise<string> {
   source.image('1', await Promise.all(texts.map((text, at) => layer(`f${at}`, text))));
   const from = `${source.host}/${name}`;

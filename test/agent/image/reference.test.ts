@@ -11,7 +11,7 @@ import fc from '../../support/properties.ts';
 
 const D = `sha256:${'a1'.repeat(32)}`;
 
-// As given, as stored, as shown.
+// Each case has the input, the normalized reference and the displayed name.
 const cases: [string, string, string][] = [
   ['web', 'docker.io/library/web:latest', 'web:latest'],
   ['web:1', 'docker.io/library/web:1', 'web:1'],

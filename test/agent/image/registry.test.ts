@@ -1,4 +1,4 @@
-// A registry in this process, asked directly, by proxies and with certificates; nothing is stored.
+// Queries an in-process registry directly, through proxies and with certificates. No images are stored.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { FakeProxy, FakeSocks } from '../../support/fake-proxy.ts';
 import { FakeRegistry, refuse, sha256 } from '../../support/fake-registry.ts';
 
 const soon = () => AbortSignal.timeout(60_000);
-/** Known to nobody but the fake proxy. */
+/** Only the fake proxy can resolve this name. */
 const HOST = 'registry.test';
 const { authority, leaf } = certificatesOf(HOST);
 
@@ -119,7 +119,7 @@ test('a registry gets the certificate that certs.d has for it, and is trusted by
     });
   const at = `${HOST}:5000`;
   const files = {
-    // As some editors save it.
+    // Add a byte order mark and CRLF line endings, as some editors do.
     [`${at}/ca.crt`]: `\uFEFF${authority.cert.replaceAll('\n', '\r\n')}`,
     [`${at}/client.cert`]: leaf.cert,
     [`${at}/client.key`]: leaf.key,

@@ -52,7 +52,7 @@ test('a subscription that ends lets go of logs whose lines nobody took', async (
       async *logs() {
         try {
           for (let i = 0; ; i++) {
-            // More than fits in between.
+            // This is more than the buffers between the log and the subscriber can hold.
             if (i === 1_000) t.fail('the reader did not hold the log back');
             if (i === 4) read.resolve();
             yield [line('line', false)];

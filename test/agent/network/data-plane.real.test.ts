@@ -5,8 +5,8 @@ import { ask, names, resolve, serve, sources, transfer } from './support/clients
 import { CallError, sh, UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// Three hosts on a switch, a client outside. Each host's data plane runs in a process inside the host's
-// namespaces; containers are programs in the namespaces it made.
+// Three hosts on a switch, and an external client. Each host's data plane runs in a process inside the host's
+// namespaces. The containers are plain processes in the network namespaces that the data plane created.
 
 const underlay = new Underlay();
 const NODE = process.execPath;
@@ -16,7 +16,7 @@ const APP = 'netapp0000000000000000001';
 const BACK = 'netback000000000000000001';
 const INGRESS = 'netingress000000000000001';
 const BOTH = 'both00000000000000000000';
-/** Below 1280 a link has no IPv6 at all. */
+/** Linux disables IPv6 on a link whose MTU is below 1280. */
 const SMALL = { 'com.docker.network.driver.mtu': '1200' };
 const WEB_VIP = '10.80.1.2';
 const EMPTY_VIP = '10.80.1.3';
@@ -89,7 +89,7 @@ const withReady = (...ready: number[]) => {
   return view();
 };
 
-/** Enough where nothing is to come. */
+/** Timeout for requests that are expected to get no response. */
 const SILENCE_MS = 2_000;
 
 const container = (name: string): Container => {
@@ -123,7 +123,7 @@ test.before(async () => {
     }),
   );
   await serve(underlay, container('db').netns, 'db');
-  // On two networks, of which one is internal.
+  // This task is on two networks, one of which is internal.
   containers.set(
     'both',
     await underlay.host(1).attach({
@@ -192,8 +192,8 @@ test.serial(
 );
 
 test.serial('a client may come from one port by several hosts at once', async (t) => {
-  // The same flow for the back-end but for the host that was asked: Linux gives connections to several addresses
-  // one port, and the hosts' own clients of 127.0.0.1 all have one address.
+  // To the backend, these flows differ only in the host that the client contacted. This happens in practice, because
+  // Linux reuses a source port for different destinations and every host's local clients have the address 127.0.0.1.
   const hosts = [1, 2, 3].map((i) => `${UNDERLAY}.${i}`);
   const arguments_ = [support('same-port.mjs'), '8080', '20000', '12', ...hosts];
   const failed = await sh('nsenter', `--net=${underlay.client}`, NODE, ...arguments_);
@@ -242,7 +242,7 @@ test.serial('names are answered by the networks of the asker', async (t) => {
   t.is(await resolve(netns, 'resolve6', 'web'), 'ENODATA');
   t.deepEqual(await resolve(netns, 'reverse', '10.80.1.13'), [`web.3.${webTask(3)}.app`]);
   t.is(await resolve(netns, 'reverse', '10.80.1.200'), 'ENOTFOUND');
-  // web is not on the internal network, so db's name is not its business: it is asked for outside, in vain.
+  // web is not on the internal network, so it cannot resolve db. The query is forwarded upstream, where it fails.
   t.is(await resolve(container('web1').netns, 'resolve4', 'db'), 'ESERVFAIL');
 });
 
@@ -420,7 +420,7 @@ test.serial('a restart mends damage and removes what nothing uses', async (t) =>
     },
   ]);
   await host.call('setView', view());
-  await host.call('adopt', []); // a round that looks again, now that there is a view
+  await host.call('adopt', []); // Trigger another full reconciliation now that there is a view.
   for (const name of ['web1', 'both']) {
     t.deepEqual(names(await ask(container(name).netns, 'tcp', WEB_VIP, 8000, 60)), [
       'web1',
@@ -455,7 +455,7 @@ test.serial(
     s.on('error', (e) => { console.log(e.code); process.exit(); });
     setTimeout(() => { console.log('out'); process.exit(); }, 700);`;
     t.is((await sh('nsenter', `--net=${netns}`, NODE, '-e', code)).trim(), 'out');
-    // The stranger speaks VXLAN with the right number, to the right device; only its address is wrong.
+    // The outside machine sends VXLAN packets with the right VNI to the right device. Only its source address is wrong.
     const client = (...words: string[]) => sh('ip', '-n', `${underlay.prefix}-cl`, ...words);
     const mac = '02:44:ac:1d:4d:01';
     await client(
@@ -504,7 +504,7 @@ test.serial(
 );
 
 test.serial('megabytes pass whole, to another host and by a published port', async (t) => {
-  // Through VXLAN with its smaller packets: what is lost or mangled on the way shows here.
+  // The data crosses VXLAN with its smaller MTU, so lost or corrupted packets show up here.
   t.true(await transfer(container('web1').netns, '10.80.1.12', 8000));
   for (let i = 0; i < 3; i++) {
     t.true(await transfer(underlay.client, `${UNDERLAY}.1`, 8080));

@@ -79,7 +79,7 @@ async function make(
     encryption: NO_ENCRYPTION,
     onNames: () => Promise.resolve(),
   });
-  /** Time for rounds that are due, and the promises in them. */
+  /** Advances the clock so that due reconciliation rounds run, and lets their promises settle. */
   const run = async (durationMs = 20) => {
     await clock.advance(durationMs);
     for (let i = 0; i < 30; i++) await settle();
@@ -513,7 +513,7 @@ test('removeAll() leaves nothing; close() changes nothing and turns away who wai
   t.deepEqual([...world.kernel.spaces.keys()], [undefined]);
   t.is(world.kernel.space(undefined).links.size, 0);
   t.is(world.ports.taken.size, 0);
-  // A host may join again.
+  // A host can join a cluster again.
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11'));
   const waiting = world.plane.attach(
@@ -557,7 +557,7 @@ test('what other programs change in packet filters is looked at soon', async (t)
     kernel.calls.some((call) => call.startsWith('dump')),
     'our own rules are not read',
   );
-  kernel.space(undefined).sets = undefined; // `nft flush ruleset`
+  kernel.space(undefined).sets = undefined; // Simulate `nft flush ruleset`.
   plane.rulesChanged('lost');
   await run();
   const { sets } = kernel.space(undefined);

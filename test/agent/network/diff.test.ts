@@ -24,7 +24,9 @@ const INGRESS_KIND = { internal: false, ingress: true };
 const INGRESS_SHAPE = networkTable(INGRESS_KIND);
 type Shapes = readonly [TableShape, TableShape];
 
-/** Views of one ingress network with up to six services, on up to four hosts, and some tasks wired here. */
+/**
+ * Generates views of one ingress network with up to six services on up to four hosts, with some tasks attached locally.
+ */
 const worlds = fc
   .record({
     services: fc.array(
@@ -116,7 +118,7 @@ const worlds = fc
     };
   });
 
-/** What the kernel holds after the changes from `actual` to `desired` were carried out in it. */
+/** Returns the kernel state after applying the changes from `actual` to `desired`. */
 function carriedOut(
   actual: NamespaceState,
   desired: NamespaceState,
@@ -133,7 +135,7 @@ function carriedOut(
   if (desired.table === undefined) throw new Error('a plan has a table');
   for (const text of tableTransactions(shape, desired.table, changes.table, 7)) model.nft(text);
   for (const line of changes.after) model.ip(line);
-  // The other table is like a namespace of its own.
+  // Model the IPv6 table as a separate namespace.
   const other = ModelNamespace.from({ ...EMPTY_NAMESPACE, table: actual.table6 });
   if (desired.table6 !== undefined && changes.table6 !== undefined) {
     for (const text of tableTransactions(shape6, desired.table6, changes.table6, 7))
@@ -142,7 +144,10 @@ function carriedOut(
   return { ...model.state(), table6: other.state().table };
 }
 
-/** Links of containers that are gone are down only: they go with their namespaces. Empty sets are none. */
+/**
+ * Normalizes a state for comparison. Ignores empty sets, and the links of removed containers, which are only set down
+ * and disappear with their namespaces.
+ */
 function normal(state: NamespaceState, wanted: NamespaceState): unknown {
   return {
     links: sorted([...state.links].filter(([name, { up }]) => up || wanted.links.has(name))),

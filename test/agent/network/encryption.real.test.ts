@@ -4,7 +4,7 @@ import { ask, serve } from './support/clients.ts';
 import { UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// Two hosts with one network in clear and one encrypted, and whatever passes on the wire between them.
+// Two hosts with one unencrypted and one encrypted network. The tests capture the traffic between the hosts.
 
 const underlay = new Underlay();
 const PLAIN = 'netplain00000000000000001';
@@ -98,7 +98,7 @@ test.serial('nothing of an encrypted network is on the wire, also while keys cha
     await Promise.all(underlay.hosts.map((host) => host.call('rotate')));
     keys = await announced();
     t.true(keys.every((key) => !former.includes(key)));
-    // One host hears of it before the other.
+    // One host receives the new keys before the other.
     const first = underlay.host(1 + (round % 2)).call('setView', view());
     const asked = reaches(t, SECRET, 1 + (round % 2));
     await first;
@@ -150,7 +150,7 @@ test.serial(
     await reaches(t, SECRET);
     await host.call('removeAll');
     t.false((await host.run('ls', '/run/netns')).includes('sw-wireguard'));
-    // And right away all of it again, in another namespace of the same name.
+    // Immediately set everything up again, in a new namespace with the same name.
     keys = await announced();
     await host.call('adopt', []);
     await underlay.setView(view());

@@ -7,7 +7,7 @@ for (const [mtus, mtu] of [
   [[1450, 1450], 1450],
   [[8950, 1450], 1450],
   [[1350, 1450, 1400], 1350],
-  [[0, 1400], 1400], // a host that has not said
+  [[0, 1400], 1400], // 0 means that a host has not reported its MTU.
 ] as const) {
   test(`clusterMtu() of hosts with ${mtus.join(', ') || 'nothing'} is ${mtu}`, (t) => {
     t.is(clusterMtu(mtus.map((overlayMtu) => ({ overlayMtu }))), mtu);

@@ -2,7 +2,8 @@ import test from 'ava';
 import { sh, UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// Two hosts and a client. The first has Docker's kind of filter, in iptables; the second one in native nftables.
+// Two hosts and a client. The first host has a Docker-style iptables firewall, and the second has a native nftables
+// firewall.
 
 const underlay = new Underlay();
 const NODE = process.execPath;
@@ -39,7 +40,7 @@ const localTask = (i: number) => ({
 });
 const iptables = (...words: string[]) => underlay.host(1).run('iptables', ...words);
 
-/** Enough where nothing is to come. */
+/** Timeout for requests that are expected to get no response. */
 const SILENCE_MS = 2_000;
 
 async function ask(host: number, count: number, withinMs = 20_000): Promise<string[]> {
@@ -54,7 +55,7 @@ test.before(async () => {
   await underlay.up(2);
   await iptables('-P', 'FORWARD', 'DROP');
   await iptables('-P', 'INPUT', 'DROP');
-  // What every such host has, or nothing of it would work.
+  // Any host with a DROP policy needs these rules to work at all.
   await iptables('-A', 'INPUT', '-i', 'eth0', '-j', 'ACCEPT');
   await iptables('-A', 'INPUT', '-m', 'state', '--state', 'ESTABLISHED', '-j', 'ACCEPT');
   await iptables('-N', 'DOCKER-USER');
@@ -80,7 +81,8 @@ test.serial('published ports and names pass the filters of iptables', async (t) 
         const resolver = new Resolver({ timeout: 20_000, tries: 1 });
         resolver.setServers(['127.0.0.11']);
         resolver.resolve4('web').then((found) => console.log(found.join()), (error) => console.log(error.code));`;
-      // The name server's own answer: nobody is there whom it could ask. A filter would leave it at ETIMEOUT.
+      // ESERVFAIL comes from the embedded DNS server, which has no upstream. A firewall that dropped the query would
+      // cause ETIMEOUT.
       t.is(await sh('nsenter', `--net=${netns}`, NODE, '-e', code), 'ESERVFAIL\n');
     }
   }
@@ -92,16 +94,16 @@ test.serial('published ports and names pass the filters of iptables', async (t) 
   t.deepEqual(await underlay.host(1).call('warnings'), []);
 });
 
-/** Asks again until all answer, as a client does whose service comes back. */
+/** Retries until the responses come from exactly `names`, like a client that waits for its service to recover. */
 async function untilAnswered(host: number, names: readonly string[]): Promise<void> {
-  const count = names.length === 1 ? 1 : 10; // enough to meet both
+  const count = names.length === 1 ? 1 : 10; // Enough requests to reach both backends.
   let answers: string[] = [];
   while (answers.join() !== names.join()) answers = await ask(host, count, SILENCE_MS);
 }
 
 test.serial('published ports are back when a firewall was loaded anew', async (t) => {
   const host = underlay.host(1);
-  // As `systemctl reload nftables` and `ufw enable` do: all rules are gone, ours too, then others come.
+  // Like `systemctl reload nftables` and `ufw enable`, flush all rules, including Shoal's, and then add new ones.
   await host.run('/usr/sbin/nft', 'flush ruleset');
   await iptables('-P', 'FORWARD', 'DROP');
   await untilAnswered(1, ['web1', 'web2']);
@@ -119,7 +121,7 @@ test.serial('a native filter is left alone, and what to do is said', async (t) =
   t.deepEqual(others, []);
   t.regex(warning, /^chain forwarding of table inet fw drops traffic of services/);
   t.deepEqual(await ask(2, 2, SILENCE_MS), ['TIMEOUT']);
-  // As it says.
+  // Run the commands that the warning suggests.
   for (const command of warning.slice(warning.indexOf(': ') + 2).split('; ')) {
     await underlay.host(2).run('/usr/sbin/nft', ...command.split(' ').slice(1));
   }
@@ -130,7 +132,7 @@ test.serial(
   'a filter of iptables-legacy that came later is passed after the next look',
   async (t) => {
     const host = underlay.host(2);
-    // A look that the rules of the test before have begun may come after it, and pass it already.
+    // A firewall check that the previous test triggered can still run after this command and add Shoal's rules early.
     await host.run('iptables-legacy', '-P', 'FORWARD', 'DROP');
     await host.crash();
     await host.start();
@@ -153,7 +155,7 @@ test.serial(
       ' ',
     );
     await iptables('-I', 'DOCKER-USER', ...rule);
-    await untilAnswered(1, ['TIMEOUT']); // nobody evaluates the chain before the next look at the filters
+    await untilAnswered(1, ['TIMEOUT']); // The chain takes effect only after the next firewall check.
     await iptables('-D', 'DOCKER-USER', ...rule);
     t.deepEqual(await ask(1, 2), ['web1']);
   },

@@ -1,4 +1,5 @@
-// As test/manager/growth.sim.test.ts, for the data plane of a host: networks, services and tasks come and go each day.
+// The data plane's counterpart of test/manager/growth.sim.test.ts. Networks, services and tasks are created and removed
+// on each simulated day.
 import { text } from 'node:stream/consumers';
 import { getHeapSnapshot } from 'node:v8';
 import test from 'ava';

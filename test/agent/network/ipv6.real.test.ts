@@ -3,7 +3,7 @@ import { ask, names, resolve, serve, sources } from './support/clients.ts';
 import { UNDERLAY, UNDERLAY6, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// Two hosts with a network and an ingress network of both families, and a client outside.
+// Two hosts with a dual-stack overlay network and a dual-stack ingress network, and an external client.
 
 const underlay = new Underlay();
 const APP = 'netapp0000000000000000001';
@@ -169,7 +169,7 @@ test.serial('a published port works from the host itself and from containers', a
     const answers = await ask(at('web1'), protocol, `${UNDERLAY6}::1`, 8080, 30);
     t.deepEqual(names(answers), ['web1', 'web2']);
   }
-  // So that `localhost` goes on with 127.0.0.1.
+  // The refusal makes clients of `localhost` fall back to 127.0.0.1.
   t.deepEqual(await ask(host, 'tcp', '::1', 8080), ['ECONNREFUSED']);
 });
 

@@ -3,7 +3,7 @@ import { ask, serve } from './support/clients.ts';
 import { UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// A database on one host that only its application may reach, and clients on both hosts.
+// A database on one host that only its application is allowed to reach, and clients on both hosts.
 
 const underlay = new Underlay();
 const APP = 'netapp0000000000000000001';
@@ -78,7 +78,7 @@ test.serial('only the services that are named reach it, by whatever address', as
 
 test.serial('a client that this host has not heard of yet gets in by its next try', async (t) => {
   await underlay.host(1).call('setView', view(['api'], [11, 21]));
-  // The way back is known by now, and the client is on its first try.
+  // The return route exists by now, so the client succeeds on its first attempt.
   const early = tries(21, VIP);
   t.regex(await early, /^db /);
   const waiting = ask(containers.get('31') ?? '', 'tcp', '10.84.0.11', 8000, 1, 15_000);

@@ -76,7 +76,7 @@ test('assignSlots() moves few slots of the others when a back-end leaves', (t) =
       }
     }
   }
-  // Modulo by the number of back-ends would move nearly all.
+  // Hashing modulo the number of backends would move nearly all slots.
   t.true(moved / (moved + kept) < 0.15, `${moved} of ${moved + kept}`);
 });
 

@@ -4,7 +4,8 @@ import type { Knocking, TaskTraffic, Wiring } from '../../../agent/network/types
 import { sh, type TestHost, UNDERLAY, Underlay } from './support/underlay.ts';
 import type { PlainView } from './support/views.ts';
 
-// Two hosts on a switch, a client outside; tasks are programs in the namespaces that the data planes made.
+// Two hosts on a switch, and an external client. The tasks are plain processes in the network namespaces that the data
+// planes created.
 
 const underlay = new Underlay();
 const NODE = process.execPath;
@@ -97,7 +98,7 @@ async function load(netns: string, address: string, port: number, requests: numb
   return Number(await sh('nsenter', `--net=${netns}`, NODE, support('http-load.mjs'), ...args));
 }
 
-/** A client that tries until it is answered. */
+/** Starts a client that retries until it gets a response. */
 async function knock(netns: string, protocol: string, address: string, port: number) {
   const child = underlay.start(netns, NODE, support('knock.mjs'), protocol, address, String(port));
   let text = '';
@@ -136,7 +137,7 @@ test.serial('requests and connections are counted once, on the host of the task'
   t.deepEqual(await traffic(second), {
     [WEB]: { requests: 2_000, replies: 2_000, connections: 10 },
   });
-  // By the routing mesh: the host that has no task sends it on.
+  // Go through the routing mesh, in which the host without a task forwards the requests.
   t.is(await load(underlay.client, `${UNDERLAY}.1`, 8080, 500, 5), 500);
   t.is(await load(underlay.client, `${UNDERLAY}.2`, 8080, 500, 1), 500);
   t.deepEqual(await traffic(second), {
@@ -183,7 +184,8 @@ test.serial(
         })),
       ),
     );
-    // TCP and UDP each: three ways of them by ports of the first host, one by its network, one by the second.
+    // Each route is tried with TCP and UDP. Three routes use the first host's ports, one uses its overlay network, and
+    // one uses the second host.
     while ((await knocksFor(underlay.host(1), 'zero')) < 8) await sleep(50);
     while ((await knocksFor(underlay.host(2), 'zero')) < 2) await sleep(50);
 

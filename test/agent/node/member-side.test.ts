@@ -13,7 +13,10 @@ import { IdentityHolder } from '../../../shared/pki/identity.ts';
 const LOCAL = 'unix:///run/shoal/manager.sock';
 type Role = 'manager' | 'worker';
 
-/** A side of a host whose record and certificate say these roles; `done` is what it did, in order. */
+/**
+ * Creates the cluster side of a host whose stored record and certificate have these roles. `done` lists its actions in
+ * order.
+ */
 function sideOf(written: Role, certificate: Role) {
   const done: string[] = [];
   const note = (what: string) => async () => {

@@ -18,14 +18,14 @@ const RECORD: NodeRecord = {
   managers: [],
 };
 
-/** A node whose TLS key is locked; whatever it does to the disk or starts is in `done`. */
+/** Creates a node whose TLS key is locked. `done` records its disk writes and everything that it starts. */
 function lockedNode() {
   const { node, done } = newNode();
   node.lock(RECORD);
   return { node, done };
 }
 
-/** A node that is in no cluster; `side` is what it starts when it enters one. */
+/** Creates a node that is not in a cluster. It starts `side` when it joins one. */
 function newNode(side: Partial<ClusterSide> = {}) {
   const clock = new ManualClock();
   const done: string[] = [];

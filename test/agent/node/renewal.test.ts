@@ -43,7 +43,7 @@ for (const [what, wish, expected] of [
   });
 }
 
-/** Certificates are called `<root>-<number>`; each lives for 90 days from when it is made. */
+/** Fake certificates are named `<root>-<number>`. Each is valid for 90 days from its creation. */
 function setUp(t: ExecutionContext, renewals: (() => string)[]) {
   const clock = new ManualClock();
   const start = clock.now();

@@ -23,7 +23,7 @@ const update = (role: Role, managers: readonly string[]): SessionUpdate =>
     managers: managers.map((nodeId) => ({ nodeId, address: `${nodeId}:2377` })),
   });
 
-/** `leader` is what the next certificates say; an error is thrown once. */
+/** `leader` lists the roles in the certificates that the leader issues next. An Error in the list is thrown once. */
 function setUp(role: Role, leader: readonly (Role | Error)[]) {
   const done: string[] = [];
   const answers = [...leader];

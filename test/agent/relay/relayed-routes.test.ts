@@ -15,7 +15,7 @@ import { FakeRuntime } from '../../support/fake-host.ts';
 const id = (digit: string) => digit.repeat(64);
 const FAR = id('f');
 
-/** A host with one task and one container of its own, beside another host with a task. */
+/** Creates a host with one task and one standalone container. A second host runs another task. */
 function host(find?: () => Error) {
   const runtime = new FakeRuntime();
   runtime.add(containerConfig('', { id: id('1') }));
@@ -112,7 +112,7 @@ test('a manager that is away keeps nobody out of the containers of this host', a
   const away = host(() => new ShoalError('unavailable', 'no manager'));
   t.is((await away.ask(`POST /containers/${id('1')}/exec`, { Cmd: ['ls'] })).kind, 'json');
   t.like(await away.ask(`POST /containers/${FAR}/exec`, { Cmd: ['ls'] }), { status: 503 });
-  // Docker's client then goes on to images and networks of that name.
+  // The docker CLI then goes on to look for images and networks with that name.
   t.is((await away.ask(`GET /containers/${FAR}/json`)).kind, 'json');
   const refused = host(() => new ShoalError('permission-denied', 'not you'));
   t.like(await refused.ask(`POST /containers/${id('1')}/exec`, { Cmd: ['ls'] }), { status: 403 });

@@ -1,4 +1,4 @@
-// Two hosts on loopback with certificates of one cluster: who reaches a task, and how bytes go there.
+// Tests who is allowed to reach a task and how data is relayed, using two hosts on loopback with cluster certificates.
 
 import { randomBytes } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
@@ -72,7 +72,7 @@ const ROUTES: Route[] = [
 
 type Host = Readonly<{ place: TaskContainer; server: PeerServer }>;
 
-/** `isOld`: as hosts were before managers could reach their tasks. */
+/** Starts a host. `isOld` simulates a version that does not support relayed calls from managers. */
 async function start(t: ExecutionContext, isOld = false): Promise<Host> {
   const tasks = new TaskServer(silentLog);
   tasks.open(engineDispatch(ROUTES));

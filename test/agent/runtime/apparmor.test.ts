@@ -3,7 +3,7 @@ import { apparmorProfile } from '../../../agent/runtime/apparmor.ts';
 
 const profile = apparmorProfile('unconfined', { abi: true, tunables: true, base: true });
 
-/** The denied accesses of a path, by AppArmor's rules for patterns. */
+/** Returns the permissions that the profile denies for a path, using AppArmor's glob rules. */
 function denied(path: string): string {
   const rules = profile.matchAll(/^ {2}deny (\S*\/\S*) (\w+),$/gm);
   const accesses = [...rules].flatMap(([, pattern = '', access = '']) =>

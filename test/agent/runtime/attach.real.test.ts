@@ -1,4 +1,4 @@
-// Clients of a container's first process, on a private containerd.
+// Tests attaching to a container's main process, on a private containerd.
 import anyTest, { type TestFn } from 'ava';
 import type { AttachedStreams } from '../../../agent/runtime/types.ts';
 import { soon, TestHost } from '../../support/container-host.ts';
@@ -16,14 +16,14 @@ const OUTPUT = { stdin: false, stdout: true, stderr: true };
 const ALL = { stdin: true, stdout: true, stderr: true };
 const ONCE = { ...ALL, stdinOnce: true };
 
-/** All that comes, each stream for itself. */
+/** Reads all output. Returns stdout, followed by `|` and stderr if there is any. */
 async function textOf(streams: AttachedStreams): Promise<string> {
   const text = { 1: '', 2: '' };
   for await (const { stream, data } of streams.output()) text[stream] += Buffer.from(data);
   return text[2] === '' ? text[1] : `${text[1]}|${text[2]}`;
 }
 
-/** Reads until `end` has come. */
+/** Reads until the output ends with `end`. */
 async function until(chunks: AsyncIterator<{ data: Uint8Array }>, end: string): Promise<string> {
   let text = '';
   while (!text.endsWith(end)) {
@@ -63,7 +63,7 @@ test.serial('stdin goes to the process and ends with the client that owns it', a
   await client.closeStdin();
   t.is(await text, `${big}over\n`);
   t.is((await runtime.wait(id, soon())).exitCode, 0);
-  // One that just goes away, as when this daemon is killed.
+  // Test a client that disconnects abruptly, as when the daemon is killed.
   const stop = new AbortController();
   await runtime.attach(id, ONCE, stop.signal);
   await runtime.start(id, soon());

@@ -1,4 +1,4 @@
-// Containers changed while they are there, and their files looked at, on a private containerd.
+// Tests updates to existing containers and access to their files, on a private containerd.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { soon, TestHost } from '../../support/container-host.ts';
 
 const test = anyTest as TestFn;
 let host: TestHost;
-/** Containers that were given a shim. */
+/** Ids of the containers that were assigned a shim group. */
 const grouped: string[] = [];
 test.before(async () => {
   const shimGroup = ({ id }: ContainerConfig) => `group${grouped.push(id)}`;
@@ -18,7 +18,7 @@ test.after.always('nothing is left', async (t) => {
   if (host !== undefined) t.deepEqual(await host.daemon.stop(), []);
 });
 
-/** As a new version of the program would come. */
+/** Restarts the runtime, as a daemon upgrade does. */
 async function restart(): Promise<void> {
   await host.runtime.close();
   host.runtime = await host.daemon.runtime();

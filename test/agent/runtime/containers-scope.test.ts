@@ -25,7 +25,10 @@ for (const [where, cgroups, parent] of [
 const ARGV = ['printf', '%s|', 'a b', `c'd"`, '$HOME'];
 const PRINTED = `a b|c'd"|$HOME|`;
 
-/** Runs ARGV where systemd's tools are these scripts. No cgroup is touched: the one they name does not exist. */
+/**
+ * Runs ARGV with these scripts in place of systemd's tools. No cgroup changes, because the scripts name one that does
+ * not exist.
+ */
 function start(t: ExecutionContext, tools: Readonly<Record<string, string>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-scope-'));
   t.teardown(() => rmSync(folder, { recursive: true }));

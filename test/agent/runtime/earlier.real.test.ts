@@ -1,4 +1,5 @@
-// Containers that an earlier version started, by runc and a log helper that serves no clients, on a private containerd.
+// Tests containers that an earlier version started with runc and a log helper without attach support, on a private
+// containerd.
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';

@@ -1,4 +1,4 @@
-// Further processes in a running container, on a private containerd.
+// Tests exec processes in a running container, on a private containerd.
 import { getEventListeners } from 'node:events';
 import anyTest, { type TestFn } from 'ava';
 import { isShoalError } from '../../../shared/errors.ts';

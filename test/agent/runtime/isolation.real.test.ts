@@ -70,7 +70,7 @@ test.serial('a container lies in the cgroup that it names', async (t) => {
   await host.runtime.wait(id, soon());
   t.regex((await host.output(id)).join('\n'), new RegExp(`${cgroupParent}/${id}`));
   await host.runtime.remove(id, { force: true });
-  // As in Docker it stays: it may have limits of its own.
+  // As in Docker, the parent cgroup is kept, because it can have its own limits.
   const parents = globSync(`/sys/fs/cgroup/{,*/}${cgroupParent.slice(1)}`);
   t.true(parents.length > 0);
   for (const folder of parents) rmdirSync(folder);

@@ -1,4 +1,4 @@
-// What `docker run` can ask of a container's confinement, as the OCI runtime is told it.
+// Tests how the isolation options of `docker run` are translated to the OCI specification.
 import test from 'ava';
 import type { HostFacts } from '../../../agent/runtime/spec.ts';
 import type { ContainerConfig } from '../../../agent/runtime/types.ts';

@@ -1,4 +1,4 @@
-// What is not understood at a listing is left alone: its containers run on.
+// Checks that containers keep running when the runtime cannot interpret their state while listing them.
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ test.after.always('nothing is left', async (t) => {
   if (host !== undefined) t.deepEqual(await host.daemon.stop(), []);
 });
 
-/** Idle shims are looked for at a listing and two seconds later. */
+/** Time until idle shims have been swept. The sweep runs during a listing and again two seconds later. */
 const SWEPT_MS = 2_500;
 const state = async (id: string) => (await host.runtime.get(id))?.state;
 
@@ -36,7 +36,7 @@ test.serial('a container whose shim does not answer is taken to run', async (t) 
   );
   process.kill(shim, 'SIGSTOP');
   try {
-    // containerd gives up on a shim after two seconds, and says that the state is unknown.
+    // containerd times out on the shim after two seconds and reports the state as unknown.
     await reopen();
     t.is((await state(id))?.status, 'running');
   } finally {

@@ -1,4 +1,4 @@
-// What is known of containers after this process, containerd or a shim died.
+// Tests the recovery of container state after the daemon, containerd or a shim dies.
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
 import { watchLogHelper } from '../../../agent/runtime/io/log-helper-watch.ts';
@@ -44,7 +44,7 @@ test.serial('a new process finds running, ended and never started containers', a
   t.is((await host.exec(running, 'echo $$; exit 3')).code, 3);
   t.true(((await host.runtime.stats(running))?.pids ?? 0) >= 1);
 
-  // The end of what was adopted is seen as well.
+  // The exit of an adopted container is also detected.
   const end = host.runtime.wait(running, soon());
   await host.runtime.kill(running, 9);
   t.is((await end).exitCode, 137);
@@ -234,7 +234,7 @@ const interruptedStarts = test.macro(async (t, options: Partial<RuntimeOptions>)
           await delay(50);
         }
       }
-      // Also when it is wanted again instead of removed.
+      // Recovery must also work if the container is started again instead of removed.
       const other = await host.create('exec sleep 600');
       const broken = host.runtime.start(other, soon()).catch((error) => error.code);
       await delay(afterMs);

@@ -1,4 +1,4 @@
-// ContainerdRuntime on a private containerd: what a container is, how it starts, ends and is removed.
+// Tests how ContainerdRuntime creates, starts, stops and removes containers, on a private containerd.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -58,7 +58,7 @@ test.serial(
   'a container without a log runs as others do, and its log cannot be read',
   async (t) => {
     for (const tty of [false, true]) {
-      // More than a pipe or a terminal holds: it ends only when someone takes it.
+      // The output exceeds the buffer of a pipe or terminal, so the container exits only if something drains it.
       const script = 'head -c 300000 /dev/zero | tr "\\0" x; exit 4';
       const id = await host.run(script, { logDriver: 'none', tty });
       t.is((await host.runtime.wait(id, soon())).exitCode, 4);
@@ -139,7 +139,7 @@ test.serial('an empty volume gets what the image has in its place', async (t) =>
   const lists = async (mount: typeof kept) =>
     (await host.outputOf(`cd ${mount.target}; ls; stat -c %a .`, { mounts: [mount] }))
       .map((line) => line.slice(1))
-      // Of these the container has its own.
+      // The runtime provides these files for every container.
       .filter((name) => !['hostname', 'hosts', 'resolv.conf'].includes(name));
   t.deepEqual(await lists(volume('etc', '/etc')), ['group', 'mtab', 'passwd', '755']);
   t.deepEqual(await lists(volume('temp', '/tmp')), ['1777']);
@@ -165,14 +165,14 @@ test.serial('a volume is filled without following what a container put into it',
     driver: 'local',
   } as const;
   const fill = () => host.outputOf('ls /etc; stat -c %a /etc', { mounts: [mount] });
-  // As if a container had been quicker than the copy.
+  // Simulate a container that creates a symlink before the copy finishes.
   mkdirSync(join(folder, 'v/.copying'));
   symlinkSync(outside, join(source, 'passwd'));
   t.true((await fill()).includes('1group'));
   t.is(statSync(outside).mode & 0o777, 0o600);
   t.is(readFileSync(outside, 'utf8'), 'of the host');
   rmSync(source, { recursive: true });
-  // A device of its own.
+  // Repeat with the volume on a separate file system.
   mkdirSync(source);
   execFileSync('mount', ['-t', 'tmpfs', 'shoal-test', source]);
   t.teardown(() => execFileSync('umount', ['--lazy', source]));

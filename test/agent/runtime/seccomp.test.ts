@@ -15,7 +15,7 @@ test('the default profile is that of Docker 28 for its default capabilities', (t
   const profile = seccompProfile(capabilities([], []), 'x64');
   t.is(profile?.defaultAction, 'SCMP_ACT_ERRNO');
   t.deepEqual(profile?.architectures, ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86', 'SCMP_ARCH_X32']);
-  // 364 plain names, arch_prctl, modify_ldt, chroot.
+  // 364 unconditional system calls, plus arch_prctl, modify_ldt and chroot.
   t.is(allowed([]).size, 367);
   for (const name of [
     'mount',

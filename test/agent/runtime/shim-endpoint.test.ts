@@ -9,7 +9,7 @@ const bootstrap = { version: 3, address: `unix://${PATH}`, protocol: 'ttrpc' };
 test('shimEndpoint() reads what containerd 1.x and 2.x write', (t) => {
   t.deepEqual(shimEndpoint('missing', { text: `unix://${PATH}` }), known(2));
   t.deepEqual(shimEndpoint(json(bootstrap), 'missing'), known(3));
-  // A shim of 1.x under 2.x has both.
+  // A containerd 1.x shim that 2.x has adopted has both files.
   const adopted = json({ ...bootstrap, version: 2 });
   t.deepEqual(shimEndpoint(adopted, { text: `unix://${PATH}` }), known(2));
 });

@@ -17,7 +17,7 @@ const cases: [string, string[], [number, number, number[]]][] = [
   ['web:77', [], [1000, 77, [77]]],
   ['1234', [], [1234, 0, [0]]],
   ['1234:1001', ['wheel', '99'], [1234, 1001, [1001, 10, 99]]],
-  ['500', [], [7, 8, [8]]], // a name made of digits wins over the number
+  ['500', [], [7, 8, [8]]], // A user name that consists of digits takes precedence over the uid.
 ];
 for (const [user, groups, [uid, gid, additionalGids]] of cases) {
   test(`user "${user}" with groups "${groups}" is ${uid}:${gid}`, (t) => {

@@ -1,4 +1,4 @@
-// Containers under each containerd that hosts have, and on while it is replaced by another version.
+// Tests containers under each supported containerd version, and checks that they keep running when the version changes.
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
 import { checkTakeover } from '../../../agent/runtime/io/takeover.ts';
@@ -6,10 +6,10 @@ import { soon, TestHost } from '../../support/container-host.ts';
 import { containerdPath } from '../../support/containerd.ts';
 
 const test = anyTest as TestFn;
-/** The first is the machine's own: 1.6 on Debian 12. */
+/** The empty string selects the installed containerd, which is 1.6 on Debian 12. */
 const VERSIONS = ['', '1.7', '2'];
 const COUNT = 'n=0; while :; do echo $n; n=$((n+1)); sleep 0.2; done';
-/** Idle shims are looked for at a listing and two seconds later. */
+/** Time until idle shims have been swept. The sweep runs during a listing and again two seconds later. */
 const SWEPT_MS = 2_500;
 
 type Checks = Readonly<{
@@ -17,7 +17,10 @@ type Checks = Readonly<{
   deepEqual(actual: unknown, expected: unknown, message?: string): void;
 }>;
 
-/** A container that has run since before `host`'s last change is as it was, and does all it should. */
+/**
+ * Asserts that a container that was started before the last version change still runs and supports exec, stats and
+ * logs.
+ */
 async function isWell(t: Checks, host: TestHost, id: string, pid: number): Promise<void> {
   const state = (await host.runtime.get(id))?.state;
   t.deepEqual([state?.status, state?.pid], ['running', pid]);
@@ -89,7 +92,7 @@ test('containers run on while containerd is replaced by later versions, and by e
       for (const [id, pid] of running) await isWell(t, host, id, pid);
       await start();
     }
-    // The last one was started by containerd 2, which 1.x would end.
+    // containerd 2 started the last container, and 1.x would kill it.
     const { state } = host.daemon.paths;
     const refused = await t.throwsAsync(checkTakeover(state, containerdPath('1.7')));
     t.regex(refused?.message ?? '', /^containerd 1\.7\S* would end the 1 containers that contai/);

@@ -1,4 +1,4 @@
-// The packages of real images: what their layers leave, and nothing of the host.
+// Checks that the package list of a real image reflects its merged layers and includes nothing from the host.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';

@@ -20,13 +20,13 @@ async function* each(files: readonly FoundFile[]): AsyncGenerator<FoundFile> {
   yield* files;
 }
 
-/** The purls of what the files name, and what could not be read. */
+/** Returns the purls of the packages in the files, followed by messages about anything that could not be read. */
 async function found(...files: readonly FoundFile[]): Promise<readonly string[]> {
   const { packages, distribution, gaps } = await inventoryOf(each(files));
   return [...packages.map((one) => purl(one, distribution)), ...gaps];
 }
 
-/** Path, content, purls. */
+/** Each case has a path, the file's content and the expected purls. */
 const CASES: readonly (readonly [path: string, content: string, purls: readonly string[]])[] = [
   [
     'var/lib/dpkg/status',
@@ -187,7 +187,7 @@ function rpmHeader(fields: Readonly<Record<number, string | number>>): Buffer {
   return Buffer.concat([head, ...entries, ...values]);
 }
 
-/** As SQLite itself writes it: some rows in a page, others over many. */
+/** Creates an rpm database with real SQLite. Some rows fit into one page and others span many. */
 function rpmDatabase(count: number): Buffer {
   const path = join(tmpdir(), `shoal-rpm-${process.pid}-${count}.sqlite`);
   const database = new DatabaseSync(path);

@@ -30,7 +30,7 @@ class FakeStream implements SessionStream {
   get isOver(): boolean {
     return this.#ended !== undefined;
   }
-  /** While it is there, nothing is taken. */
+  /** While set, `send` blocks on this promise to simulate backpressure. */
   full: Promise<void> | undefined;
   async send({ message }: AgentMessage): Promise<void> {
     if (message !== undefined) this.sent.push(message);
@@ -43,7 +43,7 @@ class FakeStream implements SessionStream {
     this.#ended ??= 'cancelled';
     this.#wake();
   }
-  /** The manager says something. */
+  /** Sends a message from the manager. */
   say(message: NonNullable<ManagerMessage['message']>): void {
     this.#queue.push(ManagerMessage.fromPartial({ message }));
     this.#wake();
@@ -172,7 +172,7 @@ test('the manager of this host is asked first, and at the start alone for a whil
     await clock.advance(300);
   }
   t.deepEqual([...new Set(streams.map(({ target }) => target))], ['unix:///run/manager.sock']);
-  await clock.advance(10_000); // no welcome: then the others too
+  await clock.advance(10_000); // Without a welcome, the session also tries the other managers.
   t.is(new Set(streams.map(({ target }) => target)).size, 3);
 });
 
@@ -297,7 +297,7 @@ test('after a goodbye there is no new session', async (t) => {
   const said = session.goodbye('off');
   await settle();
   t.is(last().kinds().at(-1), 'goodbye');
-  last().cancel(); // the manager ends the stream
+  last().cancel(); // The manager closes the stream.
   await said;
   await clock.advance(10_000);
   t.is(streams.length, 1);
@@ -327,7 +327,7 @@ test('a report is repeated on the next session until it is acknowledged', async 
   last().welcome();
   await settle();
   session.report(running('a'));
-  session.report(running('b')); // while the first is under way
+  session.report(running('b')); // The first report is still in flight.
   await settle();
   t.deepEqual(reported(last()), [['a']]);
   last().say({ $case: 'ack', value: { sequence: 1 } });

@@ -75,7 +75,7 @@ test('a try is told within 200 ms, once, and the looking ends with the holding',
   meter.isHolding = false;
   await clock.advance(400);
   t.is(clock.timers, 0);
-  // Held again: the kernel's element is another one.
+  // When connections are held again, the kernel has a new set element with a new counter.
   meter.isHolding = true;
   meter.found = [knocking('tcp . 80', 2)];
   watch.refresh();

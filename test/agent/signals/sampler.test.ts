@@ -106,7 +106,7 @@ test('one that is not asked for any more is forgotten; then the rounds end', asy
   t.deepEqual([...reader.opened], []);
   t.is(clock.timers, 0);
   const before = sent.length;
-  // And begins again, with a first reading that is no sample.
+  // Sampling restarts. The first reading is only a baseline and produces no sample.
   world.measured = [task('b')];
   reader.values.set('box-b', { cpuNs: 1, pids: 1 });
   sampler.refresh();

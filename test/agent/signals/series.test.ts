@@ -108,7 +108,7 @@ test('however windows cut a run of questions and answers, no request is lost or 
       let counted = 0;
       let total = 0;
       for (const { asked, late } of [...steps, { asked: 0, late: 0 }]) {
-        // All of the window before is answered, and all of this one but the last few.
+        // Each window answers the previous window's open requests and all but the last few of its own.
         const left = Math.min(late, asked);
         const answered = open + asked - left;
         open = left;

@@ -17,7 +17,9 @@ import { silentLog } from '../../../shared/log.ts';
 import { FakeImages, imageFixture } from '../../support/fake-host.ts';
 import { OPTIONS_HOST } from '../../support/options-host.ts';
 
-/** A host on which containers are only written down; its volumes and notes are files. */
+/**
+ * Creates a host whose containers are only in-memory records. Its volumes and pending-operation markers are real files.
+ */
 function host(t: { teardown(fn: () => void): void }) {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-standalone-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -165,7 +167,7 @@ test('one that was started after its removal had failed is in use, and stays', a
   await t.throwsAsync(standalone.remove(id, { force: false, volumes: true }));
   runtime.remove = remove;
   t.is(halfDone.left().length, 1);
-  // As if it had failed a while ago.
+  // Backdate the marker, as if the removal had failed long ago.
   utimesSync(join(notes, id), 1, 1);
   await lifecycle.start(id);
   await standalone.open();

@@ -26,7 +26,7 @@ const RECORD: StandaloneRecord = {
   stopped: false,
 };
 
-/** One host: its containers and its time outlive the process that looks after them. */
+/** A fake host whose containers and clock survive daemon restarts. */
 class Host {
   readonly clock = new ManualClock();
   readonly containers = new Map<string, Container>();
@@ -34,7 +34,7 @@ class Host {
   failStart: Error | undefined;
   failConfigure: Error | undefined;
   failRemove: Error | undefined;
-  /** A start takes until then. */
+  /** Container starts block until this promise resolves. */
   starting: Promise<void> = Promise.resolve();
   readonly #events = new Broadcast<RuntimeEvent>({ kind: 'resync' });
   #ends: (() => void)[] = [];
@@ -46,7 +46,7 @@ class Host {
     return config.id;
   }
 
-  /** What the daemon does from its start on. */
+  /** Starts or restarts the daemon's lifecycle controller. */
   async boot(): Promise<Lifecycle> {
     this.#stop.abort();
     this.#stop = new AbortController();
@@ -75,7 +75,7 @@ class Host {
     return lifecycle;
   }
 
-  /** Its process ends by itself, after it ran for so long. */
+  /** Makes the container's process exit after it has run for `ranMs`. */
   async end(id: string, exitCode: number, ranMs = 0): Promise<void> {
     await this.clock.advance(ranMs);
     const { config, state } = this.get(id);
@@ -87,7 +87,7 @@ class Host {
     await this.clock.advance(0);
   }
 
-  /** containerd is back. */
+  /** Simulates reconnecting to containerd. */
   async resync(): Promise<void> {
     this.#events.emit({ kind: 'resync' });
     await this.clock.advance(0);

@@ -42,18 +42,18 @@ type Life = {
   ended: PromiseWithResolvers<{ exitCode: number; oomKilled: boolean; atMs: number }>;
 };
 
-/** Containers that live in memory and end when they are told, or killed by a signal they listen to. */
+/** In-memory containers that exit when the test ends them or when they receive a signal in `diesOf`. */
 export class FakeRuntime
   implements
     Pick<Runtime, 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait' | 'exec'>
 {
   readonly lives = new Map<string, Life>();
   readonly log: string[] = [];
-  /** Signals the first process dies of. */
+  /** Signals that terminate the main process. */
   diesOf = new Set([15, 9]);
   failCreate: Error | undefined;
   failStart: Error | undefined;
-  /** Exit codes of the processes that are run in containers, in order; 0 when there are no more. */
+  /** Exit codes of successive exec processes. Once the list is empty, they exit with 0. */
   execs: number[] = [];
 
   put(container: Container): void {
@@ -132,7 +132,7 @@ export function stateOf(status: Container['state']['status']): Container['state'
   };
 }
 
-/** Shows every view at once; its `appliedRevision` may be set back to one that lags behind. */
+/** Applies every view immediately. Tests can lower `appliedRevision` to simulate a lagging data plane. */
 export class FakeDataPlane
   implements
     Pick<DataPlane, 'attach' | 'detach' | 'adopt' | 'setView' | 'appliedRevision' | 'onApplied'>

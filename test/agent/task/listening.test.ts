@@ -11,7 +11,7 @@ const HEAD =
 const line = (local: string, state: string) =>
   `   0: ${local} 00000000:0000 ${state} 00000000:00000000 00:00000000 00000000     0        0 1 1 0000 100 0 0 10 0\n`;
 
-// Ports: 0x0050 is 80.
+// Ports are in hexadecimal, so 0050 is port 80.
 const TABLES: readonly [what: string, table: string, found: boolean][] = [
   ['nothing', HEAD, false],
   ['a process that is gone', '', false],
@@ -60,7 +60,7 @@ for (const [what, task, expected] of [
   });
 }
 
-// Seconds that a task is kept out of the back-ends while it has these ports open.
+// The last column is how many seconds a task with these open ports is kept out of load balancing.
 const WAITS: readonly [published: string, exposed: string, open: string, seconds: number][] = [
   ['80/tcp', '', '', 30],
   ['80/tcp', '', '9000/tcp', 30],
@@ -154,7 +154,7 @@ test('of a real process', async (t) => {
 });
 
 test('a process has unread input as long as a connection is not accepted, or its data not read', async (t) => {
-  // Nothing of this process must be accepted by itself: a server of another one, which stands still meanwhile.
+  // A server in this process would accept connections automatically, so use a separate process that the test can stop.
   const code = `const server = require('net').createServer((s) => s.on('data', () => s.end()));
     server.listen(0, '127.0.0.1', () => process.stdout.write(String(server.address().port)));`;
   const child = spawn('unshare', [

@@ -419,7 +419,7 @@ test('a process that ends while it drains gets no signal', async (t) => {
   t.false(runtime.log.includes('kill 15'));
 });
 
-/** One on a network, whose third check fails. */
+/** Starts a task on a network whose third health check fails. */
 async function sickTask() {
   const { deps, runtime, clock, changes, reports } = setUp();
   runtime.execs = [0, 0, 1];

@@ -6,7 +6,7 @@ import { isOnNodeLocalAlone, nodeLocalAttachment, wiredTask } from '../../../age
 
 const OVERLAY = { networkId: 'app', address: '10.0.1.5/24', address6: 'fd00::5/64' };
 const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };
-/** A node-local network of the cluster, which has the cluster's form of id. */
+/** A node-local network that is defined in the cluster, so its id has the cluster's format. */
 const LAN_ID = 'lan'.padEnd(25, '0');
 const LAN = { networkId: LAN_ID, address: '10.8.0.16/24', endpointId: 'e1', aliases: ['www'] };
 

@@ -16,7 +16,7 @@ const data = () =>
   });
 const FUNCTIONS = { env: (name: unknown) => (name === 'MODE' ? 'dev' : '') };
 
-// Each line as Go's text/template prints it.
+// The expected output is that of Go's text/template.
 const TABLE: readonly [template: string, expected: string][] = [
   ['', ''],
   ['no action } } { {', 'no action } } { {'],
@@ -81,7 +81,7 @@ const WRONG: readonly [template: string, message: RegExp][] = [
   ['{{template "x"}}', /template "x" not defined/],
   ['{{(1}}', /unclosed left parenthesis/],
   ['{{/* a }}', /unexpected|unclosed/],
-  // What would keep the daemon busy, or fill its memory.
+  // Templates that would exhaust the daemon's CPU or memory.
   [
     '{{define "x"}}{{template "x"}}{{end}}{{template "x"}}',
     /too many templates inside of each other/,

@@ -43,7 +43,7 @@ test('an image with known vulnerabilities is refused by their names, and read on
   });
   await t.notThrowsAsync(check('critical'));
 
-  // Another state of the database, and one that cannot be judged by.
+  // Test an updated database, and then an unusable one.
   await writeFile(db, record('CVE-1', 'HIGH', '1.1.0'));
   await t.notThrowsAsync(check('high'));
   await writeFile(db, 'not a database');

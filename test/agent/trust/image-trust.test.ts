@@ -104,7 +104,7 @@ test('a signature of another image does not count, and cannot be added', async (
   await t.throwsAsync(trust.admit(candidate, signal), { code: 'permission-denied' });
 });
 
-// What is wrong, and the reason that people read.
+// Each case has a description, a policy, a setup function and the expected error message.
 const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => void, RegExp][] = [
   ['it is not signed', {}, () => undefined, /it has no signature: manifest unknown$/],
   [

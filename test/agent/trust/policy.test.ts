@@ -5,7 +5,7 @@ import { imageFixture } from '../../support/fake-host.ts';
 
 const DIGEST = `sha256:${'ef'.repeat(32)}`;
 
-// Patterns, the name that is asked for, other names of the image, whether the policy holds for it.
+// Each case has the policy's patterns, the requested name, the image's other names and whether the policy applies.
 const CASES: readonly [string, string, string, boolean][] = [
   ['', 'web:1', '', true],
   ['registry.example/*', 'registry.example/web:1', '', true],

@@ -15,7 +15,7 @@ async function volumesIn(t: ExecutionContext) {
   const open = () =>
     new LocalVolumes(folder, { mounter, clock: systemClock, random: new SeededRandom(1) });
   t.teardown(async () => {
-    // Before anything is removed: a test that failed may have left a folder of the host mounted.
+    // Unmount before removing anything, because a failed test may have left a host directory mounted.
     for (const { mountpoint } of await open().list()) await mounter.unmount(mountpoint);
     await rm(folder, { recursive: true, force: true });
   });
@@ -107,11 +107,11 @@ test('a tmpfs and a folder of the host are mounted when asked, and never removed
   for (const name of ['bind', 'memory', 'bind']) await volumes.mount(name);
   t.is(await readFile(join(bind.mountpoint, 'precious'), 'utf8'), 'x');
   await writeFile(join(mountpoint, 'lost'), 'x');
-  // A daemon that was started anew finds what is mounted.
+  // A restarted daemon finds the existing mounts.
   const later = open();
   t.deepEqual((await later.mounted()).toSorted(), ['bind', 'memory']);
   t.is(await later.sizeBytes('bind'), 0);
-  // What a `mount` that outlived its daemon leaves.
+  // Simulate a duplicate mount from a `mount` process that outlived its daemon.
   await kernelMounter(join(folder, 'm')).mount({ ...options, options: '' }, mountpoint);
   await later.unmount('memory');
   t.deepEqual(await readdir(mountpoint), []);

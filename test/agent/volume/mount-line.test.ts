@@ -8,7 +8,7 @@ import {
   withServerAddress,
 } from '../../../agent/volume/mount-line.ts';
 
-/** What the kernel is asked for once a server's name is an address. */
+/** Returns the server name and the mount line after that name is resolved to `address`. */
 function line(type: string, device: string, o: string, address = '192.0.2.1') {
   const request = mountRequest({ type, device, o });
   if (request === undefined) throw new Error('nothing to mount');

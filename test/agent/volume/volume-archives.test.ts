@@ -99,7 +99,7 @@ test('extended attributes go into a volume and out of it', async (t) => {
   ]);
 });
 
-/** A tar of entries whose names and links are taken as they are. */
+/** Creates a tar archive without sanitizing the names and links of its entries. */
 function tarOf(...entries: { name: string; type?: 'symlink' | 'link'; linkname?: string }[]) {
   const tar = pack();
   for (const entry of [{ name: 'data/', type: 'directory' as const }, ...entries]) {
@@ -163,7 +163,7 @@ test('a volume that is in use or has files is left alone, and so is one whose re
   });
   await rm(join(mountpoint, 'mine'));
 
-  // A container begins to use it while the files come.
+  // A container starts to use the volume during the restore.
   let asked = 0;
   const soon = async () => (++asked > 1 ? ['db'] : []);
   await t.throwsAsync(archives.restore('data', streamOf(tar), soon, never), {

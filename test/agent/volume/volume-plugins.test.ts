@@ -11,7 +11,7 @@ import { readPluginFile } from '../../../shared/plugins/plugin-file.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { VolumePlugin } from '../../support/volume-plugin.ts';
 
-/** A host with one plugin, `disks`; `open` is another start of its daemon. */
+/** Creates a host with one plugin, `disks`. `open` simulates a daemon restart. */
 async function host(t: ExecutionContext) {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-plugins-'));
   const at = (name: string) => join(folder, name);
@@ -52,7 +52,7 @@ test('a volume of a plugin is made, mounted while it is used, and removed', asyn
   await writeFile(join(made.mountpoint, 'file'), 'kept');
   t.is(await readFile(at('disks/data/file'), 'utf8'), 'kept');
   t.is(plugin.mounts.get('data')?.size, 1);
-  // The daemon is killed and starts again: it still knows whom to tell of the end.
+  // After the daemon is killed and restarted, it must still notify the plugin of the unmount.
   const next = open();
   t.deepEqual(await next.mounted(), ['data']);
   await next.unmount('data');

@@ -29,7 +29,7 @@ const root = mkdtempSync(join(tmpdir(), 'shoal-context-'));
 const signal = AbortSignal.timeout(600_000);
 const sources = join(root, 'sources');
 const kept = join(root, 'kept');
-/** Answers of the web, by URL. */
+/** Fake HTTP response bodies, by URL. */
 const web = new Map<string, Uint8Array>();
 const contexts = new FetchedContexts({
   folder: kept,
@@ -37,7 +37,7 @@ const contexts = new FetchedContexts({
   download: async function* (url) {
     const found = web.get(url);
     if (found === undefined) throw new ShoalError('unavailable', `Get "${url}": HTTP status 404`);
-    // In small parts, as a network may have it.
+    // Deliver the body in small chunks, as a network can.
     yield found.subarray(0, 3);
     yield found.subarray(3);
   },
@@ -163,7 +163,7 @@ test.serial('remote() fetches a branch, tag, commit or folder of a repository', 
   const second = git('rev-parse', 'HEAD');
   execFileSync('git', ['clone', '-q', '--bare', sources, repository]);
   execFileSync('git', ['-C', repository, 'update-server-info']);
-  // As files alone: old servers offer no more.
+  // Serve the repository as static files (Git's dumb protocol), which is all that old servers offer.
   server = createServer((request, response) => {
     const path = join(root, decodeURIComponent(new URL(request.url ?? '/', 'http://x').pathname));
     if (existsSync(path)) response.end(readFileSync(path));

@@ -1,4 +1,4 @@
-// The engine of the builder on a private containerd: steps, their cache, and images that run at once.
+// Tests the build engine on a private containerd, covering steps, the cache, and running the built images immediately.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -120,7 +120,7 @@ function context(files: Readonly<Record<string, string>>): string {
 test.serial(
   'an image of RUN and COPY steps runs at once, and the same build is found in the cache',
   async (t) => {
-    // Its digest is remembered.
+    // This file is large enough for its digest to be cached.
     const large = 'L'.repeat(20_000);
     const folder = context({ 'a.txt': 'A', 'sub/b.txt': 'B', 'sub/c.log': 'C', large });
     const steps = `FROM box:1
@@ -218,7 +218,7 @@ two
   },
 );
 
-/** Instructions, and the files below /o with their owners after them. */
+/** Each case has Dockerfile instructions and the expected files below /o, as `path:uid`. */
 const COPIES: readonly (readonly [string, string | RegExp])[] = [
   ['COPY --parents **/p.json /o/', 'a/b/c/p.json:0 a/p.json:0 p.json:0'],
   ['COPY --parents --exclude=p.json a/./**/*.json /o/', 'b/c/p.json:0'],
@@ -311,11 +311,11 @@ test.serial('a pushed image goes with compressed layers, and runs on another hos
     layers.map(({ mediaType }) => mediaType.replace(/^.*\./, '')),
     ['tar+gzip', 'tar+gzip'],
   );
-  // The same build is the same image, and keeps the digest that the registry has.
+  // Repeating the build yields the same image, which keeps its registry digest.
   t.deepEqual((await build(steps, {}, [name])).imageId, imageId);
   t.deepEqual((await host.images.get(name)).repoDigests, [`${address}/made@${digest}`]);
   t.is((await host.images.list()).filter(({ id }) => id === imageId).length, 1);
-  // Under another name nothing is compressed or sent again.
+  // Pushing under another name does not compress or upload anything again.
   const next = `${address}/made:2`;
   await build(steps, {}, [next]);
   const told: string[] = [];
@@ -424,7 +424,7 @@ test.serial(
       t.is(out, `for ${platform.slice('linux/'.length)}\n`);
       await child.close();
     }
-    // The beginning of a program for a processor that no host has.
+    // An ELF header for an architecture that does not exist.
     const foreign = Buffer.alloc(128);
     foreign.write('\x7fELF\x02\x01\x01', 'latin1');
     foreign.writeUInt32LE(0xffff_0002, 16);
@@ -508,7 +508,7 @@ test.serial('ADD fetches URLs and repositories, and again only what has changed'
   t.is((await build(steps('a'))).output, 'a\noneof the repository 600 1577836800\n');
   t.deepEqual((await build(steps('a'))).cached, [true, true, true]);
   t.deepEqual(answers.splice(0), ['one', 'same']);
-  // The step is done anew, and needs the file.
+  // The step runs again, so the file must be downloaded again.
   t.is((await build(steps('b'))).output, 'b\noneof the repository 600 1577836800\n');
   text = 'two';
   t.is((await build(steps('b'))).output, 'twoof the repository 600 1577836800\n');
@@ -539,7 +539,7 @@ test.serial(
   'a cancelled build leaves nothing that runs, and a killed one nothing after the next start',
   async (t) => {
     const stop = new AbortController();
-    // A number of its own: other tests have sleepers too.
+    // Use a unique duration to tell this process apart from the sleep processes of other tests.
     const nap = `sleep ${100_000 + process.pid}`;
     const sleepers = () =>
       processIds()
@@ -556,7 +556,7 @@ test.serial(
     const root = mounts.version === 2 ? mounts.root : (mounts.roots.pids ?? '');
     const [id = ''] = readdirSync(`/dev/shm/shoal-test-${host.daemon.name}/build/steps`);
     const cgroup = join(root, host.daemon.cgroupParent, id);
-    // Keeps the cgroup busy, as a process does that is slow to exit.
+    // Keep the cgroup busy, like a process that is slow to exit.
     mkdirSync(join(cgroup, 'busy'));
     stop.abort(new Error('left'));
     await delay(2_000);
@@ -569,7 +569,7 @@ test.serial(
     const kept = await build('FROM box:1\nRUN echo kept > /kept');
     const failed = t.throwsAsync(begin(new AbortController().signal));
     while (sleepers() === '') await delay(20);
-    // As after a kill: nothing was closed, and the container still runs.
+    // Simulate a killed daemon. Nothing was closed, and the container is still running.
     builder = open();
     const again = await build('FROM box:1\nRUN echo kept > /kept');
     t.is(sleepers(), '');

@@ -10,7 +10,7 @@ import { systemClock } from '../../../../shared/io/system.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { buildRequest, copyStep, plan, runStep } from '../../../support/build-plans.ts';
 
-/** Steps that wait until the test lets them end; a key is what the step runs, on what. */
+/** Fake steps that block until the test finishes them. A step's cache key consists of its base and its command. */
 class FakeSteps implements Steps {
   readonly kept = new Map<string, Files>();
   readonly running = new Map<
@@ -39,7 +39,7 @@ class FakeSteps implements Steps {
     try {
       await over.promise;
     } catch (error) {
-      await turn(); // taking it away lasts a while
+      await turn(); // Cleanup takes some time.
       this.stopped.push(key);
       throw error;
     } finally {

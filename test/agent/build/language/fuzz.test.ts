@@ -3,8 +3,8 @@ import { BuildError } from '../../../../agent/build/errors.ts';
 import { planOf } from '../../../support/build-request.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
-// Goal: no text makes the planner throw anything but BuildError, or never end.
-// Method: Dockerfiles of random words that mean something to it, from a seed.
+// Checks that no input makes the planner hang or throw anything other than BuildError. The inputs are Dockerfiles of
+// seeded random tokens that are meaningful to the planner.
 
 const WORDS =
   `FROM a AS b scratch ENV ARG LABEL RUN COPY ADD CMD ENTRYPOINT HEALTHCHECK NONE EXPOSE VOLUME USER

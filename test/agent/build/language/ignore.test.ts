@@ -20,7 +20,7 @@ const TABLE: readonly [rules: string, ignored: string, kept: string][] = [
   ['a.b(c)+$', 'a.b(c)+$', 'axb(c)+$'],
   ['# a comment\n\n  spaced  \n', 'spaced', '# a'],
   ['a/../b\n../c', 'b', 'a c'],
-  // The last rule that matches decides, also for what lies below.
+  // The last matching rule wins, including for the contents of a directory.
   ['a\n!a/keep', 'a a/x a/keeper', 'a/keep a/keep/b'],
   ['*\n!src\nsrc/*.test.ts', 'x src/a.test.ts', 'src src/a.ts src/b/a.test.ts'],
   ['*.md\n!README*.md\nREADME-secret.md', 'a.md README-secret.md', 'README.md README-de.md'],
@@ -71,7 +71,7 @@ for (let seed = 1; seed <= 20; seed++) {
       for (let each = 0; each < 20; each++) {
         const folder = path(1 + (each % 3));
         const below = `${folder}/${path(1 + (each % 2))}`;
-        // The walk before must not change what is said of a path.
+        // Earlier lookups must not change the result for a path.
         const isIgnored = new IgnoreRules(lines).isIgnored(below);
         t.is(walked.isIgnored(below), isIgnored, `${lines} ${below}`);
         if (walked.canSkip(folder)) t.true(isIgnored, `${lines} ${folder} ${below}`);

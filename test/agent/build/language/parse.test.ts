@@ -7,10 +7,10 @@ import { dockerfileOf } from '../../../support/build-request.ts';
 const instructionsOf = (text: string): readonly Instruction[] =>
   dockerfileOf(text).stages.flatMap(({ from, instructions }) => [from, ...instructions]);
 
-/** The one instruction after FROM. */
+/** Parses a single instruction by placing it after a FROM. */
 const one = (text: string) => instructionsOf(`FROM a\n${text}`)[1];
 
-// Each with the part of the parsed instruction that it is about.
+// Each case has an instruction and the parsed fields to check.
 const FORMS: readonly [text: string, expected: object][] = [
   ['run make  all', { kind: 'run', word: 'run', command: { kind: 'shell', text: 'make  all' } }],
   ['RUN ["a", "b c"]', { command: { kind: 'words', words: ['a', 'b c'] } }],

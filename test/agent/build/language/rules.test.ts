@@ -3,7 +3,7 @@ import { BuildError } from '../../../../agent/build/errors.ts';
 import type { Plan, RunMount, Step } from '../../../../agent/build/plan-types.ts';
 import { planOf } from '../../../support/build-request.ts';
 
-// What Dockerfiles mean, one rule each, as Docker's builders carry them out.
+// Each test checks one rule of Dockerfile semantics, as Docker's builders implement it.
 
 const works = (plan: Plan) => plan.steps.map(({ work }) => work);
 const work = <Kind extends Step['work']['kind']>(plan: Plan, kind: Kind) =>

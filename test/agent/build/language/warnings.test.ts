@@ -5,7 +5,7 @@ import { planOf } from '../../../support/build-request.ts';
 const warnings = (text: string, given?: Parameters<typeof planOf>[1]) =>
   planOf(text, given).warnings.map(({ message }) => message);
 
-// Each Dockerfile with the one warning that it gets.
+// Each case has a Dockerfile and the single warning that it produces.
 const TABLE: readonly [text: string, warning: string][] = [
   ['FROM a as b', "FromAsCasing: 'as' and 'FROM' keywords' casing do not match (line 1)"],
   ['FROM a AS B', "StageNameCasing: Stage name 'B' should be lowercase (line 1)"],

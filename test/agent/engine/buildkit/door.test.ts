@@ -1,4 +1,4 @@
-// The calls of a build in the order in which buildx makes them, on one connection of plain HTTP/2.
+// Makes the calls of a build in the same order as buildx, on one plain HTTP/2 connection.
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -43,7 +43,7 @@ test.after.always(async () => {
   await host.close();
 });
 
-/** One call of a build, by the method's name. */
+/** Makes one unary call for the build `ref` and returns its response. */
 function ask<Res>(
   call: (metadata: Metadata, done: (error: ServiceError | null, response: Res) => void) => unknown,
   ref = '',
@@ -80,7 +80,7 @@ test.serial('a build is asked for, watched, returned and stored', async (t) => {
     await context?.folder(['.'], signal);
     onEvent({ kind: 'warning', vertex: '', message: 'careful' });
   };
-  // What belongs to the build comes before the build itself.
+  // Send the calls that refer to the build before the call that starts it.
   const watched: StatusResponse[] = [];
   const status = control.status({ ref: 'one' });
   status.on('data', (response) => watched.push(response));
@@ -126,7 +126,7 @@ test.serial('a build for several platforms has a result for each, and one image'
   const platforms: string[] = [];
   host.builder.work = async ({ platform }) => void platforms.push(platform);
   const stored = host.builder.stored.length;
-  // An output of files says which platforms were joined.
+  // The docker exporter rejects several platforms, which shows that the results were joined.
   const done = start('both', [{ type: 'docker', attrs: {} }]);
   done.catch(() => undefined);
   const { result } = await build('both', {

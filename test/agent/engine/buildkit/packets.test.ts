@@ -19,7 +19,7 @@ const stats = fc.record({
   uid: uint32,
   gid: uint32,
   size: fc.maxSafeNat(),
-  // As exact as a number is in this century.
+  // Use whole seconds, because a number cannot represent current times to the nanosecond.
   modTimeNs: fc.nat({ max: 2 ** 31 - 1 }).map((seconds) => seconds * 1_000_000_000),
   linkname: fc.string({ unit: 'binary' }),
 });

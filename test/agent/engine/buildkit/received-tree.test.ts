@@ -13,7 +13,7 @@ import {
 const FOLDER = 2 ** 31;
 const LINK = 2 ** 27;
 
-/** What a client has: text, a folder (undefined) or a link. */
+/** A client's files by path. A value is the file's text, undefined for a directory, or a symlink. */
 type Files = Readonly<Record<string, string | undefined | { link: string }>>;
 
 function statOf(path: string, content: Files[string], modTimeNs = 1e18): Stat {
@@ -23,7 +23,7 @@ function statOf(path: string, content: Files[string], modTimeNs = 1e18): Stat {
   return { ...base, mode: 0o640, size: content.length };
 }
 
-/** Plays the client; gives the paths that were asked for. */
+/** Sends the files like a client, and returns the paths that the receiver requested. */
 function send(
   folder: string,
   files: Files,
@@ -55,7 +55,7 @@ function send(
   }
 }
 
-/** All that is on disk. */
+/** Reads the received files back from disk. */
 function found(folder: string, below = ''): Files {
   const files: Record<string, Files[string]> = {};
   for (const name of readdirSync(join(filesIn(folder), below)).sort()) {

@@ -35,7 +35,7 @@ function method(path: string, isStream = false) {
 
 type Unary = (call: ServerUnaryCall<Buffer, Buffer>, done: sendUnaryData<Buffer>) => void;
 
-/** A client with one secret, one login, and an agent that says what it hears. */
+/** Returns the services of a client with one secret, one registry login and an SSH agent that echoes its input. */
 function services(): OfferedService[] {
   const secret: Unary = ({ request }, done) => {
     const { id } = GetSecretRequest.decode(request);

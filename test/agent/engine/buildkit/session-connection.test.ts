@@ -24,7 +24,10 @@ const method = (name: string) => ({
   responseDeserialize: bytes,
 });
 
-/** Sends back what it gets; `Refuse` says no; `Headers` tells what it was sent. */
+/**
+ * A test service. `Echo` returns its input, `Refuse` fails, and `Headers` returns the `followpaths` metadata that it
+ * received.
+ */
 const ECHO: OfferedService = [
   { echo: method('Echo'), refuse: method('Refuse'), headers: method('Headers') },
   {
@@ -101,7 +104,7 @@ test('calls go to the client on the connection that it opened', async (t) => {
   call.end();
   const answers = [];
   for await (const message of call.messages) answers.push(Buffer.from(message).toString());
-  // Node joins them; other servers see two headers.
+  // Node joins repeated headers. Other servers see two separate headers.
   t.deepEqual(answers, ['["a, b, c"]']);
 
   const cancel = new AbortController();

@@ -16,7 +16,7 @@ import { FileSender } from '../../../support/file-sender.ts';
 
 const never = new AbortController().signal;
 
-/** A client with a folder, and what the engine needs to fetch it. */
+/** Sets up a client with a directory, and the engine components that fetch it. */
 async function setUp(t: ExecutionContext) {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-files-'));
   const client = join(folder, 'client');

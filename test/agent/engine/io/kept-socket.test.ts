@@ -39,7 +39,7 @@ test('a socket that a container holds is answered by the next daemon too', async
     await rm(folder, { recursive: true });
   });
   t.is((await stat(path)).mode & 0o777, 0o660);
-  // The same file by another way, as a bind mount has it.
+  // A hard link pins the socket's inode in the same way as a bind mount.
   const held = join(folder, 'held.sock');
   await link(path, held);
   t.is(await get(held), 'first');

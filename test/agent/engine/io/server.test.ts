@@ -11,7 +11,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { rawExchange } from '../../../support/engine-http.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** A server that keeps the order in which requests began. */
+/** Starts a server that records the order in which requests start. */
 async function serve(
   t: ExecutionContext,
   answer: (request: RawRequest) => Promise<string> | string,
@@ -52,7 +52,7 @@ async function connected(socketPath: string): Promise<Socket> {
   return socket;
 }
 
-/** What came until `count` answers did, by their bodies in angle brackets. */
+/** Reads `count` responses and returns their bodies, which are marked with angle brackets. */
 async function answers(socket: Socket, count: number): Promise<string[]> {
   let text = '';
   for await (const chunk of socket) {
@@ -119,7 +119,7 @@ test('past the bound of connections a request is refused, but not the question w
   t.regex(refused.body, /serves 2 connections already: close some/);
   t.deepEqual(await get(socketPath, '/_ping'), { status: 200, body: 'fine' });
   for (const socket of sockets) socket.destroy();
-  // Their places are free once the daemon has seen them go.
+  // The connection slots are freed once the daemon notices the disconnects.
   while ((await get(socketPath, '/v1.41/info')).status !== 200);
   t.pass();
 });
@@ -136,7 +136,7 @@ test('answers that nobody takes are held up to a bound, then the oldest connecti
     socket.once('close', () => closed.push(i));
     stalled.push(socket);
   }
-  // What is cut is seen by who reads on.
+  // A client notices the closed connection only when it resumes reading.
   await new Promise((resolve) => stalled[0]?.once('close', resolve).resume());
   t.deepEqual(closed, [0]);
   for (const socket of stalled) socket.destroy();

@@ -1,4 +1,4 @@
-// The engine's server by TCP, with Node's own clients.
+// Tests the engine's server over TCP with Node's built-in clients.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -19,7 +19,7 @@ import { freePort } from '../../../support/ports.ts';
 const ours = certificatesOf('localhost');
 const foreign = certificatesOf('localhost');
 
-/** Certificates on disk, as shoald is given them. */
+/** Writes certificates to files, which is how shoald receives them. */
 function tlsFiles(t: ExecutionContext, { authority, leaf }: Certificates = ours) {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-tcp-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -34,7 +34,10 @@ function tlsFiles(t: ExecutionContext, { authority, leaf }: Certificates = ours)
   return { folder, files };
 }
 
-/** Answers "fine"; a client that upgrades gets back what it sends, and "end" once it has ended its half. */
+/**
+ * Starts a server that responds with "fine". On an upgraded connection it echoes the input, and sends "end" after the
+ * client half-closes.
+ */
 async function serve(
   t: ExecutionContext,
   options: Partial<EngineServerOptions> = {},
@@ -88,7 +91,7 @@ function get(port: number, options: ConnectionOptions, host = '127.0.0.1'): Prom
   });
 }
 
-/** Node takes `allowHalfOpen` here too; its types do not say so. */
+/** Node's TLS client accepts `allowHalfOpen`, although its types omit the option. */
 type ClientOptions = ConnectionOptions & { allowHalfOpen?: boolean };
 
 async function secured(port: number, options: ClientOptions = client(ours)): Promise<TLSSocket> {
@@ -200,7 +203,7 @@ test('bytes that are not TLS end their connection, and nothing else', async (t) 
   raw.on('error', () => undefined);
   raw.write('GET / HTTP/1.1\r\n\r\n');
   await new Promise((resolve) => raw.once('close', resolve).resume());
-  // In the middle of a connection that was fine.
+  // Send invalid bytes in the middle of an established TLS connection.
   const under = connect(port, '127.0.0.1');
   const socket = connectTls({ socket: under, ...client(ours) });
   socket.on('error', () => undefined);
@@ -283,7 +286,7 @@ test('clients with a certificate are identified by its name; who may not use the
     });
   const upgrade = (more: string) =>
     ask(`POST /grpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n${more}\r\n`);
-  t.regex(await upgrade(''), /^HTTP\/1.1 200 /); // an ordinary request, which `dispatch` judges
+  t.regex(await upgrade(''), /^HTTP\/1.1 200 /); // Handled as an ordinary request, which `dispatch` authorizes.
   t.regex(await upgrade('Authorization: Bearer wrong\r\n'), /^HTTP\/1.1 401 /);
   t.is(await ask('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), '');
   t.deepEqual(served, []);

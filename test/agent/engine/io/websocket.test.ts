@@ -1,4 +1,5 @@
-// Node's own WebSocket client against the engine's server. It knows no unix sockets, so a port stands between them.
+// Tests the engine's server with Node's built-in WebSocket client. The client does not support Unix sockets, so it
+// connects through a TCP proxy.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -7,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { EngineServer } from '../../../../agent/engine/io/server.ts';
 import { silentLog } from '../../../../shared/log.ts';
 
-/** A server that greets, says everything again, and ends after "bye". */
+/** Starts a server that sends a greeting, echoes all input and closes after "bye". */
 async function echo(t: ExecutionContext): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-ws-'));
   const socketPath = join(folder, 'shoal.sock');

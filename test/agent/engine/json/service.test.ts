@@ -66,7 +66,7 @@ const update: fc.Arbitrary<UpdateConfig> = fc.record({
   parallelism: size,
   delayNs: size,
   failureAction: text,
-  // 0 is how the API says "not given".
+  // The API uses 0 to mean unset.
   monitorNs: maybe(fc.integer({ min: 1, max: 1e12 })),
   maxFailureRatio: fc.double({ min: 0, max: 1, noNaN: true }).map((ratio) => ratio + 0),
   order: text,

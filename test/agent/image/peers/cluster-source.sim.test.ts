@@ -1,5 +1,6 @@
-// Goal: an image that one host or a registry has reaches all hosts that need it, whichever of them fail, each layer once
-// over each link. Method: hosts in memory with the real desk and source, on a clock and a network that a seed drives.
+// Checks that an image on one host or in a registry reaches every host that needs it, even if hosts fail, and that each
+// layer crosses each link once. The hosts run the real ImageDesk and ClusterSource in memory, with a seeded clock and
+// network.
 
 import test from 'ava';
 import { sha256 } from '../../../../agent/image/io/digest.ts';
@@ -38,7 +39,7 @@ class World {
   readonly clock = new ManualClock();
   readonly hosts: Host[] = [];
   readonly random: Random;
-  /** Blobs of the registry; empty: it does not have the image. */
+  /** Blobs in the registry. Empty if the registry does not have the image. */
   registry: ReadonlyMap<string, Buffer> = new Map();
   registryReads = 0;
 
@@ -53,7 +54,7 @@ class World {
     return host;
   }
 
-  /** Until all that was begun has ended. */
+  /** Advances the clock until all of `work` has settled. */
   async run(work: readonly Promise<unknown>[]): Promise<void> {
     let isOver = false;
     const all = Promise.allSettled(work).then(() => {
@@ -69,7 +70,7 @@ class Host implements SharedImages {
   readonly address: string;
   readonly stored = new Map<string, Buffer>();
   readonly transits = new Transits();
-  /** Times that each blob was begun to be sent, from its start. */
+  /** Number of times that a transfer of each blob started at offset 0. */
   readonly sent = new Map<string, number>();
   readonly #world: World;
   readonly #desk: ImageDesk;
@@ -119,7 +120,7 @@ class Host implements SharedImages {
     return this.#desk.answer(question, { image: IMAGE, address: from.address }, signal);
   }
 
-  /** As a pull does it: the configuration, then all layers; what broke off goes on from where it was. */
+  /** Fetches the configuration and then all layers, like a pull. An interrupted transfer resumes at its offset. */
   get(located: Omit<Located, 'ticket'>): Promise<void> {
     const { clock } = this.#world;
     const { signal } = new AbortController();
@@ -252,7 +253,7 @@ for (let seed = 1; seed <= 15; seed += 1) {
     const puller = world.hosts[0]?.address ?? '';
     await world.run(
       world.hosts.map(async (host) => {
-        // They learn of their tasks at different times.
+        // The hosts receive their tasks at different times.
         await sleep(world.clock, randomInt(world.random, 0, 1_000));
         await host.get({
           holders: [],

@@ -1,4 +1,5 @@
-// Two ends on loopback with certificates of one cluster: who gets what.
+// Tests which peers are allowed to fetch which content, using a client and a server on loopback with cluster
+// certificates.
 
 import test, { type ExecutionContext } from 'ava';
 import type { FoundImage } from '../../../../agent/image/found-image.ts';

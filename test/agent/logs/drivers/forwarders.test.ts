@@ -1,4 +1,4 @@
-// Logs sent to receivers of this test, on addresses of its own.
+// Tests log forwarding to receivers that the test runs on its own addresses.
 
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -30,7 +30,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sanitized } from '../../../support/c-programs.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 
-/** A container's folder, and a log that grows as the log helper writes it. */
+/** A container's directory, with a log file that is written in the log helper's format. */
 class Written {
   readonly folder = mkdtempSync(join(tmpdir(), 'shoal-sent-'));
   #count = 0;
@@ -49,11 +49,11 @@ class Written {
     appendFileSync(join(this.folder, 'logs/log'), text.join(''));
   }
 
-  /** As the log helper does. The next file has the same inode, as is usual on ext4. */
+  /** Compresses the log like the log helper. The next file reuses the inode, as is common on ext4. */
   compress(): void {
     const path = join(this.folder, 'logs/log');
     const text = readFileSync(path);
-    const packed = gzipSync(text).fill(8, 3, 4); // the flag for a name
+    const packed = gzipSync(text).fill(8, 3, 4); // Set gzip's FNAME flag.
     const name = Buffer.from(`${statSync(path).ino} ${text.subarray(0, 30)}\0`);
     writeFileSync(
       `${path}.1.gz`,
@@ -67,13 +67,13 @@ class Written {
   }
 }
 
-/** Takes connections and what comes by them. */
+/** A TCP server that records everything that it receives. */
 class Receiver {
   text = '';
   #server: Server | undefined;
   readonly #sockets = new Set<Socket>();
   port = 0;
-  /** What it answers to what comes. */
+  /** Returns the response to received data. */
   answer: (text: string) => string = () => '';
 
   async listen(t?: ExecutionContext): Promise<void> {
@@ -97,7 +97,7 @@ class Receiver {
     await new Promise((done) => this.#server?.close(done));
   }
 
-  /** Numbers of the lines that came, in their order. */
+  /** Returns the numbers of the received lines, in order of arrival. */
   numbers(): number[] {
     return [...this.text.matchAll(/line (\d+)\./g)].map(([, number]) => Number(number));
   }
@@ -183,7 +183,7 @@ test('a log that cannot be read is sent on once it can', async (t) => {
   const warnings: string[] = [];
   const all = forwarders({ ...silentLog, warn: (text) => void warnings.push(text) });
   log.lines(3);
-  // Reading it fails, as on a disk with errors.
+  // Make reads of the log fail, as on a faulty disk.
   const path = join(log.folder, 'logs/log');
   renameSync(path, `${path}.kept`);
   mkdirSync(path);
@@ -239,7 +239,7 @@ test('packets go by UDP, and datagrams to sockets of the host', async (t) => {
   await all.close();
 
   const path = join(log.folder, 'journal');
-  // Node has no such sockets: Perl is on every Debian.
+  // Node does not support Unix datagram sockets, and Perl is installed on every Debian system.
   const script = `socket(S, AF_UNIX, SOCK_DGRAM, 0); bind(S, sockaddr_un($ARGV[0])) or die;
     $| = 1; print "ready\\n"; for (1..2) { recv(S, $m, 65536, 0); print $m }`;
   const journal = spawn('perl', ['-MSocket', '-e', script, path]);
@@ -275,7 +275,7 @@ test('a log is sent on when its place cannot be written down', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
-  // A directory cannot be replaced by a file, so every write of the place fails.
+  // A file cannot replace a directory, so every attempt to save the read position fails.
   mkdirSync(join(log.folder, 'log-sent.json'));
   const all = forwarders();
   log.lines(2);
@@ -300,7 +300,7 @@ test('lines that Fluentd shall confirm are sent until it does', async (t) => {
   all.follow(sentBy('', { logDriver: 'fluentd', logOptions: options }), log.folder);
   await until(() => receiver.numbers().length === 2);
   t.deepEqual(receiver.numbers(), [1, 2]);
-  // It went away without a word.
+  // The receiver disconnects without acknowledging the lines.
   await receiver.close();
   receiver.answer = (text) => [...text.matchAll(/chunk\S(\S{24})/g)].map((each) => each[1]).join();
   await receiver.listen(t);

@@ -1,4 +1,4 @@
-// What a container prints that is removed as soon as it has ended, as `docker run --rm` does.
+// Tests log forwarding for a container that is removed as soon as it exits, as with `docker run --rm`.
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
 import { LogForwarders } from '../../../../agent/logs/drivers/forwarders.ts';

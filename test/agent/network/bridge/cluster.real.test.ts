@@ -2,7 +2,7 @@ import test from 'ava';
 import { sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
 
-// Two hosts of a cluster whose service publishes port 8080. The first also has a container of its own.
+// Two hosts of a cluster with a service that publishes port 8080. The first host also runs a standalone container.
 
 const underlay = new Underlay();
 const NODE = process.execPath;

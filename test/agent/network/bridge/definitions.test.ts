@@ -126,7 +126,8 @@ test('freeAddress() gives each address of the range once, and none that is kept'
         taken.add(address);
       }
       const size = 2 ** (32 - prefix);
-      // Network address, gateway and the named one lie in either half, the broadcast address in the second.
+      // Either half has three reserved addresses. The whole subnet has four: network, gateway, auxiliary and broadcast
+      // address.
       const expected = half ? Math.max(0, size / 2 - 3) : size - 4;
       return taken.size === expected && !taken.has('10.0.0.65') && !taken.has('10.0.0.66');
     }),

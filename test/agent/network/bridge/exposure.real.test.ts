@@ -3,8 +3,9 @@ import test from 'ava';
 import type { PublishRequest } from '../../../../agent/network/bridge/types.ts';
 import { sh, type TestHost, UNDERLAY, UNDERLAY6, Underlay } from '../support/underlay.ts';
 
-// What a neighbor reaches when it routes packets through a host. Host 1 did not forward before Shoal started, and host 2 did.
-// A connection to a closed port is refused if the packets pass, and times out if the host drops them.
+// Tests what a neighbor can reach by routing packets through a host. IP forwarding was off on host 1 before Shoal
+// started, but not on host 2. A connection to a closed port is refused if the packets pass, and times out if the host
+// drops them.
 
 const underlay = new Underlay();
 const NODE = process.execPath;

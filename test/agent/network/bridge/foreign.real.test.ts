@@ -2,7 +2,7 @@ import test from 'ava';
 import type { HostNetwork } from '../../../../agent/network/bridge/types.ts';
 import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
-// One host whose administrator drops all that is not allowed, as ufw does, and a client outside.
+// One host with a default-deny firewall like ufw, and an external client.
 
 const underlay = new Underlay();
 const NODE = process.execPath;
@@ -38,7 +38,7 @@ test('containers pass filters of iptables that drop all others', async (t) => {
   const rules = await host.run('iptables', '-S');
   for (const link of ['shoal+', 'br-own']) t.true(rules.includes(`-i ${link} -j ACCEPT`), rules);
   t.regex(await host.run('ip6tables', '-S'), /-i br-own -j ACCEPT/);
-  // A firewall that is loaded anew clears all tables first.
+  // Reloading a firewall flushes all tables first.
   await host.run('/usr/sbin/nft', 'flush ruleset');
   await host.run('iptables', '-P', 'FORWARD', 'DROP');
   while ((await answer()) !== right);

@@ -2,7 +2,8 @@ import { createInterface } from 'node:readline';
 import test from 'ava';
 import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
-// One host with containers on its own networks, and a client outside. Containers are programs in the namespaces it made.
+// One host with containers on host-local networks, and an external client. The containers are plain processes in the
+// network namespaces that the host created.
 
 const underlay = new Underlay();
 const NODE = process.execPath;
@@ -16,7 +17,7 @@ async function ask(netns: string, protocol: 'tcp' | 'udp', address: string, port
   return answer;
 }
 
-/** A container that answers on port 8000 with its name and the client's address. */
+/** Starts a container that responds on port 8000 with its name and the client's address. */
 async function serve(name: string, more: Parameters<typeof host.attachHere>[0] | object = {}) {
   const container = await host.attachHere({ name, ...more });
   const child = underlay.start(container.netns, NODE, support('echo.mjs'), name, '8000');
@@ -152,7 +153,7 @@ test.serial(
     client.stdin?.write('again\n');
     t.deepEqual(await said(), { echoed: 5, udp: ['first'] });
     await host.call('networks.detach', first.containerId);
-    await host.attachHere({ name: 'spare' }); // it gets the address that was first's
+    await host.attachHere({ name: 'spare' }); // This container takes over the address of `first`.
     await serve('second', { ports });
     client.stdin?.write('again\n');
     t.deepEqual(await said(), { echoed: 0, udp: ['second'] });

@@ -3,7 +3,7 @@ import { holdPorts } from '../../../../agent/network/bridge/ports.ts';
 import type { PublishedPort, PublishRequest } from '../../../../agent/network/bridge/types.ts';
 import type { PortHolder } from '../../../../agent/network/ports.ts';
 
-/** A host some of whose ports are taken by other programs. */
+/** A fake host on which other processes already use some ports. */
 class FakeHolder implements PortHolder {
   readonly held = new Set<string>();
   #next = 32_768;

@@ -2,7 +2,7 @@ import test from 'ava';
 import type { HostNetwork, HostNetworkSpec } from '../../../../agent/network/bridge/types.ts';
 import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
-// One host with networks that its users made, and a client outside.
+// One host with user-defined networks, and an external client.
 
 const underlay = new Underlay();
 const NODE = process.execPath;

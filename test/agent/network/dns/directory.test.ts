@@ -112,7 +112,7 @@ for (const [client, name, type, answer] of [
   ['both', '8.8.8.8.in-addr.arpa', 'PTR', { kind: 'forward', nameservers: ['10.89.0.2'] }],
   ['t1', 'both', 'A', addresses(['10.0.1.30'], 3)],
   ['t1', 'db', 'A', FORWARD],
-  ['t1', 'pub', 'A', FORWARD], // on the ingress network with it: no reason to know its name
+  ['t1', 'pub', 'A', FORWARD], // Sharing only the ingress network does not make a name resolvable.
   ['t1', 'example.com', 'A', FORWARD],
   ['both', 'db', 'A', addresses(['10.0.2.2'], 30)],
   ['both', 'web', 'A', addresses([WEB], 30)],
@@ -156,7 +156,7 @@ test('names have addresses of both families, each asked for by its type', (t) =>
 test('only the tasks of this host are known', (t) => {
   t.true(directory.knows('t1'));
   t.true(directory.knows('alone'));
-  t.false(directory.knows('t2')); // a task of another host asks that host
+  t.false(directory.knows('t2')); // A task on another host queries that host.
 });
 
 test('update() is seen by the next question', (t) => {

@@ -15,12 +15,15 @@ const never = new AbortController().signal;
 const SHARED = 's'.repeat(25);
 const INSIDE = 'i'.repeat(25);
 
-/** Managers with two networks: they remember what they gave, and can be made to fail or to lose an answer. */
+/** Fake managers with two networks. They track their attachments, and can be made to fail or to lose a response. */
 class Managers {
   readonly held = new Map<string, AttachNetworkRequest>();
   readonly wired = new Map<string, LocalTask>();
   revision = 1;
-  /** What goes wrong with the next calls. `lost`: it is done, and nobody hears of it. */
+  /**
+   * Faults for the next calls. With `lost`, the call takes effect but its response is lost. With `away`, there is no
+   * leader.
+   */
   troubles: ('lost' | 'away')[] = [];
 
   async attachNetwork(request: AttachNetworkRequest) {
@@ -65,7 +68,7 @@ class Managers {
       : ({ kind: 'forward' } as const);
   }
 
-  /** What they show of this host. */
+  /** Returns the attachment tasks that the managers report for this host. */
   shown(): Map<string, Task> {
     return new Map([...this.held.keys()].map((id) => [id, Task.fromPartial({ id })]));
   }
@@ -210,7 +213,7 @@ test('an answer that is lost, and a leader that is away, cost time and no place'
   links.expect();
   managers.troubles = ['lost', 'away'];
   const starting = networks.attach(container('web', 'shared'), never);
-  await clock.advance(500); // the host is still looking for its cluster
+  await clock.advance(500); // The host is still connecting to its cluster.
   links.join(managers);
   for (let step = 0; step < 10; step++) await clock.advance(100);
   await starting;
@@ -252,9 +255,9 @@ test('refusals are told in the words of Docker, and leave nothing', async (t) =>
 });
 
 /**
- * Goal: whatever shoald dies between, containers that run keep their places, and no others stay.
- * Method: random starts, ends and crashes; after each crash a new process takes over what the containers'
- * configurations say, some of which is older than the crash.
+ * Checks that running containers keep their attachments and that no other attachments remain, wherever shoald crashes.
+ * The test performs random starts, exits and crashes. After each crash, a new process recovers from the containers'
+ * configurations, some of which are outdated.
  */
 for (let seed = 1; seed <= 10; seed++) {
   test(`crashes lose no place and leak none, seed ${seed}`, async (t) => {
@@ -270,7 +273,7 @@ for (let seed = 1; seed <= 10; seed++) {
       if (attachment === undefined) {
         const fresh = container(name, 'shared');
         const { endpoints } = await now.networks.attach(fresh, never);
-        // A crash here: it never ran.
+        // After a crash at this point, the container never ran.
         if (!crashes) running.set(name, { ...fresh, joined: endpoints });
       } else {
         running.delete(name);
@@ -281,7 +284,7 @@ for (let seed = 1; seed <= 10; seed++) {
         managers.wired.clear();
         await now.networks.adopt([...running.values()]);
         now.links.join(managers);
-        // The managers thought that the host was lost.
+        // The managers considered the host lost and released its attachments.
         if (random.next() < 0.3) managers.held.clear();
       }
       await now.show();

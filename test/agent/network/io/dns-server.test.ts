@@ -53,7 +53,10 @@ directory.update(
   ],
 );
 
-/** A name server outside: answers A with 192.0.2.1, "gone.example" with NXDOMAIN, "slow.example" only when a test does. */
+/**
+ * A fake upstream DNS server. It answers A queries with 192.0.2.1 and "gone.example" with NXDOMAIN, and does not answer
+ * "slow.example".
+ */
 const outside = createSocket('udp4');
 const asked: string[] = [];
 const reply = (query: Buffer): Buffer | undefined => {
@@ -170,7 +173,7 @@ function tcp(...queries: Uint8Array[]): Promise<Packet[]> {
       socket.destroy();
       resolve(packets);
     });
-    // In odd pieces, as a network may deliver them.
+    // Split the stream at an arbitrary point, as a network can.
     const stream = Buffer.concat(queries.map((bytes) => frame(bytes)));
     socket.write(stream.subarray(0, 3));
     setTimeout(() => socket.end(stream.subarray(3)), 20);

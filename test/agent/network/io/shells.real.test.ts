@@ -26,7 +26,7 @@ test.after.always(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** Memory of the tools that this process runs, in KiB. */
+/** Returns the resident memory of this process's children, in KiB. */
 function toolsKiB(): number {
   let total = 0;
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
@@ -35,7 +35,7 @@ function toolsKiB(): number {
       if (!status.includes(`\nPPid:\t${process.pid}\n`)) continue;
       total += Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1] ?? 0);
     } catch (error) {
-      if (!/ENOENT|ESRCH/.test(String(error))) throw error; // it ended meanwhile
+      if (!/ENOENT|ESRCH/.test(String(error))) throw error; // The process exited in the meantime.
     }
   }
   return total;

@@ -1,5 +1,6 @@
-// ask.mjs tcp|udp HOST PORT COUNT [WITHIN_MS]: asks COUNT times, each time from a new socket; prints the answers as
-// JSON. A refusal or time-out is the error's code in place of the answer.
+// ask.mjs tcp|udp HOST PORT COUNT [WITHIN_MS]
+// Sends COUNT requests, each from a new socket, and prints the responses as JSON. A refused or timed-out request yields
+// its error code instead.
 import dgram from 'node:dgram';
 import net from 'node:net';
 

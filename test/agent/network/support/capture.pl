@@ -1,5 +1,6 @@
-# capture.pl MARKER...: reads all frames of its network namespace. For each line of input it prints how many held each
-# marker since the start, and how many were of WireGuard.
+# capture.pl MARKER...
+# Captures all frames in its network namespace. For each line of input, it prints how many frames so far contained each
+# marker and how many were WireGuard frames.
 use strict;
 use warnings;
 use IO::Select;

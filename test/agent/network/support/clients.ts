@@ -3,7 +3,7 @@ import { sh, type Underlay } from './underlay.ts';
 const NODE = process.execPath;
 const support = (name: string) => new URL(`./${name}`, import.meta.url).pathname;
 
-/** Answers of an `echo.mjs`, or codes of errors, one for each time. */
+/** Sends `count` requests to an `echo.mjs` server. Returns the response or the error code of each. */
 export async function ask(
   netns: string,
   protocol: 'tcp' | 'udp',
@@ -30,7 +30,9 @@ export const names = (answers: readonly string[]) =>
 export const sources = (answers: readonly string[]) =>
   [...new Set(answers.map((answer) => answer.split(' ')[1] ?? answer))].sort();
 
-/** Answers clients with its name and their address, until the underlay goes down. */
+/**
+ * Starts an echo server that responds with its name and the client's address. It runs until the underlay is torn down.
+ */
 export async function serve(
   underlay: Underlay,
   netns: string,

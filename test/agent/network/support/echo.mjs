@@ -1,4 +1,5 @@
-// echo.mjs NAME PORT [ADDRESS]: says "NAME CLIENT_ADDRESS" to each TCP client and UDP packet, then echoes.
+// echo.mjs NAME PORT [ADDRESS]
+// Sends "NAME CLIENT_ADDRESS" to each TCP client and in response to each UDP packet. Then echoes TCP input.
 import dgram from 'node:dgram';
 import net from 'node:net';
 

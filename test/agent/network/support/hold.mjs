@@ -1,5 +1,6 @@
-// hold.mjs HOST PORT COUNT: keeps COUNT TCP connections and as many UDP sockets. Says once who answered; on each
-// line of input how many connections still echo, and who answers the UDP sockets now.
+// hold.mjs HOST PORT COUNT
+// Keeps COUNT TCP connections and COUNT UDP sockets open, and first prints which servers responded. For each line of
+// input, it prints how many connections still echo and which servers now respond to the UDP sockets.
 import dgram from 'node:dgram';
 import net from 'node:net';
 import { createInterface } from 'node:readline';

@@ -1,6 +1,6 @@
-// One host of a test: its data plane and its own networks in one process, inside the host's network and mount namespaces.
-//   host-process.ts NODE_ID ADDRESS [DNS_FORWARDER:PORT]
-// Reads {id, method, args} lines, writes {id, result} or {id, error} lines.
+// Runs one test host's data plane and host-local networks in a process inside the host's network and mount namespaces.
+// Reads {id, method, args} lines, and writes {id, result} or {id, error} lines.
+// Usage: host-process.ts NODE_ID ADDRESS [DNS_FORWARDER:PORT]
 
 import { createInterface } from 'node:readline';
 import { LinuxBridgeKernel } from '../../../../agent/network/bridge/io/linux-bridge-kernel.ts';
@@ -44,7 +44,7 @@ const networks = new LinuxHostNetworks({
   onChange: () => undefined,
 });
 
-/** Ends this process, as a crash does, when its kernel is asked for the next thing after `callsLeft`. */
+/** Number of kernel calls that succeed before this process kills itself to simulate a crash. */
 let callsLeft = Number.POSITIVE_INFINITY;
 type Calls = Record<string, (...args: unknown[]) => unknown>;
 const kernelCalls = LinuxBridgeKernel.prototype as unknown as Calls;

@@ -1,4 +1,5 @@
-// http-load.mjs ADDRESS PORT REQUESTS CONNECTIONS: GETs over kept connections; prints how many were answered.
+// http-load.mjs ADDRESS PORT REQUESTS CONNECTIONS
+// Sends GET requests over keep-alive connections and prints the number of responses.
 import { Agent, get } from 'node:http';
 
 const [host, port, requests, connections] = process.argv.slice(2);

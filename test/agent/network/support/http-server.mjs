@@ -1,4 +1,5 @@
-// http-server.mjs PORT: answers each request with a few bytes, on connections that stay.
+// http-server.mjs PORT
+// Responds to each request with a few bytes and keeps connections alive.
 import { createServer } from 'node:http';
 
 const server = createServer((request, response) => {

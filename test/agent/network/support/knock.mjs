@@ -1,5 +1,6 @@
-// knock.mjs tcp|udp ADDRESS PORT: prints what came back and after how many milliseconds: {answer, afterMs}.
-// TCP leaves it to the kernel to try again; UDP asks again each 300 ms, as its clients do.
+// knock.mjs tcp|udp ADDRESS PORT
+// Prints the response and its latency as {answer, afterMs}. TCP relies on the kernel's retransmissions. UDP resends
+// every 300 ms, as typical clients do.
 import dgram from 'node:dgram';
 import net from 'node:net';
 
@@ -11,7 +12,7 @@ const say = (answer) => {
   );
   process.exit();
 };
-// The kernel tries again after 1, 3, 7, 15 and 31 s.
+// The kernel retransmits after 1, 3, 7, 15 and 31 s.
 setTimeout(() => say('TIMEOUT'), 60_000);
 console.log('trying');
 if (protocol === 'tcp') {

@@ -10,7 +10,7 @@ import { SLOT_COUNTS } from '../../../../agent/network/slots.ts';
 import type { LinkState, NamespaceState } from '../../../../agent/network/state.ts';
 import type { TableShape } from '../../../../agent/network/tables.ts';
 
-/** A namespace that understands the commands we send, and fails where the kernel would. */
+/** A model of a network namespace. It interprets Shoal's commands and fails where the kernel would. */
 export class ModelNamespace {
   links = new Map<string, LinkState>();
   addresses = new Set<string>();
@@ -19,7 +19,7 @@ export class ModelNamespace {
   forwarding = new Map<string, string>();
   rules = new Set<string>();
   sets: Map<string, Map<string, string>> | undefined;
-  /** `SET ELEMENT` -> packets that it counted. */
+  /** Packet counters, keyed by `SET ELEMENT`. */
   packets = new Map<string, number>();
 
   static from(state: NamespaceState): ModelNamespace {
@@ -85,7 +85,7 @@ export class ModelNamespace {
   }
 
   ip(line: string): void {
-    // Rules of IPv6 are those that say so.
+    // IPv6 rules are marked with a `-6` prefix.
     const isRule6 = line.startsWith('-6 ');
     const words = line.slice(isRule6 ? 3 : 0).split(' ');
     const [object = '', verb = '', ...rest] = words;
@@ -140,7 +140,7 @@ export class ModelNamespace {
   }
 
   nft(transaction: string): void {
-    // All or nothing.
+    // Work on a copy, because an nft transaction is atomic.
     const sets = new Map([...(this.sets ?? [])].map(([name, set]) => [name, new Map(set)]));
     let exists = this.sets !== undefined;
     if (transaction.startsWith('table ip')) {
@@ -213,15 +213,15 @@ export const NO_ENCRYPTION: EncryptedWay = {
   remove: () => Promise.resolve(),
 };
 
-/** Fails in the way of a kernel, when asked to. */
+/** A model of the kernel with fault injection. */
 export class ModelKernel implements Kernel {
   readonly spaces = new Map<Namespace, ModelNamespace>([[undefined, new ModelNamespace()]]);
   readonly calls: string[] = [];
-  /** Next calls of this name throw. */
+  /** Number of upcoming calls that throw, by method name. */
   readonly failing = new Map<string, number>();
-  /** Names with nothing behind them. */
+  /** Namespace names that exist without a namespace behind them. */
   readonly hollow = new Set<string>();
-  /** What stands in our way. */
+  /** Warnings about other firewalls that block Shoal's traffic. */
   foreign: readonly string[] = [];
   isBehindNat = false;
 

@@ -1,5 +1,6 @@
-// same-port.mjs PORT FROM COUNT HOST...: for each of COUNT local ports from FROM on, a TCP connection and a UDP
-// socket to PORT of every host, all at once. Prints as JSON what did not answer, or stopped answering.
+// same-port.mjs PORT FROM COUNT HOST...
+// From each of COUNT local ports starting at FROM, opens a TCP connection and a UDP socket to PORT on every host
+// concurrently. Prints as JSON the sockets that got no response or stopped getting responses.
 import dgram from 'node:dgram';
 import net from 'node:net';
 

@@ -14,7 +14,7 @@ const PATH = `/usr/sbin:/usr/bin:/sbin:/bin`;
 const env = { PATH, LC_ALL: 'C' };
 const HOST_PROCESS = new URL('./host-process.ts', import.meta.url).pathname;
 export const UNDERLAY = '172.29.77';
-/** Of the hosts and the client alike: the last digits are the same. */
+/** IPv6 prefix of the hosts and the client. Each address ends in the same digits as its IPv4 counterpart. */
 export const UNDERLAY6 = 'fd77:29';
 
 export async function sh(command: string, ...args: string[]): Promise<string> {
@@ -22,7 +22,7 @@ export async function sh(command: string, ...args: string[]): Promise<string> {
   return stdout;
 }
 
-/** Several hosts on a switch of their own, and a client outside the cluster. All of it goes with `down`. */
+/** Several hosts on a private switch, and a client outside the cluster. `down` removes all of them. */
 export class Underlay {
   readonly prefix = `nt${randomBytes(3).toString('hex')}`;
   readonly hosts: TestHost[] = [];
@@ -31,7 +31,7 @@ export class Underlay {
   /** `program` is the `host-process.ts` of another version. */
   async up(count: number, program?: string): Promise<void> {
     const ul = `${this.prefix}-ul`;
-    // So that run.sh finds the namespaces of a test that was ended.
+    // This directory lets run.sh find the namespaces of a test that was killed.
     await mkdir(join(tmpdir(), this.prefix));
     await sh('ip', 'netns', 'add', ul);
     await sh('ip', '-n', ul, 'link', 'add', 'br0', 'type', 'bridge');
@@ -67,7 +67,7 @@ export class Underlay {
       .map((line) => line.split(' ')[0] ?? '')
       .filter((name) => name.startsWith(this.prefix));
     for (const name of names) {
-      // What a host leaves running on purpose: wireguard-go.
+      // Kill the processes that a host deliberately leaves running, such as wireguard-go.
       const pids = (await sh('ip', 'netns', 'pids', name)).split('\n').filter(Boolean);
       for (const pid of pids) process.kill(Number(pid), 'SIGKILL');
       await sh('ip', 'netns', 'del', name);
@@ -75,7 +75,7 @@ export class Underlay {
     await rm(join(tmpdir(), this.prefix), { recursive: true, force: true });
   }
 
-  /** A program that stays, in a namespace, until `down` or its own end. */
+  /** Starts a long-running process in a namespace. `down` kills it if it has not exited. */
   start(netns: string, command: string, ...args: string[]): ChildProcess {
     const child = spawn('nsenter', [`--net=${netns}`, command, ...args], {
       env,
@@ -141,7 +141,9 @@ export class TestHost {
     this.address = address;
   }
 
-  /** The first start makes the host's mount namespace, which outlives the data plane's process. */
+  /**
+   * Starts the data plane process. The first call also creates the host's mount namespace, which outlives that process.
+   */
   async start(program = HOST_PROCESS): Promise<void> {
     if (this.#keeper === undefined) {
       const script =
@@ -200,7 +202,7 @@ export class TestHost {
     return answer.result as T;
   }
 
-  /** Wires a task and gives its namespace as this process can reach it. */
+  /** Attaches a task and returns a path to its network namespace that this process can use. */
   async attach(
     task: Partial<LocalTask> & { taskId: string },
   ): Promise<{ netns: string; wiring: Wiring }> {
@@ -214,7 +216,7 @@ export class TestHost {
     return { netns: await this.#enter(wiring), wiring };
   }
 
-  /** The same for a container on the host's own networks. */
+  /** Like `attach`, for a container on host-local networks. */
   async attachHere(
     container: Partial<HostAttachment> & { name: string },
   ): Promise<{ netns: string; wiring: HostWiring }> {
@@ -229,7 +231,7 @@ export class TestHost {
     return { netns: await this.#enter(wiring), wiring };
   }
 
-  /** As runc does at a container's start. */
+  /** Applies the attachment's sysctls, as runc does when it starts a container. */
   async #enter(wiring: Wiring): Promise<string> {
     const netns = this.path(wiring.netnsPath);
     for (const [name, value] of Object.entries(wiring.sysctls)) {
@@ -239,7 +241,7 @@ export class TestHost {
     return netns;
   }
 
-  /** A path of the host's mount namespace, from outside. */
+  /** Translates a path in the host's mount namespace to one that this process can access. */
   path(inside: string): string {
     return `/proc/${this.#keeper?.pid}/root${inside}`;
   }
@@ -249,12 +251,12 @@ export class TestHost {
     return sh('nsenter', `--target=${this.#keeper?.pid}`, '--net', '--mount', ...command);
   }
 
-  /** Ends the data plane's process at once, as a crash does. */
+  /** Kills the data plane process to simulate a crash. */
   async crash(): Promise<void> {
     await ended(this.#child, 'SIGKILL');
   }
 
-  /** As a power loss: the names of all namespaces are gone too, only the host's own one is left. */
+  /** Simulates a power loss. All named namespaces are lost, and only the host's own network namespace remains. */
   async kill(): Promise<void> {
     await ended(this.#child, 'SIGKILL');
     await ended(this.#keeper, 'SIGKILL');
@@ -266,7 +268,7 @@ export class TestHost {
   }
 }
 
-/** 64 hex digits, the same for the same name. */
+/** Derives a deterministic 64-digit hex id from a name. */
 export function containerIdOf(name: string): string {
   return createHash('sha256').update(name).digest('hex');
 }

@@ -2,7 +2,7 @@ import type { NetworkView } from '../../../../agent/network/types.ts';
 import { Endpoint, Host, ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 
-/** A view as JSON, in few words. */
+/** A compact JSON form of a network view. */
 export type PlainView = {
   revision: number;
   networks: {

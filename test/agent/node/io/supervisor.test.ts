@@ -22,7 +22,7 @@ test('a daemon that must not be started now is started once it may', async (t) =
   while (supervisor.pid === 0) await delay(10);
   t.deepEqual(asked, [false, false, false], 'nothing ran before');
 
-  // Another process of ours takes it over, and need not ask.
+  // A new supervisor adopts the running daemon without calling the check again.
   await supervisor.release();
   const next = new Supervisor(spec, systemClock, silentLog);
   next.start();

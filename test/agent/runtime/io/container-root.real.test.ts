@@ -1,4 +1,4 @@
-// Mounts of resting containers, on files of the test's own. Needs root.
+// Tests mounting the file systems of stopped containers, using temporary files. Requires root.
 
 import { execFileSync, spawn } from 'node:child_process';
 import {
@@ -23,7 +23,7 @@ const here = (path: string) => join(folder, path);
 const ROUNDS = 60;
 const OPTIONS = { id: 'c', readOnly: false };
 
-/** The tool, and the same as it works on kernels that lack the newer system calls. */
+/** Builds of the file tool, with and without the newer system calls that old kernels lack. */
 const TOOLS = { today: '', 'an old kernel': 'FOR_OLD_KERNELS' };
 
 test.before(async () => {
@@ -42,7 +42,7 @@ function bind(source: string, destination: string, option = 'rw') {
   return { type: 'bind', source, destination, options: ['rbind', option] };
 }
 
-/** Fresh folders: a root, a volume, and a place outside of both. */
+/** Creates new directories for a root file system, a volume and a location outside both. */
 function folders(name: string) {
   const made = {
     root: here(`${name}/root`),
@@ -101,13 +101,13 @@ for (const name of Object.keys(TOOLS)) {
     let shown = 0;
     try {
       for (let round = 0; round < ROUNDS; round += 1) {
-        // Two places are to be made, one is there already where the link leads.
+        // Two mount points must be created. The third already exists at the symlink's target.
         const places = [`new-${round}`, `newer-${round}`, 'there'];
         const binds = [
           bind(volume, '/data'),
           ...places.map((place) => bind(file, `/data/way/${place}`)),
         ];
-        // It may find something in its way; what counts is what happens outside.
+        // The mount is allowed to fail. What matters is that nothing outside the root changes.
         const work = roots.show(mounts, binds, OPTIONS, async () => {
           shown += 1;
           t.is(readFileSync(join(outside, 'there'), 'utf8'), 'of the host');

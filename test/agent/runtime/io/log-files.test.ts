@@ -1,4 +1,4 @@
-// The log helper and the reader of its files, with pipes in place of a container.
+// Tests the log helper and the log file reader, with pipes in place of a container.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -17,7 +17,7 @@ type Logger = {
   out: Writable;
   err: Writable;
   child: ChildProcess;
-  /** Closes both streams and waits for the helper to end. */
+  /** Closes both streams and waits for the helper to exit. */
   end: () => Promise<number | null>;
 };
 
@@ -40,7 +40,7 @@ async function logger(
     rmSync(folder, { recursive: true, force: true });
   });
   const [, , , out, err, ready] = child.stdio as unknown as Readable[];
-  // containerd waits for this before it goes on.
+  // containerd also waits for this readiness pipe to close.
   await new Promise((done) => ready?.once('close', done).resume());
   const streams = { out: out as unknown as Writable, err: err as unknown as Writable };
   const end = () => {
@@ -113,7 +113,7 @@ test('files are rotated by size, the oldest go, and tail reads across them', asy
   const { folder, out, end } = await logger(t, 2000, 3);
   for (let n = 0; n < 200; n += 1) {
     out.write(`line ${n}\n`);
-    // What lies ready is written at once: never so much that a file goes far beyond its size.
+    // The helper writes all available input at once. Pace the input so that no file grows far beyond its limit.
     if (n % 10 === 9) await until(folder, `1Fline ${n}`);
   }
   await end();
@@ -140,7 +140,7 @@ test('rotated files are compressed, and read like others', async (t) => {
   }
   await end();
   over = true;
-  // A reader has a file of its own there for a moment.
+  // Wait for the reader first, because it briefly keeps a temporary file in the directory.
   const followed = await following;
   t.deepEqual(readdirSync(folder).sort(), ['log', 'log.1.gz', 'log.2.gz', 'log.3.gz']);
   const all = await read(folder);
@@ -159,7 +159,7 @@ test('a slow disk stalls the container, or loses what its buffer has no room for
   const lines = Array.from({ length: 200_000 }, (_, n) => `line ${n}`);
   const text = `${lines.slice(0, 20_000).join('\n')}\n`;
   const waiting = await logger(t, 0, 1);
-  // A process that is stopped stands in for one that the disk holds up.
+  // Stop the process to simulate a blocked disk.
   process.kill(waiting.child.pid ?? 0, 'SIGSTOP');
   let isTaken = false;
   waiting.out.write(text, () => {
@@ -178,12 +178,12 @@ test('a slow disk stalls the container, or loses what its buffer has no room for
   const { pid } = losing.child;
   const writer = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'));
   process.kill(writer, 'SIGSTOP');
-  // Far more than the pipe and the buffer hold together: what was taken has been read.
+  // The input far exceeds the pipe and the buffer combined, so a completed write proves that the helper kept reading.
   await new Promise<void>((done) => losing.out.write(`${lines.join('\n')}\n`, () => done()));
   process.kill(writer, 'SIGCONT');
   await losing.end();
   const kept = await read(losing.folder);
-  // What has come by the time the disk is back may have found room again.
+  // Lines that arrive after the disk recovers can fit into the buffer again.
   t.true(kept.length > 1_000 && kept.length < lines.length, `${kept.length}`);
   const places = kept.map((line) => {
     const place = Number(line.slice('1Fline '.length));
@@ -214,7 +214,7 @@ test('a follower sees lines as they come, through rotations, and ends after the 
   })();
   for (let n = 0; n < 120; n += 1) {
     out.write(`line ${n}\n`);
-    // What lies ready is written at once, into one file.
+    // Pace the input, because the helper writes all available input into one file.
     if (n % 10 === 9) await until(folder, `1Fline ${n}`);
   }
   await end();
@@ -248,7 +248,7 @@ test('a follower ends with its signal, and times choose lines', async (t) => {
 });
 
 test('a full disk loses lines, never the container and never half a line', async (t) => {
-  // A limit on the file's size stands in for the full disk: the write is cut short in the same way.
+  // A file size limit simulates a full disk, because it causes the same short write.
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const script = `trap '' XFSZ; ulimit -f 2; exec 5>/dev/null; (i=0; while [ $i -lt 300 ]; do echo "line $i"; i=$((i+1)); done) |

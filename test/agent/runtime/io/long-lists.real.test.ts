@@ -1,4 +1,4 @@
-// Lists that are longer than one answer of containerd may be: 16 MiB.
+// Tests lists that exceed containerd's maximum response size of 16 MiB.
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// Connections into a network namespace: here that of this process, by the real program (root).
+// Uses the real shoal-port-link binary to connect into this process's network namespace. Requires root.
 
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
@@ -44,7 +44,7 @@ test('a client that goes away ends the connection, though the server has nothing
   socket.resume();
   link.close();
   await once(socket, 'end');
-  // The first bytes find out that nobody is there, and the next ones are refused.
+  // The first write reveals that the peer is gone, and later writes fail.
   const speaking = setInterval(() => socket.write('anybody?'), 20);
   const error = await new Promise((refused) => socket.once('error', refused));
   clearInterval(speaking);
@@ -57,7 +57,7 @@ test('a client that goes away leaves no process at a server that takes nothing',
     t.teardown(() => socket.destroy());
   });
   const link = await linkToPort(PROGRAM, process.pid, port);
-  // More than all buffers on the way hold.
+  // Write more than all intermediate buffers can hold.
   link.write(Buffer.alloc(20_000_000));
   await sleep(300);
   link.close();

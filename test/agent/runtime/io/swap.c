@@ -1,4 +1,4 @@
-/* Swaps two files as fast as it can, as a container that shares a volume might. Ends with the pipe that it reads. */
+/* Swaps two files in a tight loop, as a container that shares a volume could. Exits when its stdin closes. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <poll.h>

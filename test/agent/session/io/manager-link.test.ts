@@ -19,7 +19,7 @@ import { linkPathOf, listenAt } from '../../../../shared/rpc/io/link-socket.ts';
 import { handleBidi, handleUnary, RpcServer } from '../../../../shared/rpc/io/server.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 
-/** This host's manager, which acknowledges each heartbeat. */
+/** Starts a local manager that acknowledges each heartbeat. */
 async function start(t: ExecutionContext) {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-session-'));
   const identity = new IdentityHolder(

@@ -8,13 +8,13 @@ import { cgroupMounts } from '../../../../agent/runtime/io/cgroup-files.ts';
 import { ContainerReader } from '../../../../agent/signals/io/container-reader.ts';
 import { type Rates, TaskSeries } from '../../../../agent/signals/series.ts';
 
-// A process that would take a whole core, in a cgroup that gives it a fifth of one.
+// The test process would use a whole core, and its cgroup limits it to a fifth of one.
 
 const QUOTA_US = 20_000;
 const PERIOD_US = 100_000;
 const ID = 'box';
 const v1 = cgroupMounts();
-/** Also where the controllers are v1's: CPU time is told in each cgroup of the v2 tree all the same. */
+/** The cgroup v2 tree reports CPU time for every cgroup, even if the controllers are attached to v1. */
 const UNIFIED = '/sys/fs/cgroup/unified';
 const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
 
@@ -58,7 +58,7 @@ async function removed(folder: string): Promise<void> {
       rmdirSync(folder);
     } catch (error) {
       if (tries > 100) throw error;
-      await sleep(20); // a process that was killed leaves its cgroup some time later
+      await sleep(20); // A killed process takes some time to leave its cgroup.
     }
   }
 }

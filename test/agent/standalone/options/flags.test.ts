@@ -1,4 +1,4 @@
-// What flags of `docker run` become, sent by the real docker CLI.
+// Tests the container configuration that each `docker run` flag produces, using requests from the real docker CLI.
 import test from 'ava';
 import type { ContainerConfig } from '../../../../agent/runtime/types.ts';
 import {
@@ -38,7 +38,10 @@ const OTHER = containerConfig('true', {
   ],
 });
 
-/** `--network none` where none is named: the other networks are tested with `attachmentOf`. */
+/**
+ * Plans a container for these flags. Defaults to `--network none`, because other networks are tested with
+ * `attachmentOf`.
+ */
 async function planned(flags: string, host: Partial<OptionsHost> = {}, more: string[] = []) {
   const words = [...flags.split(' ').filter(Boolean), ...more];
   const isAlone = !flags.includes('--network') && !flags.includes('--net');

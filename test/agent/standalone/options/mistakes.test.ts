@@ -1,4 +1,4 @@
-// What people get wrong is refused as Docker does, before anything is made.
+// Checks that invalid options are rejected as in Docker, before anything is created.
 import test from 'ava';
 import { planContainer } from '../../../../agent/standalone/options/container-config.ts';
 import { checkPlatform } from '../../../../agent/standalone/options/platform.ts';
@@ -8,7 +8,7 @@ import { containerConfig } from '../../../support/container-config.ts';
 import { imageFixture } from '../../../support/fake-host.ts';
 import { LIMIT_FACTS, OPTIONS_HOST } from '../../../support/options-host.ts';
 
-/** Its memory is its own. */
+/** A container whose IPC namespace is not shareable. */
 const CLOSED = containerConfig('true', { name: 'closed' });
 const MIB = 1024 * 1024;
 

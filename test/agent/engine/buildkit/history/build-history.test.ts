@@ -40,7 +40,7 @@ class Parts {
     this.history = this.open();
   }
 
-  /** As after a restart. */
+  /** Reopens the history, as after a restart. */
   open(): BuildHistory {
     const files = new HistoryFolder(join(this.folder, 'history'));
     this.history = new BuildHistory({ files, digest: sha256, clock: this.clock, log: silentLog });
@@ -82,7 +82,7 @@ class Parts {
     return Array.fromAsync(this.history.listen(whole, NEVER));
   }
 
-  /** All that is on the disk. */
+  /** Returns the concatenated content of all files on disk. */
   text(): string {
     const names = readdirSync(this.folder, { recursive: true, encoding: 'utf8' });
     const paths = names.map((name) => join(this.folder, name));

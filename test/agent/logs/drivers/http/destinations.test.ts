@@ -1,4 +1,4 @@
-// The drivers that send by HTTP. Every address, the environment and the home folder are this test's own.
+// Tests the HTTP-based log drivers. The test provides all endpoints, the environment and the home directory.
 import { generateKeyPairSync, verify } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
