@@ -1,4 +1,4 @@
-// People and programs with rights of their own, by the docker client and certificates.
+// Tests per-user permissions, using the docker CLI with client certificates.
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ const PEOPLE = ['ops', 'olga', 'vic', 'eve'];
 /** Only the worker listens on this port. */
 const WORKER_PORT = 12_376;
 
-/** An authority, a certificate for all hosts, and one for each person. */
+/** Creates a CA, one certificate for all hosts, and one for each user. */
 function makeCertificates(): void {
   const openssl = (...args: string[]) =>
     execFileSync('/usr/bin/openssl', args, { cwd: FOLDER, stdio: 'ignore' });
@@ -91,7 +91,7 @@ test('users have their rights by their certificates, on managers and workers', a
   await add('olga', 'operator', { Prefixes: ['shop_'] });
   await add('vic', 'viewer');
 
-  // Each host judges by what the managers have told it.
+  // Each host authorizes requests with the user list that it received from the managers.
   for (const host of [h1, h2]) {
     await until(`${host.name} to know all users`, async () =>
       /may not use the hosts themselves/.test((await as('vic', host, 'ps')).stderr),
@@ -111,7 +111,7 @@ test('users have their rights by their certificates, on managers and workers', a
   t.notRegex((await as('vic', h1, 'swarm join-token manager')).stdout, /SWMTKN/);
   t.is((await as('vic', h1, 'service ls --format {{.Name}}')).stdout.trim(), 'shop_web');
 
-  // The socket is as it was.
+  // The Unix socket still has full access.
   await cluster.ok(h1, 'service rm shop_web');
   const { body } = await cluster.api(h1, 'GET', '/audit?limit=5');
   const { Changes } = body as { Changes: Record<string, string>[] };

@@ -1,4 +1,4 @@
-// Containers without a service on a network of the cluster: two workers, one manager.
+// Tests standalone containers on an attachable overlay network, with one manager and two workers.
 import test from 'ava';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 import { transcript } from './support/transcript.ts';
@@ -8,7 +8,7 @@ const cluster = new TestCluster('e2e-att');
 test.before(() => cluster.up(3, 1));
 test.after.always(() => cluster.down());
 
-/** What a container is told by whoever has a name. */
+/** Fetches the test page from `name` inside a container. */
 const asks = async (host: Host, container: string, name: string) =>
   cluster.ok(host, `exec ${container} timeout 5 wget -qO- http://${name}${PAGE}`);
 
@@ -84,7 +84,7 @@ test.serial('they keep their network through the end of daemons and of a host', 
   await cluster.ok(manager, 'service rm web');
   t.regex((await cluster.docker(manager, 'network rm shared')).stderr, /is in use by task/);
   await Promise.all([cluster.ok(left, 'rm -f db'), cluster.ok(right, 'rm -f app')]);
-  // No place was lost, doubled or left: nothing is on the network now.
+  // The network can be removed only if no attachment was leaked or duplicated.
   await until('the network to be unused', async () => {
     const { code, stderr } = await cluster.docker(manager, 'network rm shared');
     if (code !== 0) throw new Error(stderr);

@@ -1,5 +1,5 @@
-// Managers that lock themselves, by the docker CLI: what is locked after a restart, what opens it, and that the key
-// lies nowhere on a disk.
+// Tests manager autolock with the docker CLI. Covers what is locked after a restart, how to unlock it, and that the key
+// is never written to disk.
 import { spawn } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ const cluster = new TestCluster('e2e-lock');
 test.before(() => cluster.up(3, 3));
 test.after.always(() => (process.env.KEEP ? undefined : cluster.down()));
 
-/** As an operator does: the CLI asks for the key on its standard input. */
+/** Runs `docker swarm unlock` and passes the key on stdin, as an operator does. */
 function unlock(host: Host, key: string): Promise<Output> {
   return new Promise((resolve, reject) => {
     const child = spawn('docker', ['-H', `unix://${host.socket}`, 'swarm', 'unlock']);
@@ -57,7 +57,10 @@ async function pathsIn(folder: string): Promise<string[]> {
   return files.map((file) => join(file.parentPath, file.name)).sort();
 }
 
-/** All read again when names changed meanwhile: none is missed because it was renamed between listing and reading. */
+/**
+ * Reads all files in a directory. Retries if the names changed meanwhile, so that a concurrent rename cannot hide a
+ * file.
+ */
 function filesOf(folder: string): Promise<Buffer[]> {
   return until(`${folder} to keep its names`, async () => {
     const paths = await pathsIn(folder);
@@ -135,7 +138,7 @@ test.serial(
     await cluster.giveRole(first, 'promote', name);
     await isMember(third, first);
     await isLockedOnDisk(third);
-    // What its log ends with is a change of members: the snapshot that the new key asks for is taken there.
+    // The log ends with a membership change, so the snapshot that the new key triggers is taken at that entry.
     await restart(third);
     t.is((await unlock(third, key)).code, 0);
     await isMember(third, third);

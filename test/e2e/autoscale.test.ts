@@ -1,4 +1,4 @@
-// Services that follow their load: CPU under a client, queues that fill and empty, none and the first connection.
+// Tests autoscaling on CPU load and on queue length, and waking a service from zero replicas on its first connection.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -26,7 +26,7 @@ test.after.always(async () => {
 const LOCAL_CLUSTER = fileURLToPath(new URL('../../deploy/local-cluster', import.meta.url));
 const QUEUE = fileURLToPath(new URL('support/queue.ts', import.meta.url));
 
-/** A program in h1's namespaces; returns how to end it. */
+/** Starts a process in h1's namespaces. Returns a function that stops it. */
 function run(...command: string[]): () => Promise<void> {
   const pidFile = join(folder, `${runs++}.pid`);
   const exec = ['exec', '--name', cluster.name, '--host', 'h1', '--'];
@@ -37,7 +37,7 @@ function run(...command: string[]): () => Promise<void> {
   const end = async () => {
     if (isEnded) return;
     isEnded = true;
-    // The host has a pid namespace of its own.
+    // Kill it from inside the host, which has its own pid namespace.
     await cluster.exec(cluster.host(1), 'kill', (await readFile(pidFile, 'utf8')).trim());
     await gone;
   };
@@ -86,7 +86,7 @@ async function push(kind: 'redis' | 'nats', address: string, jobs: number): Prom
 test.serial('a compose file with five labels scales under load, and comes back down', async (t) => {
   const h1 = cluster.host(1);
   const file = join(folder, 'stack.yml');
-  // So little CPU that a busy machine has it for four tasks, or none of them would be at its limit.
+  // Keep the CPU limit low enough that four tasks can reach it even on a busy machine.
   await writeFile(
     file,
     `services:
@@ -114,7 +114,7 @@ test.serial('a compose file with five labels scales under load, and comes back d
   await until('three tasks or more', async () => (await replicasOf('app_web')) >= 3);
   const { Records } = await state('app_web');
   t.true(Records?.some(({ From, To, Message }) => To > From && /cpu/.test(Message)));
-  // The same file again, while it may still add tasks: what the autoscaler set stays.
+  // Redeploying the same file must keep the autoscaler's replica count, even while it is still scaling up.
   await cluster.okOnceLet(h1, [OVERTAKEN], deploy);
   t.true((await replicasOf('app_web')) >= 3);
   const said = new Set<string>();
@@ -148,7 +148,7 @@ test.serial('workers follow a Redis list from none and back, and outlive its ser
     return Replicas === 0 && Records?.some(({ From, To }) => From === 0 && To > 0);
   });
 
-  // More than the workers take while this test looks.
+  // Push more jobs than the workers can finish during this test.
   await push('redis', address, 5_000);
   await until('three workers', async () => (await replicasOf('jobs')) === 3);
   await stop();
@@ -186,7 +186,7 @@ test.serial('workers follow a NATS consumer from none and back', async (t) => {
         PING*) printf 'PONG\\r\\n' >&3 ;;
       esac; done; }`;
   await cluster.create(h1, 'mails', `-d --replicas 0 ${labels}`, 'sh', '-c', take);
-  // By its records: they may be done before this test looks.
+  // Check the scaling records, because the workers can finish before this test polls.
   await until('three workers, and none when all is done', async () => {
     const { Replicas, Records } = await state('mails');
     return Replicas === 0 && Records?.some(({ To }) => To === 3);
@@ -206,7 +206,7 @@ test.serial('the first connection to a service with no task is held, and answere
     h1,
     'held',
     `-d --replicas 0 --publish 8082:80 --network held-net ${labels}`,
-    // Longer than to the client's first repetition, which would find nobody.
+    // Start listening only after the client's first retransmission, so that the retransmission must be held too.
     ...['sh', '-c', 'sleep 2; exec serve'],
   );
   await cluster.create(h1, 'asker', '-d --network held-net', 'sleep', '100000');

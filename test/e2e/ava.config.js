@@ -1,4 +1,4 @@
-// Whole clusters of real hosts: each test file has a cluster of its own. `../run.sh` runs most of them two at a time.
+// Each end-to-end test file runs its own cluster of real hosts. `../run.sh` runs most files two at a time.
 import { clientPath } from '../support/docker-clients.ts';
 import { observeRun } from '../support/tally.ts';
 

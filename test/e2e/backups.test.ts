@@ -1,4 +1,4 @@
-// Backups of the cluster's state by a schedule, and of a volume: what is in them is there again on a host that knew nothing.
+// Tests scheduled cluster backups and volume backups by restoring them on a new host.
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

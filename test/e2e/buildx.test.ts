@@ -1,4 +1,4 @@
-// Builds as people have them today: by the docker CLI with buildx, by compose and by bake.
+// Tests BuildKit builds through the docker CLI with buildx, through compose and through bake.
 import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -89,7 +89,7 @@ test.after.always(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-/** Typed in the folder with these files. */
+/** Runs a transcript in the directory that contains `FILES`. */
 function session(t: ExecutionContext, text: string): Promise<void> {
   const env = { ...client, BUILDKIT_PROGRESS: 'plain', HOME: folder };
   return transcript(t, host, text.replaceAll('$ ', `$ cd ${folder}; `), env);
@@ -205,7 +205,7 @@ storage: {filesystem: {rootdirectory: ${folder}/registry}}
 http: {addr: "127.0.0.1:5000"}
 `;
     await writeFile(join(folder, 'registry.yml'), registry);
-    // Ends with the host.
+    // The registry stops with the host.
     const serve = `setsid docker-registry serve ${folder}/registry.yml >/dev/null 2>&1 </dev/null &`;
     await cluster.exec(host, 'sh', '-c', serve);
     await until('the registry', () => cluster.fetchFrom(host, 'http://127.0.0.1:5000/v2/'));
@@ -249,7 +249,7 @@ http: {addr: "127.0.0.1:5000"}
   },
 );
 
-/** What a build may leave on a host besides its cache: one thing a line. */
+/** Lists everything that a build could leak on the host apart from its cache, one item per line. */
 async function traces(): Promise<string> {
   const ctr = 'ctr -a /run/shoal/containerd.sock -n shoal';
   const { stdout } = await cluster.exec(
@@ -273,7 +273,7 @@ test.serial(
       const first = await traces();
       return first === (await traces()) && first;
     });
-    // Without this an export has next to nothing left to do.
+    // Rewriting timestamps makes the export last long enough to be interrupted.
     const dated = ['--build-arg=SOURCE_DATE_EPOCH=1', '--output=type=image,rewrite-timestamp=true'];
     for (const [target, moment] of [
       ['run', /begun\n/],
@@ -285,7 +285,7 @@ test.serial(
         ...process.env,
         ...client,
         BUILDKIT_PROGRESS: 'plain',
-        // A moment is over soon: it is told within these milliseconds, and not 150.
+        // Refresh the progress every 5 ms instead of every 150 ms, because each phase is short.
         TTY_DISPLAY_RATE: '5',
       };
       const args = [
@@ -309,7 +309,7 @@ test.serial(
       const code = await new Promise((resolve) => child.once('close', resolve));
       t.is(code, 1, said);
       t.regex(said, moment);
-      // The next build needs the new daemon: what the old one left may be gone before it answers.
+      // Also wait for the new daemon, which the next build needs. The cleanup can finish before the daemon responds.
       await until(`nothing to be left of ${moment}`, async () => {
         await cluster.ok(host, 'version');
         const now = await traces();

@@ -1,4 +1,4 @@
-// A minute of faults under clients of all managers. `npm run chaos` does the same for longer.
+// Injects faults for about a minute while clients use all managers. `npm run chaos` does the same for longer.
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ test('what was acknowledged stays, and reads are linearizable, whatever fails', 
   const won = result.history.wonCount();
   t.true(won >= LEAST_WRITES, `only ${won} writes were acknowledged`);
   t.true(result.nemesis.done.size >= 8, 'hardly anything failed');
-  // The same history with one wrong answer in it is not let through.
+  // The checker must reject the same history once it contains a wrong response.
   t.not(faultsOf(withStaleRead(calls) ?? []).length, 0);
   t.not(faultsOf(withLostWrite(calls) ?? []).length, 0);
   await rm(historyFile);

@@ -1,4 +1,5 @@
-// A stack's whole life with the current docker CLI, buildx and compose, and with the oldest supported ones.
+// Tests a stack's whole lifecycle with the current docker CLI, buildx and compose, and with the oldest supported
+// versions.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import test from 'ava';
@@ -7,7 +8,7 @@ import { IMAGE, TestCluster, until } from './support/cluster.ts';
 import { transcript } from './support/transcript.ts';
 
 const cluster = new TestCluster('e2e-cli');
-/** On the host's own loopback interface. */
+/** The registry listens on the host's loopback interface. */
 const REGISTRY = '127.0.0.1:5000';
 
 test.before(async () => {

@@ -1,4 +1,4 @@
-// Flags of the docker commands for a cluster and what is in it, one after the other; services have a table of their own.
+// Tests the flags of the docker commands for a cluster and its objects, in sequence. Services have a separate table.
 import { rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
@@ -30,9 +30,9 @@ test.after.always(async () => {
   rmSync(FILES, { recursive: true, force: true });
 });
 
-/** Flags with tests of their own; `service create` has a table. */
+/** Flags that other tests cover. `service create` has its own table. */
 const ELSEWHERE: Readonly<Record<string, readonly string[]>> = {
-  'swarm init': ['external-ca', 'force-new-cluster'], // as of `swarm update`; membership.test.ts
+  'swarm init': ['external-ca', 'force-new-cluster'], // Covered by `swarm update` and membership.test.ts.
   'swarm ca': ['ca-cert', 'ca-key', 'external-ca'], // trust.test.ts
   'swarm unlock-key': ['rotate'], // autolock.test.ts
   'service logs': ['follow'], // tasks.test.ts
@@ -44,7 +44,7 @@ const said = async (host: Host, command: string): Promise<string> => {
   return `${stdout}${stderr}`.trim();
 };
 
-/** What changes nothing: its answer may take a moment. */
+/** Read-only commands, which are retried until their output matches. */
 const ASKED_AGAIN = /^(info|.* (inspect|ls|ps|logs|services|ca)|exec)\b/;
 
 for (const [title, host, rows] of [

@@ -1,4 +1,4 @@
-// Hosts with different versions of containerd: their daemons are killed and replaced under a service that runs on.
+// Kills and upgrades the daemons of hosts with different containerd versions, and checks that a service keeps running.
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import test from 'ava';
@@ -7,7 +7,7 @@ import { IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-ctrd');
 const COMPONENTS = '{{json .Server.Components}}';
-/** h1 has the machine's own: 1.6 on Debian 12. */
+/** h1 uses the installed containerd, which is 1.6 on Debian 12. */
 const FOLDERS = { h2: containerdFolder('1.7'), h3: containerdFolder('2') };
 test.before(() =>
   cluster.up(
@@ -55,10 +55,10 @@ test('a service keeps its containers through the end of each daemon, and through
   };
   for (const part of ['agent', 'manager', 'containerd']) await killed(cluster.hosts, part);
 
-  // As a package's upgrade does it: the program in PATH is another one when the daemons are started next.
+  // Simulate a package upgrade by changing which binary PATH resolves to at the daemons' next start.
   const oldest = cluster.host(1);
   await writeFile(join(dirname(oldest.socket), 'path'), FOLDERS.h3);
-  // shoald last once more, since it asks for the version at its start.
+  // Restart shoald again at the end, because it reads the containerd version at startup.
   for (const part of ['agent', 'containerd', 'agent']) await killed([oldest], part);
   const version = await cluster.docker(oldest, 'version', '-f', COMPONENTS);
   t.regex(version.stdout, /"containerd","Version":"v?2/);

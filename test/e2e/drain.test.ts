@@ -1,5 +1,5 @@
-// No request is lost while tasks of a service come and go: clients outside ask the published port of every host, a
-// client task asks the virtual address, each request by a new connection.
+// Checks that no request is lost while a service's tasks are replaced. External clients use the published port of every
+// host, and a client task uses the virtual IP. Each request opens a new connection.
 import test from 'ava';
 import { askHosts, type Report } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
@@ -8,13 +8,16 @@ const cluster = new TestCluster('e2e-drn');
 test.before(() => cluster.up());
 test.after.always(() => cluster.down());
 
-// One that is up has to answer.
+// The health check passes only once the task responds.
 const HEALTH = [
   ...['--health-interval', '500ms', '--health-retries', '20'],
   ...['--health-cmd', `timeout 10 wget -q -O /dev/null http://127.0.0.1${PAGE}`],
 ];
 
-/** Asks a virtual address, or a name, from within the network. */
+/**
+ * Sends requests to a virtual IP or name from inside the network. The returned function stops the client and returns
+ * its report.
+ */
 async function askVip(client: TaskView, vip: string): Promise<() => Promise<Report>> {
   await cluster.execIn(client, 'rm -f /tmp/stop');
   const loop = `n=0

@@ -1,4 +1,5 @@
-// Devices, confinement, log drivers and secret drivers of tasks on three hosts. Each host has its receivers on its own loopback.
+// Tests devices, confinement, log drivers and secret drivers for tasks on three hosts. Each host runs its receivers on
+// its own loopback interface.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +29,7 @@ const write = (name: string, content: object): string => {
   writeFileSync(`${FILES}/${name}`, JSON.stringify(content));
   return `${FILES}/${name}`;
 };
-/** It ends with its host. */
+/** Starts a background process on a host. The process stops with the host. */
 const serve = (host: Host, ...command: string[]) =>
   cluster.exec(host, 'sh', '-c', '"$@" </dev/null >/dev/null 2>&1 &', 'sh', ...command);
 const deploy = (stack: string, file: object) =>
@@ -68,7 +69,7 @@ test.before(async (t) => {
   writeFileSync(`${FOLDER}/shoald.args`, `--config-file\n${write('daemon.json', SETTINGS)}\n`);
   await cluster.up(3, 2);
   manager = cluster.host(1);
-  // No test runs unless every daemon has these addresses in place of those of the real clouds.
+  // Refuse to run any test unless every daemon uses the fake endpoints instead of the real cloud APIs.
   for (const { name } of cluster.hosts) {
     const [, pid] = /^shoald (\d+)$/m.exec(await cluster.local('pids', '--host', name)) ?? [];
     const found = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0');
@@ -135,7 +136,7 @@ test.serial(
       loose?.text,
       (await cluster.exec(manager, 'grep', '^Seccomp', '/proc/self/status')).stdout.trim(),
     );
-    // The kernel may have neither AppArmor nor SELinux: the containers' settings show them.
+    // The kernel may support neither AppArmor nor SELinux, so check the containers' settings instead.
     const options = (found: typeof loose) =>
       cluster.ok(
         manager,
@@ -149,7 +150,10 @@ test.serial(
   },
 );
 
-/** Appends what arrives by TCP and at the journal's socket to a file. Node has no unix datagrams. */
+/**
+ * Appends everything received over TCP and on the journal socket to a file. It is Perl because Node lacks Unix datagram
+ * sockets.
+ */
 const RECEIVER = `use IO::Socket; open F, '>>', shift; $SIG{CHLD} = 'IGNORE';
 sub drain { syswrite F, $_ while sysread $_[0], $_, 65536; exit }
 mkdir '/run/systemd'; mkdir '/run/systemd/journal';

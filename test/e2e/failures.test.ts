@@ -1,4 +1,4 @@
-// Daemons, hosts and links fail; services go on and no state is lost.
+// Checks that services keep running and no state is lost when daemons, hosts and links fail.
 import test from 'ava';
 import { IMAGE, TestCluster, until } from './support/cluster.ts';
 
@@ -30,7 +30,7 @@ test.serial(
         async () => (await cluster.docker(follower, 'node ls')).code === 0,
       );
       await cluster.ready(manager, 3);
-      // The wiring stayed: the port answers on that host.
+      // The network setup survived, so the port still responds on that host.
       await until('the port to answer', async () =>
         cluster.fetchFrom(manager, `http://${follower.address}:8081/cgi-bin/index.cgi`),
       );
@@ -40,7 +40,7 @@ test.serial(
         `after the kill of ${part}`,
       );
     }
-    // The containers themselves agree: exec works in one on the host that was hit.
+    // Confirm that the containers are really alive by running an exec on the affected host.
     const node = (await cluster.nodes(manager)).find(
       ({ Description }) => Description.Hostname === follower.name,
     );
@@ -61,7 +61,7 @@ test.serial(
     await cluster.ok(other, 'service create --name grow --replicas 2', IMAGE);
     await cluster.ok(other, 'service scale -d grow=14');
     await cluster.local('kill', '--host', leader.name);
-    // Writes go on elsewhere.
+    // The remaining managers still accept writes.
     await cluster.writeConfig(other, 'after-death');
     const dead = (await cluster.nodes(other)).find(
       ({ Description }) => Description.Hostname === leader.name,
@@ -166,7 +166,7 @@ test.serial('all hosts lose power and come back with their state', async (t) => 
   await Promise.all(cluster.hosts.map(({ name }) => cluster.local('start', '--host', name)));
   const manager = cluster.host(2);
   await cluster.ready(manager, 3);
-  // Another election may follow while all of them start. What is answered is right the first time.
+  // Retry, because another election can happen while the hosts start. The first successful response must be correct.
   const after = await until('the service', () =>
     cluster.ok(
       manager,

@@ -16,7 +16,7 @@ const cluster = new TestCluster('e2e-disk');
 const STATE = stateDirectory(cluster, 'h1');
 const FILLER = join(STATE, 'filler');
 const REMEDY = new RegExp(`the disk of ${STATE} has .* free: free space with`);
-/** Takes every block that becomes free. */
+/** A script that consumes every block that becomes free. */
 const HOG = 'while :; do cat /dev/zero >>/hog 2>/dev/null; usleep 10000; done';
 const docker = (command: string, ...args: string[]) =>
   cluster.ok(cluster.host(1), command, ...args);
@@ -222,7 +222,7 @@ test.serial(
 
     await docker(`run -d --name web --restart always ${IMAGE}`);
     await docker(`run -d --name other ${IMAGE}`);
-    // Has the effect of a file system error with errors=remount-ro.
+    // This has the same effect as a file system error with errors=remount-ro.
     t.is((await cluster.exec(host, 'mount', '-o', 'remount,abort', STATE)).code, 0);
     t.regex(await readiness(503), /is read-only: check the kernel log/);
     await docker('stop -t 0 web');

@@ -1,4 +1,5 @@
-// An image that one host has runs on all, without a registry; also when the host that sends it fails in the middle.
+// Checks that an image on one host runs on all hosts without a registry, even if the sending host fails during the
+// transfer.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -8,7 +9,7 @@ import test from 'ava';
 import { type Host, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-imgs');
-/** Nobody listens there: the registry of the name is away. */
+/** Nothing listens on this port, so the image's registry is unreachable. */
 const IMAGE = '127.0.0.1:9/own/web:1';
 const IMAGE_BYTES = 24_000_000;
 const folder = mkdtempSync(join(tmpdir(), 'shoal-image-'));
@@ -24,7 +25,7 @@ async function sentBytes(host: Host): Promise<number> {
   return Number(/eth0:(?:\s+\d+){8}\s+(\d+)/.exec(stdout)?.[1] ?? 0);
 }
 
-/** Random, so that it does not shrink on the way. */
+/** Creates a root file system archive with random data, which does not compress in transit. */
 function archive(): string {
   const root = join(folder, 'root');
   mkdirSync(join(root, 'bin'), { recursive: true });
@@ -41,7 +42,7 @@ test.serial(
   async (t) => {
     const [manager, sender] = [cluster.host(1), cluster.host(3)];
     await cluster.ok(sender, 'import -c', 'CMD ["sleep","600"]', archive(), IMAGE);
-    // Slow enough to be caught in the middle.
+    // Limit the bandwidth so that the test can interrupt the transfer.
     await cluster.exec(
       sender,
       ...'tc qdisc add dev eth0 root tbf rate 60mbit burst 256k latency 200ms'.split(' '),

@@ -1,4 +1,4 @@
-// A host whose daemon.json says how to reach a registry that wants a password, and what its tasks get.
+// Tests a host whose daemon.json configures access to a password-protected registry and sets defaults for its tasks.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
@@ -19,7 +19,7 @@ const SETTINGS = {
 
 test.before(async () => {
   mkdirSync(FOLDER, { recursive: true });
-  // As Notepad saves it.
+  // Write UTF-16 with a byte order mark and CRLF line endings, as Notepad does.
   const text = `\uFEFF${JSON.stringify(SETTINGS, null, 2).replaceAll('\n', '\r\n')}`;
   writeFileSync(`${FOLDER}/daemon.json`, text, 'utf16le');
   writeFileSync(`${FOLDER}/shoald.args`, `--config-file\n${FOLDER}/daemon.json\n`);
@@ -29,7 +29,7 @@ test.after.always(() => cluster.down());
 
 test('a service whose credentials are old is pulled with those of the host, and gets its defaults', async (t) => {
   const h1 = cluster.host(1);
-  // The machine's own address in the network of the hosts.
+  // Listen on the test machine's address in the hosts' network.
   const registry = await new FakeRegistry().start(h1.address.replace(/\d+$/, '254'));
   t.teardown(() => registry.stop());
   const chunks: Uint8Array[] = [];

@@ -1,4 +1,4 @@
-// Jobs as an operator runs them: tasks that end, on a cluster whose hosts come and go.
+// Tests replicated, global and scheduled jobs on a cluster whose hosts fail and return.
 import test from 'ava';
 import { IMAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
@@ -20,7 +20,7 @@ test.serial(
   'a replicated job completes, shows how far it is, and runs again when forced',
   async (t) => {
     const manager = cluster.host(1);
-    // Attached: the CLI's progress has to come to its end.
+    // Run without --detach, so that the CLI's progress display must complete.
     const created = await cluster.create(
       manager,
       'batch',
@@ -60,7 +60,7 @@ test.serial('a job with a schedule waits for its time, or for run-now', async (t
     IMAGE,
   );
   t.regex(refused.stderr, /cron\.schedule "0 0 30 2 \*" is not valid/);
-  // Once a year, half a year from now, so that no run by the clock falls into the test.
+  // Schedule the job yearly, six months from now, so that no scheduled run happens during the test.
   const month = ((new Date().getUTCMonth() + 6) % 12) + 1;
   const next = `\\d{4}-${String(month).padStart(2, '0')}-15T1[01]:00`;
   await cluster.ok(
@@ -138,7 +138,7 @@ test.serial(
   'unfinished tasks of a host that dies run elsewhere; completed ones stay completed',
   async (t) => {
     const manager = cluster.host(1);
-    // The first three end at once, the others when the file is there.
+    // The first three tasks exit immediately. The others wait for the gate file.
     const script =
       'case $SLOT in [012]) exit 0;; esac; until [ -e /gate/open ]; do sleep 0.1; done';
     for (const host of cluster.hosts) await cluster.exec(host, 'mkdir', '-p', '/run/gate');

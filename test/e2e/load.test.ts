@@ -1,4 +1,4 @@
-// Clients that ask for much: nobody else waits, no host counts as lost, and no line is left out.
+// Checks that heavy clients do not delay other clients, make a host appear down, or lose log lines.
 import { spawn } from 'node:child_process';
 import { connect } from 'node:net';
 import test from 'ava';
@@ -8,11 +8,14 @@ const cluster = new TestCluster('e2e-load');
 test.before(() => cluster.up());
 test.after.always(() => cluster.down());
 
-/** Sends requests without an end, as far as they are taken, and reads no answer. */
+/**
+ * Sends requests as fast as the socket accepts them and never reads a response. Returns a function that stops the
+ * flood.
+ */
 function flood(host: Host): () => void {
   const requests = 'GET /info HTTP/1.1\r\nHost: d\r\n\r\n'.repeat(2_000);
   const socket = connect(host.socket);
-  socket.on('error', () => undefined); // it is cut when the host says so
+  socket.on('error', () => undefined); // The host is allowed to close the connection.
   socket.pause();
   const send = () => {
     while (!socket.destroyed && socket.write(requests));
@@ -38,7 +41,7 @@ test.serial('clients that send requests and take no answer cost the host nothing
   t.deepEqual(await idsOf(), before);
 });
 
-/** `docker service logs` to its end. */
+/** Runs `docker service logs` to completion and counts its lines. */
 async function readLogs(host: Host, service: string) {
   const child = spawn('docker', ['-H', `unix://${host.socket}`, 'service', 'logs', service]);
   let lines = 0;
@@ -74,10 +77,10 @@ test.serial('service logs have every line, also on a busy machine', async (t) =>
   }
 });
 
-/** Longer than three heartbeats, and far from the 15 s after which an agent counts as hanging. */
+/** Longer than three heartbeats, but well below the 15 s after which an agent is considered hung. */
 const STALLED_MS = 6_000;
 
-/** The daemon of a host works on one thing only for a while. */
+/** Stops a host's daemon for `STALLED_MS` to simulate a blocked event loop. */
 async function stall(host: Host, whileStalled: () => Promise<void>): Promise<void> {
   const pids = await cluster.local('pids', '--host', host.name);
   const pid = Number(/^shoald (\d+)$/m.exec(pids)?.[1]);

@@ -1,5 +1,5 @@
-// Managers come and go by the docker CLI: roles, leaving, removal, lost disks, lost quorum, another
-// address, a backup. State and services stay.
+// Tests manager membership with the docker CLI, covering role changes, leaving, removal, lost disks, lost quorum,
+// address changes and backups. State and services must survive all of them.
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -34,7 +34,7 @@ async function selfOf(host: Host): Promise<Readonly<{ NodeID: string; LocalNodeS
   return (body as { Swarm: { NodeID: string; LocalNodeState: string } }).Swarm;
 }
 
-/** Those that answer as members, leader included. */
+/** Waits until exactly `names` are reachable managers and one of them is the leader. */
 function managers(host: Host, names: readonly string[]): Promise<readonly NodeJson[]> {
   return until(`managers ${names.join(', ')} at ${host.name}`, async () => {
     const nodes = await nodesAt(host);
@@ -163,7 +163,7 @@ test.serial('a manager that lost its log joins again by itself', async (t) => {
   const { NodeID } = await selfOf(h3);
   await cluster.local('kill', '--host', 'h3');
   await rm(state(h3, 'manager', 'raft'), { recursive: true });
-  await cluster.writeConfig(h1, 'while-h3-was-away'); // h3 may have led
+  await cluster.writeConfig(h1, 'while-h3-was-away'); // This retries, because h3 may have been the leader.
   await cluster.local('start', '--host', 'h3');
   await managers(h1, ['h1', 'h2', 'h3']);
   t.is((await selfOf(h3)).NodeID, NodeID, 'the same node');
@@ -190,7 +190,7 @@ test.serial('a manager comes back under another address, and counts', async (t) 
     const record = await readFile(state(cluster.host(2), 'node.json'), 'utf8');
     return record.includes(`${moved}:2377`);
   });
-  // It votes from there: with another one gone, two of three are it and h1.
+  // Check that h3 votes from its new address. With h2 down, the quorum needs both h1 and h3.
   await cluster.local('kill', '--host', 'h2');
   await cluster.writeConfig(h1, 'moved');
   await cluster.local('start', '--host', 'h2');

@@ -1,4 +1,4 @@
-// People who come from Docker: its Swarm, and its containers, on a host that runs both.
+// Tests migrating a Docker Swarm and standalone Docker containers, on a host that runs both Docker and Shoal.
 import { execFile } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

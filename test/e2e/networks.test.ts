@@ -1,4 +1,4 @@
-// Networks of a cluster with all that can be asked of them: a manager and two workers.
+// Tests the options of cluster networks, with one manager and two workers.
 import test from 'ava';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
@@ -10,10 +10,10 @@ test.after.always(() => cluster.down());
 const hosts = () => [cluster.host(1), cluster.host(2)] as [Host, Host];
 const inspect = async (host: Host, what: string, format: string) =>
   JSON.parse(await cluster.ok(host, `${what} --format`, `{{json ${format}}}`));
-/** What a container is told by whoever has a name or an address. */
+/** Fetches the test page from a name or address inside a container. */
 const asks = (host: Host, container: string, name: string) =>
   cluster.ok(host, `exec ${container} timeout 5 wget -qO- http://${name}${PAGE}`);
-/** The container of a global service on a host. */
+/** Waits for a global service's container on a host, and returns its id. */
 const inside = (name: string, host = cluster.host(2)) =>
   until(
     `${name} to run`,
@@ -63,7 +63,7 @@ test.serial('services and containers have addresses of IPv6 beside those of IPv4
 
 test.serial('published ports answer by IPv6 once the ingress network has it', async (t) => {
   const [manager, worker] = hosts();
-  // The docker CLI would ask whether this is meant.
+  // Use the API, because the docker CLI would prompt for confirmation.
   t.is((await cluster.api(manager, 'DELETE', '/networks/ingress')).status, 204);
   await until('the ingress network to be gone', () =>
     cluster.ok(manager, 'network create -d overlay --ingress --ipv6 ingress'),

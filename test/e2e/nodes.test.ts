@@ -1,4 +1,4 @@
-// Hosts of a cluster as an operator sees them: joining, tokens, leaving, availability.
+// Tests node operations, covering joining, tokens, leaving and availability.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { TestCluster, until } from './support/cluster.ts';
@@ -35,7 +35,7 @@ test.serial('a host joins with a token as a worker, and leaves again', async (t)
   const malformed = await cluster.docker(host, `swarm join --token SWMTKN-1-nonsense ${remote}`);
   t.not(malformed.code, 0);
   t.regex(malformed.stderr, /invalid join token/);
-  // Right digest, wrong secret.
+  // This token has the right CA digest and a wrong secret.
   const guess = `${token.slice(0, -25)}${'0'.repeat(25)}`;
   const wrong = await cluster.docker(host, `swarm join --token ${guess} ${remote}`);
   t.not(wrong.code, 0);

@@ -1,5 +1,5 @@
-// The package as users install it: packed, installed into an empty folder with a blank in its name, a host and a
-// service run from there. The machine's own PATH is used: nothing of this checkout helps.
+// Tests the package as users install it. It is packed and installed into an empty directory whose name contains a
+// space, and then runs a host and a service. The test uses the system PATH, so that nothing in this checkout can help.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { COMMAND_RUNS, INPUT_FILES } from './support/package-commands.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const NAME = 'e2e-pkg';
-/** As a shell has it: npm tells its scripts much about the project that they are of. */
+/** A plain shell environment, without the project variables that npm passes to its scripts. */
 const ENV = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name))),
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',

@@ -1,4 +1,4 @@
-// Where tasks run, and why: explained, planned, and by the labels of services.
+// Tests task placement, covering explanations, dry-run plans and placement by service labels.
 import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,4 +1,4 @@
-// From managers into tasks on any host: by docker, and by the shoal command.
+// Tests access from managers to tasks on any host, with the docker CLI and the shoal command.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -10,7 +10,7 @@ import { type Host, PAGE, type TaskView, TestCluster, until } from './support/cl
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
 const cluster = new TestCluster('e2e-rel');
-/** On the third host, which is a worker. */
+/** The task on the third host, which is a worker. */
 let far: TaskView;
 let folder = '';
 
@@ -69,7 +69,7 @@ test.serial('docker on each manager reaches a container of a task elsewhere', as
   await cluster.ok(cluster.host(1), `cp ${file} ${id}:/tmp/data`);
   await cluster.ok(cluster.host(2), `cp ${id}:/tmp/data ${file}.back`);
   t.true(bytes.equals(await readFile(`${file}.back`)));
-  // A worker's own daemon has it, and no other worker's or manager's container.
+  // A worker can reach its own task's container, but no container on another host.
   t.is(await cluster.ok(cluster.host(3), `exec ${id} hostname`), id.slice(0, 12));
   const [near] = (await cluster.tasks(cluster.host(1), 'web')).filter(({ ID }) => ID !== far.ID);
   const refused = await cluster.docker(cluster.host(3), `exec ${near && containerOf(near)} true`);
@@ -102,7 +102,7 @@ test.serial('shoal exec: exit codes, input that ends, binary data, Ctrl-C', asyn
   await until('the command to end', async () => !(await runs('sleep 4321')));
 });
 
-/** Whether a process of the far task has this command line. */
+/** Reports whether the worker's task has a process with this command line. */
 async function runs(command: string): Promise<boolean> {
   const { stdout } = await cluster.docker(cluster.host(3), `exec ${containerOf(far)} ps`);
   return stdout.includes(command);
@@ -112,7 +112,7 @@ test.serial('a terminal has its size, and what runs in it ends with it', async (
   const line = `${SHOAL} --host unix://${cluster.host(2).socket} exec -it web.h3`;
   const inTerminal = (command: string) =>
     spawn('script', ['-qec', `stty rows 33 cols 101; ${line} ${command}`, '/dev/null']);
-  // The size comes a moment after the terminal.
+  // The terminal's size is set shortly after the terminal is created.
   const sized = inTerminal('sh -c "until stty size | grep 101; do sleep 0.1; done"');
   let text = '';
   sized.stdout.on('data', (data) => {
@@ -176,7 +176,7 @@ test.serial('the audit log and the events of the host say who did what', async (
     lines.find(({ Command }) => Command === 'echo noted'),
     { Who: 'root', Host: 'h1', Action: 'exec', Kind: 'task', ID: far.ID, Result: 'done' },
   );
-  // Docker's client asks in whole seconds.
+  // Retry, because the docker CLI truncates times to whole seconds.
   const event = await until('the event', async () => {
     const events = await cluster.ok(cluster.host(3), 'events --since 10m --until 0s');
     return events.split('\n').find((each) => each.includes('exec_create: echo noted'));

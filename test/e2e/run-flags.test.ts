@@ -1,4 +1,5 @@
-// Every flag of `docker run`: its effect in a real container, or the words that refuse it. One host, in no cluster.
+// Checks every flag of `docker run`, either by its effect in a real container or by the error that rejects it. The
+// tests use one host that is not in a cluster.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
@@ -27,7 +28,7 @@ test.after.always(async () => {
 
 const onHost = (script: string) => cluster.exec(host, 'sh', '-c', script);
 
-/** The client's own, or shown by other tests. */
+/** Flags that the client handles itself or that other tests cover. */
 const ELSEWHERE: Readonly<Record<string, string>> = {
   help: 'the client prints it',
   cidfile: 'the client writes it',
@@ -125,11 +126,11 @@ test('the table has each flag that docker run has', async (t) => {
   );
 });
 
-/** More at once would only make each slower. */
+/** More concurrency would only slow down each container. */
 const turns = new Limiter(3);
 const MARK = '@@';
 
-/** Runs a container that prints what each flag did, and gives it until it is asked for. */
+/** Starts a container that prints the effect of each flag and then keeps running for further checks. */
 function running({ args, begin = '', flags }: Group) {
   const scripts = Object.entries(flags).flatMap(([flag, check]) =>
     Array.isArray(check) ? [`echo "${MARK}${flag}"; (${check[0]}) 2>&1`] : [],

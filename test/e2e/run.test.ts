@@ -1,4 +1,5 @@
-// A developer's day with `docker run`, on a host in no cluster, which then loses its power and joins one.
+// Tests a typical developer workflow with `docker run` on a standalone host, which then loses power and joins a
+// cluster.
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -196,7 +197,7 @@ test.serial('volumes without a name go with --rm and rm -v, others stay', (t) =>
 );
 
 test.serial('the reaper of Testcontainers removes what a session of tests has left', async (t) => {
-  // The image has no program that speaks to a socket: this machine's own Node does, from its own files.
+  // The image has no client for Unix sockets, so the container runs the test machine's Node from a bind mount.
   const folder = mkdtempSync(join(tmpdir(), 'shoal-e2e-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const socket = join(folder, 'docker.sock');
@@ -268,7 +269,7 @@ test.serial('docker build makes images that run, by the bare docker CLI', async 
     => 1
     `,
   );
-  // Ctrl-C ends the step, not only the client.
+  // Ctrl-C must stop the build step as well as the client.
   const args = ['-H', `unix://${host.socket}`, 'build', '-'];
   const client = execFile('docker', args, { env: { ...process.env, DOCKER_BUILDKIT: '0' } });
   client.stdin?.end('FROM web\nRUN echo begun; exec sleep 98765\n');

@@ -1,4 +1,5 @@
-// Every flag of `docker service create` and `docker service update`: its effect in a task, or what the managers go by from then on.
+// Checks every flag of `docker service create` and `docker service update`, either by its effect in a task or in the
+// stored spec.
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
@@ -262,7 +263,7 @@ test.serial('docker service create: what is refused', async (t) => {
   t.regex(why, /bind source path does not exist/);
 });
 
-/** Flags that change nothing in a service, or are seen in all commands here. */
+/** Flags that do not change a service, or that other tests already exercise. */
 const ELSEWHERE = [
   'detach',
   'quiet',

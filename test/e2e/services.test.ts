@@ -1,4 +1,4 @@
-// Services as an operator uses them: names and ports, scale, updates, and what is refused.
+// Tests service operations, covering names, ports, scaling, updates and rejected requests.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ test.serial(
   async (t) => {
     const manager = cluster.host(1);
     await cluster.ok(manager, 'network create -d overlay web-net');
-    // Attached: the CLI's progress bars have to converge.
+    // Run without --detach, so that the CLI's progress bars must converge.
     const created = await cluster.create(
       manager,
       'web',
@@ -35,7 +35,7 @@ test.serial(
 
     const global = '-d --mode global --network web-net';
     await cluster.create(manager, 'client', global, 'sleep', '100000');
-    // busybox's own time-out crashes it.
+    // Use `timeout`, because the timeout option of busybox wget crashes it.
     const ask = (from: TaskView, address: string) =>
       cluster.execIn(from, `timeout 2 wget -q -O- http://${address}${PAGE}`);
     const clients = await cluster.running(manager, 'client', 3);
@@ -43,7 +43,8 @@ test.serial(
     const webNet = await cluster.ok(manager, 'network inspect -f {{.Id}} web-net');
     const vips: { NetworkID: string; Addr: string }[] = inspected[0].Endpoint.VirtualIPs;
     const vip = vips.find(({ NetworkID }) => NetworkID === webNet)?.Addr.split('/')[0] ?? '';
-    // Only the service's own network: a client is not in the ingress network, and would wait in vain.
+    // Use only addresses on the service's own network. The client is not on the ingress network, so those would time
+    // out.
     const addresses = tasks.map(
       ({ NetworksAttachments }) =>
         (NetworksAttachments ?? [])
@@ -66,7 +67,7 @@ test.serial(
         );
       }
     }
-    // All back-ends are used, through one host.
+    // Requests to a single host must reach all backends.
     const seen = new Set<string>();
     await until('all six tasks to answer', async () => {
       const answer = await cluster.fetchFrom(
@@ -138,7 +139,7 @@ test.serial(
           refused++;
       }
     })();
-    // Without health checks: a server that takes a while to listen gets nothing until it does.
+    // Even without a health check, a slow-starting server must receive no traffic until it listens.
     const updated = await cluster.ok(
       manager,
       `service update --env-add COLOR=blue

@@ -1,5 +1,5 @@
-// Hosts that start only some images: signed ones, by their own settings and by the cluster's policy, and those without known
-// vulnerabilities.
+// Tests hosts that only start signed images, as required by their own settings or the cluster's policy, and hosts that
+// reject images with known vulnerabilities.
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,7 +66,7 @@ test.serial('an image runs once it is signed, by hand and as a service', async (
   t.is((await cluster.running(h1, 'web', 1)).length, 1);
   t.is(await cluster.ok(h1, 'run --rm shoal-web:1 echo', 'free'), 'free');
 
-  // Of the cluster: also for a worker, and for images that the host's own policy lets run.
+  // The cluster's policy also applies to workers, and to images that the host's own policy allows.
   const h2 = cluster.host(2);
   await shoal(h1, 'cluster', 'policy', '--signed-by', 'other.pub');
   await cluster.ok(h1, 'swarm update --task-history-limit 3');
@@ -78,7 +78,7 @@ test.serial('an image runs once it is signed, by hand and as a service', async (
   t.regex(refused, /refused by the image policy of the cluster: .*it has no signature/);
   await cluster.ok(h2, 'pull -q', image);
   t.is(await cluster.ok(h2, 'run --rm', image, 'echo', 'ran'), 'ran');
-  // No registry has this one: the worker gets the signature from the host where it was made.
+  // No registry has this image, so the worker gets the signature from the host that created it.
   writeFileSync(`${keys}/own.tar`, tar);
   await cluster.ok(h1, 'import -c', 'CMD ["sleep","600"]', `${keys}/own.tar`, 'own:1');
   await shoal(h1, 'image', 'sign', '--key', 'other.key', 'own:1');

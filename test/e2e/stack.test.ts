@@ -1,4 +1,5 @@
-// A stack file with what others write into theirs, on one host: devices as volumes, log drivers, the host's own name.
+// Deploys a stack file with commonly used settings on one host, including device-backed volumes, log drivers and
+// host-gateway.
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -58,7 +59,7 @@ test.serial(
       const url = `http://host.docker.internal:8088${PAGE}`;
       return (await cluster.execIn(web, `timeout 2 wget -q -O- ${url}`)).stdout.startsWith('Hello');
     });
-    // And what runs on the host itself, outside of containers.
+    // The name also reaches a server that runs directly on the host.
     await writeFile(join(folder, 'page'), 'from the host');
     await cluster.exec(host, 'busybox', 'httpd', '-p', '8089', '-h', folder);
     const own = await cluster.execIn(web, 'wget -q -O- http://host.docker.internal:8089/page');
@@ -90,7 +91,7 @@ test.serial(
     const [after] = await cluster.running(host, 'shop_web', 1);
     t.is(after?.ID, before?.ID);
     t.deepEqual((await mounted())?.toSorted(), ['shop_folder', 'shop_memory']);
-    // A loss of power takes mounts and containers along.
+    // A power loss removes both the mounts and the containers.
     await cluster.local('kill', '--host', host.name);
     await cluster.local('start', '--host', host.name);
     const again = await until('a new task with its volumes', async () => {

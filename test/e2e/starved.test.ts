@@ -1,4 +1,4 @@
-// Every core is busy with other programs for a while: nobody healthy is given up for it. A host that dies is.
+// Checks that no healthy node is marked down while other processes saturate every core, and that a dead host still is.
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import test from 'ava';
@@ -11,7 +11,7 @@ test.after.always(() => cluster.down());
 const HOGS_PER_CORE = 4;
 const BUSY_MS = 20_000;
 
-/** Programs that want all they can get, at the priority of everybody else. */
+/** Runs busy loops on all cores at normal priority. */
 async function hog(durationMs: number): Promise<void> {
   const hogs = Array.from({ length: HOGS_PER_CORE * availableParallelism() }, () =>
     spawn('sh', ['-c', 'while :; do :; done'], { stdio: 'ignore' }),
@@ -33,7 +33,7 @@ test.serial('busy cores take no node down, replace no task and change no leader'
   const before = ids(await cluster.running(manager, 'steady', 6));
   const leader = (await cluster.leader(manager)).name;
   await hog(BUSY_MS);
-  // A node that had been down for a moment would have lost its tasks to others.
+  // If a node had been marked down even briefly, its tasks would have been replaced.
   t.deepEqual(ids(await cluster.tasks(manager, 'steady', ['running', 'shutdown'])), before);
   t.deepEqual(
     (await cluster.nodes(manager)).map(({ Status }) => Status.State),

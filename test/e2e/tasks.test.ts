@@ -1,4 +1,4 @@
-// What a task is given and what can be asked of it.
+// Tests what a task receives from its service, and the commands that inspect a task.
 import { spawn } from 'node:child_process';
 import test from 'ava';
 import { TestCluster, until } from './support/cluster.ts';
@@ -21,7 +21,7 @@ test.serial('logs, exec, ps, inspect, stats and events show the tasks', async (t
   const tasks = await cluster.running(manager, 'talker', 3);
   await until('the lines of all three tasks', async () => {
     const { stdout } = await cluster.docker(manager, 'service logs talker');
-    // 40,000 marks are three entries of the log, and one line for who reads it.
+    // The 40,000 characters are stored as three log entries, but must be read back as one line.
     const long = stdout.split('\n').filter((line) => /\| x{40000}end$/.test(line));
     const short = stdout.split('\n').filter((line) => /\| said-by-\w+$/.test(line));
     return short.length === 3 && long.length === 3;
@@ -45,7 +45,7 @@ test.serial('logs, exec, ps, inspect, stats and events show the tasks', async (t
   );
   t.regex(await cluster.ok(manager, 'service ps talker'), /Running/);
   t.regex(await cluster.ok(manager, 'service inspect --pretty talker'), /Name:\s+talker/);
-  // Watched from another manager while a service changes: more than once, as nothing tells that the watch has begun.
+  // Watch from another manager. Change the service repeatedly, because nothing signals that the watch has started.
   const { socket } = cluster.host(2);
   const watch = spawn('docker', ['-H', `unix://${socket}`, 'events', '--filter', 'type=service']);
   t.teardown(() => watch.kill());
@@ -58,7 +58,7 @@ test.serial('logs, exec, ps, inspect, stats and events show the tasks', async (t
     await cluster.ok(manager, `service update -d --label-add seen=${changes++} talker`);
     return /service update .*name=talker/.test(seen);
   });
-  // And afterwards, from the third, which may be behind the others.
+  // Then read the past events from the third manager, which can lag behind the others.
   await until('the past to be told', async () => {
     const times = `--since ${Math.floor(beganMs / 1000)} --until ${Math.ceil(Date.now() / 1000)}`;
     const past = await cluster.ok(cluster.host(3), `events ${times} --filter type=service`);
@@ -177,7 +177,7 @@ test.serial('tasks find each other by host name, on whatever host they are', asy
   const [own, name] = (await cluster.execIn(second, 'sh', '-c', 'hostname -i; hostname')).stdout
     .trim()
     .split('\n');
-  // Its address on the network that both are on, never that on the ingress network.
+  // The host name resolves to the address on the shared network, never to the one on the ingress network.
   const on = second.NetworksAttachments?.flatMap(({ Addresses }) => Addresses) ?? [];
   t.true(on.includes(`${own}/24`));
   const id = second.Status.ContainerStatus?.ContainerID.slice(0, 12);
@@ -218,7 +218,7 @@ test.serial(
   'a task that binds /var/run/docker.sock commands its own host, also after a restart of shoald',
   async (t) => {
     const [manager, host] = [cluster.host(1), cluster.host(2)];
-    // The image has no client that speaks HTTP on a unix socket: the machine's.
+    // The image has no HTTP client for Unix sockets, so mount the test machine's curl.
     const mounts = ['/var/run/docker.sock', '/usr', '/lib', '/lib64']
       .map((path) => `--mount type=bind,source=${path},target=${path}`)
       .join(' ');

@@ -1,4 +1,4 @@
-// The root certificate changes while a service answers and a manager is off; tokens change.
+// Tests rotating the root CA while a service is under load and a manager is down, and rotating join tokens.
 import test from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
 import { type Host, TestCluster, until } from './support/cluster.ts';
@@ -19,7 +19,7 @@ async function swarmAt(host: Host): Promise<Swarm> {
   return body as Swarm;
 }
 
-/** As `docker node ls` says it, by host name. */
+/** Returns each node's host name and TLS status from `docker node ls`, sorted. */
 async function tlsStatus(host: Host): Promise<string[]> {
   const lines = await cluster.ok(host, 'node ls --format', '{{.Hostname}} {{.TLSStatus}}');
   return lines.split('\n').sort();
@@ -51,7 +51,7 @@ test.serial('the root is rotated under load, and a manager that was off comes ba
     ),
   );
   const ended = await askHosts(cluster, h1, [h1, h2], '8090/');
-  // Attached: it waits for all nodes that are up, and not for h3.
+  // Without --detach, the command waits for all nodes that are up. It must not wait for h3.
   await cluster.ok(h1, 'swarm ca --rotate');
   const after = await swarmAt(h1);
   t.false(after.RootRotationInProgress);

@@ -1,4 +1,4 @@
-// A volume moves between real hosts, from managers that have neither copy, and the tasks that use it follow.
+// Moves a volume between real hosts from a manager that has neither copy, and checks that its tasks follow it.
 import { spawn } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -12,7 +12,7 @@ const cluster = new TestCluster('e2e-vmv');
 test.before(() => cluster.up(3, 1));
 test.after.always(() => cluster.down());
 
-/** The task of the service `db`, once it runs on this host. */
+/** Waits until the task of the service `db` runs on this host, and returns it. */
 function runsOn(hostname: string): Promise<TaskView> {
   const manager = cluster.host(1);
   return until(`db on ${hostname}`, async () => {

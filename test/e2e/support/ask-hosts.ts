@@ -10,8 +10,8 @@ const ASKER = fileURLToPath(new URL('asker.ts', import.meta.url));
 export type Report = Readonly<{ asked: number; failed: readonly unknown[] }>;
 
 /**
- * Asks a published port of hosts from another host, one request after the other, until told to end. Resolves once the
- * first request is over: what follows happens under these requests.
+ * Sends a continuous series of requests from one host to a published port on `hosts`. Resolves after the first request,
+ * so that the caller's next steps happen under load. The returned function stops the client and returns its report.
  */
 export async function askHosts(
   cluster: Pick<TestCluster, 'name'>,
@@ -31,7 +31,7 @@ export async function askHosts(
     { stdio: ['pipe', 'pipe', 'inherit'] },
   );
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  // From now on: one that ended early is not waited for.
+  // Listen for the exit now, so that waiting does not hang if the process exits early.
   const ended = once(child, 'exit');
   child.stdin.on('error', () => undefined);
   const nextLine = async () => {

@@ -1,12 +1,13 @@
-// asker.ts [--keep-alive] URL...: asks each address again and again, each time by a new connection or always by the same, until its
-// input ends. It prints a line once its first request is over, and at its end what came of all as JSON:
-// {asked, failed: [{url, atMs, afterMs, error, reached, port}]}.
+// asker.ts [--keep-alive] URL...
+// Requests each URL repeatedly until stdin closes, over new connections or a single kept-alive one. Prints a line after
+// the first request. At the end, it prints the results as JSON: {asked, failed: [{url, atMs, afterMs, error, reached,
+// port}]}.
 import { Agent, get } from 'node:http';
 
 const PAUSE_MS = 10;
 const PATIENCE_MS = 10_000;
 
-/** How far a request got: what an answer that does not come was lost by. */
+/** The stage that a request reached, which shows where a failed request was lost. */
 type Trace = { reached: 'connecting' | 'connected' | 'head' | 'body'; port: number | undefined };
 type Failure = Readonly<{ url: string; atMs: number; afterMs: number; error: string }> & Trace;
 

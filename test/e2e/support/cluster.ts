@@ -12,20 +12,23 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LOCAL_CLUSTER = `${ROOT}deploy/local-cluster`;
 export const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
 export const IMAGE = 'shoal-web:1';
-/** Of that image: it says which task answers. */
+/** A page in the test image that identifies the responding task. */
 export const PAGE = '/cgi-bin/index.cgi';
-/** For each command: the bound is there to end a broken test, not to time a good one. */
+/** Limits for each command. The timeout only stops a broken test and is not a performance assertion. */
 const BOUNDS = { maxBuffer: 1 << 24, timeout: 600_000 };
-/** The CLI writes with the version it has read: whoever wrote in between was first, and nothing was done. */
+/** The error for a CLI update that lost a race with another write. The update had no effect. */
 export const OVERTAKEN = /update out of sequence/;
-/** A manager that was not heard for a second does not count, and a disk may be slower than that. */
+/**
+ * The error when another manager has been silent for a second and so does not count toward the quorum. A slow disk can
+ * cause this.
+ */
 const OTHERS_UNHEARD = /can't remove member from the raft/;
 
 export type Host = Readonly<{ name: string; address: string; socket: string }>;
 export type Answer = Readonly<{ status: number; body: unknown; text: string }>;
 export type Output = Readonly<{ code: number; stdout: string; stderr: string }>;
 
-/** A task as `GET /tasks` shows it; what the tests look at. */
+/** The fields of `GET /tasks` that the tests use. */
 export type TaskView = Readonly<{
   ID: string;
   NodeID: string;
@@ -49,7 +52,7 @@ export type NodeView = Readonly<{
   ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string }>;
 }>;
 
-/** A local cluster of its own for one test file; `down` in `test.after.always`. */
+/** A local cluster for one test file. Call `down` in `test.after.always`. */
 export class TestCluster {
   readonly name: string;
   hosts: readonly Host[] = [];
@@ -62,7 +65,7 @@ export class TestCluster {
     this.#env = env;
   }
 
-  /** `more`: further arguments of `local-cluster up`. */
+  /** Creates the cluster and loads the test image. `more` has additional arguments for `local-cluster up`. */
   async up(hosts = 3, managers = 3, ...more: string[]): Promise<void> {
     await buildImage();
     this.hosts = parseHosts(
@@ -71,13 +74,13 @@ export class TestCluster {
     await Promise.all(this.hosts.map((host) => this.loadImage(host)));
   }
 
-  /** The first host, in no cluster. */
+  /** Creates the first host without initializing a cluster. */
   async alone(name: string, ...flags: string[]): Promise<Host> {
     await buildImage();
     return this.add(name, ...flags);
   }
 
-  /** One more host, in no cluster. */
+  /** Adds a host without joining it to the cluster. */
   async add(name: string, ...flags: string[]): Promise<Host> {
     const [host] = parseHosts(await this.local('add', '--host', name, ...flags));
     if (host === undefined) throw new Error('local-cluster add printed no host');
@@ -94,7 +97,7 @@ export class TestCluster {
     await this.local('down');
   }
 
-  /** Makes hosts on demand until it is ended. */
+  /** Provisions hosts for node autoscaling until the returned process is killed. */
   serveHosts(): ChildProcess {
     return spawn(LOCAL_CLUSTER, ['serve', '--name', this.name], { stdio: 'ignore' });
   }
@@ -111,7 +114,7 @@ export class TestCluster {
     return stdout;
   }
 
-  /** A command in a host's namespaces. */
+  /** Runs a command in a host's namespaces. */
   async exec(host: Host, ...command: string[]): Promise<Output> {
     return output(LOCAL_CLUSTER, [
       'exec',
@@ -124,7 +127,7 @@ export class TestCluster {
     ]);
   }
 
-  /** The unmodified docker CLI. Blanks part the words of `command`; `args` go as they are. */
+  /** Runs the unmodified docker CLI. `command` is split on whitespace, and `args` are passed unchanged. */
   async docker(host: Host, command: string, ...args: string[]): Promise<Output> {
     return output('docker', [
       '-H',
@@ -134,12 +137,15 @@ export class TestCluster {
     ]);
   }
 
-  /** As `docker`, but a failure is an error. */
+  /** Like `docker`, but throws if the command fails. */
   async ok(host: Host, command: string, ...args: string[]): Promise<string> {
     return saidBy(host, [command, ...args], await this.docker(host, command, ...args));
   }
 
-  /** As `ok`, but asked again while it is refused in words that tell that nothing was done, and that it will pass. */
+  /**
+   * Like `ok`, but retries while the error matches `passing`. List only transient errors after which the command had no
+   * effect.
+   */
   async okOnceLet(
     host: Host,
     passing: readonly RegExp[],
@@ -155,18 +161,18 @@ export class TestCluster {
     return saidBy(host, [command, ...args], last);
   }
 
-  /** `docker node promote` or `demote`: neither does anything to a node that has the role. */
+  /** Runs `docker node promote` or `demote` with retries. Both commands are idempotent. */
   async giveRole(by: Host, change: 'promote' | 'demote', ...nodes: string[]): Promise<void> {
     await this.okOnceLet(by, [OVERTAKEN, OTHERS_UNHEARD], `node ${change}`, ...nodes);
   }
 
-  /** This project's own command; a failure is an error. */
+  /** Runs the shoal CLI. Throws if it fails. */
   async shoal(host: Host, ...args: string[]): Promise<string> {
     const given = ['-H', `unix://${host.socket}`, ...args];
     return (await run(`${ROOT}deploy/shoal`, given, BOUNDS)).stdout;
   }
 
-  /** Until a host that was demoted has put its manager away. */
+  /** Waits until a demoted host has stopped its manager. */
   async worker(host: Host): Promise<void> {
     await until(`${host.name} to be a worker`, async () => {
       const { stderr } = await this.docker(host, 'node ls');
@@ -174,7 +180,10 @@ export class TestCluster {
     });
   }
 
-  /** A config, even without a leader at first: of a try whose outcome is not known, the list of configs tells it. */
+  /**
+   * Creates a config, retrying until there is a leader. After a failed attempt, it checks whether the config was
+   * created anyway.
+   */
   async writeConfig(host: Host, name: string): Promise<void> {
     await until(`config ${name} to be written`, async () => {
       const { code, stderr } = await this.docker(host, `config create ${name} /etc/hostname`);
@@ -249,7 +258,7 @@ export class TestCluster {
     return body as readonly NodeView[];
   }
 
-  /** The host that leads, as `host` sees it. */
+  /** Returns the leader as `host` reports it. */
   async leader(host: Host): Promise<Host> {
     const found = await until('a leader', async () => {
       const name = (await this.nodes(host)).find((node) => node.ManagerStatus?.Leader)?.Description
@@ -277,7 +286,7 @@ export class TestCluster {
           (ManagerStatus === undefined || ManagerStatus.Reachability === 'reachable'),
       );
       if (good.length < count) return undefined;
-      // A manager that starts votes before it takes calls.
+      // A starting manager votes before it accepts API calls.
       const managers = good.filter(({ ManagerStatus }) => ManagerStatus !== undefined);
       const names = managers.map(({ Description }) => Description.Hostname);
       const hosts = this.hosts.filter(({ name }) => names.includes(name));
@@ -286,19 +295,19 @@ export class TestCluster {
     });
   }
 
-  /** `docker service create` of a service of the test image; `args` are its command. */
+  /** Creates a service from the test image. `args` are its command. */
   create(host: Host, name: string, flags: string, ...args: string[]): Promise<string> {
     return this.ok(host, `service create --name ${name} ${flags}`, IMAGE, ...args);
   }
 
-  /** The first line of `GET http://address:port/path` from a host's namespace; undefined when nobody answers. */
+  /** Fetches a URL from a host's network namespace. Returns the trimmed body, or undefined if the request fails. */
   async fetchFrom(host: Host, url: string): Promise<string | undefined> {
     const limits = ['--connect-timeout', '5', '--max-time', '10'];
     const { code, stdout } = await this.exec(host, 'curl', '-sS', ...limits, url);
     return code === 0 ? stdout.trim() : undefined;
   }
 
-  /** Output of a command in a task's container. Blanks part the words of `command`; `args` go as they are. */
+  /** Runs a command in a task's container. `command` is split on whitespace, and `args` are passed unchanged. */
   async execIn(task: TaskView, command: string, ...args: string[]): Promise<Output> {
     const id = task.Status.ContainerStatus?.ContainerID;
     const node = (await this.nodes(await this.anyAlive())).find(({ ID }) => ID === task.NodeID);
@@ -320,7 +329,7 @@ async function buildImage(): Promise<void> {
   await run('sh', [`${ROOT}deploy/images/build.sh`, IMAGE_TAR, IMAGE], BOUNDS);
 }
 
-/** How many of the tasks each node has, the fewest first. */
+/** Returns the number of tasks on each node, in ascending order. */
 export function spread(tasks: readonly TaskView[]): number[] {
   const counts = new Map<string, number>();
   for (const { NodeID } of tasks) counts.set(NodeID, (counts.get(NodeID) ?? 0) + 1);
@@ -362,7 +371,7 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // Not JSON: the caller looks at `text`.
+    // The body is not JSON, so the caller uses `text`.
     return undefined;
   }
 }

@@ -1,5 +1,6 @@
-// queue.ts redis|nats ADDRESS push N: puts N jobs into the list `jobs`, or the stream JOBS with its consumer `work`,
-// which are made when they are not there.
+// queue.ts redis|nats ADDRESS push N
+// Pushes N jobs to the Redis list `jobs`, or to the NATS stream JOBS with the consumer `work`. Creates them if
+// necessary.
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { Redis } from 'ioredis';

@@ -54,7 +54,7 @@ const files = {
     syscalls: [{ names: ['mkdir', 'mkdirat'], action: 'SCMP_ACT_ERRNO', errnoRet: 95 }],
   }),
 };
-/** Devices that a vendor describes: no GPU is here, so those of this file are /dev/null. */
+/** A vendor's CDI spec. The test machine has no GPU, so the device maps to /dev/null. */
 const CDI = JSON.stringify({
   cdiVersion: '0.6.0',
   kind: 'nvidia.com/gpu',
@@ -72,26 +72,26 @@ const PREPARE = `touch ${SHM_FILE}
 mkdir -p /run/cdi && echo '${CDI}' >/run/cdi/gpu.json
 mkdir -p /sys/fs/cgroup/cpu${PARENT} && echo 100000 >/sys/fs/cgroup/cpu${PARENT}/cpu.rt_runtime_us`;
 
-/** What a script prints in the container. */
+/** A check on the output of a script in the container. */
 type Seen = readonly [script: string, printed: string | RegExp];
-/** Of `docker inspect`. */
+/** A check on the output of `docker inspect`. */
 type Shown = Readonly<{ shown: string; as: string | RegExp }>;
-/** For what this kernel or machine lacks: the specification that the OCI runtime gets. */
+/** A check on the OCI specification, for features that the test kernel or machine lacks. */
 type Specified = Readonly<{ specified: string; as: string | RegExp; why: string }>;
 
-/** A command on the host, while the container runs. */
+/** A check on the output of a command that runs on the host while the container is running. */
 type Asked = Readonly<{ asked: string; as: string | RegExp }>;
 
 export type Group = Readonly<{
   args: readonly string[];
-  /** Before all else in the container. */
+  /** A script that runs in the container before the checks. */
   begin?: string;
   flags: Readonly<Record<string, Seen | Shown | Specified | Asked>>;
-  /** On standard error of `docker run`. */
+  /** Expected warning on the stderr of `docker run`. */
   warns?: RegExp;
 }>;
 
-/** A limit's file on cgroup v1, else the one on v2. */
+/** Returns a script that prints a limit from its cgroup v1 or v2 file. */
 const limit = (v1: string, v2: string) =>
   `cd /sys/fs/cgroup; if [ -e cgroup.controllers ]; then cat ${v2}; else cat ${v1}; fi`;
 const capabilities = "grep CapEff /proc/self/status | cut -f2 | sed 's/^0*//'";
@@ -321,7 +321,7 @@ export const GROUPS: Readonly<Record<string, Group>> = {
   },
 };
 
-/** Refused by their names: flag -> its value and the words. */
+/** Flags that are rejected, each with a sample value and the expected error. */
 export const REFUSED: Readonly<Record<string, readonly [value: string, words: RegExp]>> = {
   'storage-opt': ['size=1G', /--storage-opt is supported only for overlay over xfs/],
   'cpu-count': ['2', /only supported on a Docker daemon running on windows/],
@@ -330,7 +330,10 @@ export const REFUSED: Readonly<Record<string, readonly [value: string, words: Re
   'io-maxiops': ['2', /only supported on a Docker daemon running on windows/],
 };
 
-/** Linux 7.3 takes a soft limit in cgroups v1 and drops it: only the runtime's order shows it then. */
+/**
+ * Reports whether the kernel silently ignores cgroup v1 soft limits, as Linux 7.3 does. The limit is then visible only
+ * in the OCI specification.
+ */
 function ignoresSoftLimits(): boolean {
   if (!existsSync('/sys/fs/cgroup/memory/memory.soft_limit_in_bytes')) return false;
   const group = mkdtempSync('/sys/fs/cgroup/memory/shoal-e2e-');

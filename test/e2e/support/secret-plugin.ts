@@ -1,4 +1,5 @@
-// A secret provider at the socket that its argument names. The secret's label `mode` chooses the answer.
+// A secret provider plugin that listens on the socket given as its argument. The secret's `mode` label selects the
+// response.
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 

@@ -2,13 +2,15 @@ import { execFile } from 'node:child_process';
 import type { ExecutionContext } from 'ava';
 import type { Host } from './cluster.ts';
 
-/** Bounded to end a broken test. */
+/** Timeout that only stops a broken test. */
 const COMMAND_MS = 500_000;
 
 /**
- * Types a session at a host, by the shell and the docker CLI, and compares what is printed. Lines that begin with `$` are
- * typed; `<id>` is an id, `...` anything, and `=> 3` an exit code, which is 0 otherwise. Text on both streams counts. `more`
- * is added to the environment.
+ * Runs a shell transcript against a host and compares the output, including both stdout and stderr. `more` is added to
+ * the environment.
+ * - A line that starts with `$` is a command.
+ * - `<id>` matches an id, and `...` matches anything.
+ * - `=> 3` sets the expected exit code, which defaults to 0.
  */
 export async function transcript(
   t: ExecutionContext,

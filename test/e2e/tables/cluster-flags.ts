@@ -27,7 +27,10 @@ export function wordsOf(command: string): string[] {
   return command.replace(/\bweb\b/, IMAGE).match(/(?:\{\{.*?\}\}|\S)+/g) ?? [];
 }
 
-/** What a command of the docker client says, with what goes wrong. Asked again until it fits: tasks take their time. */
+/**
+ * A docker command and its expected output, including errors. Read-only commands are retried until they match, since
+ * tasks take time.
+ */
 type Row = readonly [command: string, says: RegExp];
 
 const SPEC = 'info --format {{json .Swarm.Cluster}}';
@@ -222,7 +225,7 @@ export const LEAVING: readonly Row[] = [
   ['swarm leave --force', /Node left the swarm/],
 ];
 
-/** The keys of a service that `docker stack deploy` sends, and what the cluster then has in the service's spec. */
+/** Service keys that `docker stack deploy` sends, each with the expected content of the resulting service spec. */
 export const COMPOSE_KEYS: readonly Row[] = [
   ['cap_add: [NET_ADMIN]', /"CapabilityAdd":\["CAP_NET_ADMIN"/],
   ['cap_drop: [MKNOD]', /"CapabilityDrop":\["CAP_MKNOD"/],
@@ -283,14 +286,14 @@ export const COMPOSE_KEYS: readonly Row[] = [
   ['    max_replicas_per_node: 2', /"MaxReplicas":2/],
 ];
 
-/** Keys that `docker stack deploy` drops, with what `shoal stack deploy` makes of them in a task. */
+/** Keys that `docker stack deploy` drops, each with the effect that it has in a task under `shoal stack deploy`. */
 export const DROPPED_KEYS: readonly (readonly [key: string, script: string, says: RegExp])[] = [
   ['tmpfs: ["/t:size=2m,uid=7"]', 'grep " /t " /proc/mounts', /^tmpfs .*size=2048k.*uid=7/],
   ['shm_size: 3m', 'grep " /dev/shm " /proc/mounts', /size=3072k/],
   ['oom_score_adj: 300', 'cat /proc/1/oom_score_adj', /^300$/],
 ];
 
-/** Files that give no running task, and the reason: of the deployment, or else of the task. */
+/** Compose files that produce no running task, each with the expected error of the deployment or the task. */
 export const UNMET_KEYS: readonly (readonly [ofService: string, ofFile: string, says: RegExp])[] = [
   ['credential_spec: {file: spec.json}', '', /not supported yet: .*CredentialSpec/],
   [
@@ -306,7 +309,10 @@ export const UNMET_KEYS: readonly (readonly [ofService: string, ofFile: string, 
 ];
 
 export const OF_STACK = 'label=com.docker.stack.namespace=k';
-/** A list, and filters that choose the same one of its rows; after `|` a value that does not, where "nothing" is no valid one. */
+/**
+ * List commands, each with filters that all select the same row. A value after `|` is one that does not match, for
+ * filters that do not accept the value "nothing".
+ */
 export const FILTERS: readonly (readonly [list: string, ...filters: string[]])[] = [
   [
     'node ls',

@@ -17,16 +17,16 @@ export function writeFiles(): void {
   writeFileSync(`${FILES}/filled`, '{{env "T1"}}, {{secret "key"}}, {{config "one"}}');
 }
 
-/** What a script prints in the task. */
+/** A check on the output of a script in the task. */
 type Seen = readonly [script: string, printed: string | RegExp];
-/** A part of `docker service inspect`, as JSON: `Spec.` comes before it. */
+/** A check on a JSON field of `docker service inspect`. The path is relative to `Spec`. */
 type Kept = Readonly<{ spec: string; is: unknown }>;
 export type Checks = Readonly<Record<string, Seen | Kept>>;
 
-/** A limit's file on cgroup v1, else the one on v2. */
+/** Returns a script that prints a limit from its cgroup v1 or v2 file. */
 export const limit = (v1: string, v2: string) =>
   `cd /sys/fs/cgroup; if [ -e cgroup.controllers ]; then cat ${v2}; else cat ${v1}; fi`;
-/** Whether the task may ever have the capability with this number. */
+/** Returns a script that prints 1 if this capability is in the task's bounding set, and 0 otherwise. */
 const capability = (bit: number) =>
   `echo $((0x$(grep CapBnd /proc/self/status | cut -f2) >> ${bit} & 1))`;
 const programs = 'cat /proc/[0-9]*/cmdline | tr "\\0" " "';
@@ -129,7 +129,7 @@ export const CREATE_ARGS = [
   ...['--health-cmd', 'touch /marks/healthy', IMAGE, '1001'],
 ];
 
-/** With the value of each flag of `docker service update`; one command has them all. */
+/** A value and a check for each flag of `docker service update`. One command applies all of them. */
 type Updates = Readonly<Record<string, readonly [value: string, check: Seen | Kept]>>;
 
 export const ADDED: Updates = {
@@ -190,11 +190,11 @@ export const REMOVED: Updates = {
   'generic-resource-rm': ['SEAT', ['echo "<$DOCKER_RESOURCE_SEAT>"', '<>']],
 };
 
-/** Rows of one flag that may be repeated: one service has all the values. */
+/** Values and checks for a repeatable flag. One service uses all of the values. */
 type Values = readonly (readonly [value: string, check: Seen | Kept])[];
 
 const mounted = (path: string) => `grep " ${path} " /proc/mounts`;
-/** Each with the peers that its mount has. */
+/** Each propagation mode, with the peer group tag that its mount should have in mountinfo. */
 const PROPAGATIONS = [
   ['private', 'none'],
   ['rprivate', 'none'],
@@ -317,7 +317,7 @@ export const PUBLISHED = [
   ['published=7003,target=80,mode=host --endpoint-mode dnsrr', /^7003:80\/tcp,host;$/],
 ] as const;
 
-/** Returns a constraint for each key that the manager h1 meets. */
+/** Returns one constraint for each supported key. The manager h1 satisfies all of them. */
 export function metConstraints(nodeId: string, architecture: string, address: string): string[] {
   return [
     `node.id==${nodeId}`,
