@@ -11,10 +11,12 @@ import {
 } from '../../../shared/model/cidr.ts';
 import type { AddressPool } from './types.ts';
 
-/** Subnets for networks that name none: each of `base`, cut to `size` bits. */
+/**
+ * An address pool for networks that do not specify a subnet. `base` is split into subnets with prefix length `size`.
+ */
 export type PoolRange = Readonly<{ base: string; size: number }>;
 
-/** Docker's, in its order. */
+/** Docker's default address pools, in Docker's order. */
 export const DEFAULT_POOLS: readonly PoolRange[] = [
   { base: '172.17.0.0/16', size: 16 },
   { base: '172.18.0.0/15', size: 16 },
@@ -23,7 +25,7 @@ export const DEFAULT_POOLS: readonly PoolRange[] = [
   { base: '192.168.0.0/16', size: 20 },
 ];
 
-/** The first subnet of `ranges` that overlaps none of `used`; undefined when there is none. */
+/** Returns the first subnet in `ranges` that overlaps none of `used`, or undefined if all are taken. */
 export function freeSubnet(
   ranges: readonly PoolRange[],
   used: readonly string[],
@@ -39,7 +41,7 @@ export function freeSubnet(
       const subnet: Cidr = { family: range.family, prefix: size, base: at, address: at };
       const wall = taken.find((other) => cidrsOverlap(other, subnet));
       if (wall === undefined) return formatCidr(subnet);
-      // Past all of it: one route may cover the whole range.
+      // Skip the whole conflicting subnet, because one route can cover the entire range.
       const after = wall.base + (1n << BigInt(bitsOf(wall.family) - wall.prefix));
       at = after > at + step ? after : at + step;
     }
@@ -47,14 +49,14 @@ export function freeSubnet(
   return undefined;
 }
 
-/** The subnet's first address: the gateway where none is asked for. */
+/** Returns a subnet's first host address, which is the default gateway. */
 export function firstAddress(subnet: string): string {
   const cidr = parseCidr(subnet);
   if (cidr === undefined) throw new RangeError(`Cannot read "${subnet}" as a subnet`);
   return formatIp({ family: cidr.family, value: cidr.base + 1n });
 }
 
-/** The first address that a container may have; undefined when all are taken. */
+/** Returns the first address that is available for a container, or undefined if the pool is exhausted. */
 export function freeAddress(pool: AddressPool, taken: ReadonlySet<string>): string | undefined {
   const subnet = parseCidr(pool.subnet);
   const range = parseCidr(pool.range || pool.subnet);
@@ -70,11 +72,11 @@ export function freeAddress(pool: AddressPool, taken: ReadonlySet<string>): stri
   return undefined;
 }
 
-/** Whether it lies in the subnet, and is neither its first address nor its broadcast address. */
+/** Reports whether `ip` is in the subnet and is neither its network address nor its broadcast address. */
 export function isHostAddress(subnet: Cidr, ip: IpAddress): boolean {
   if (!cidrContains(subnet, ip)) return false;
   const last = subnet.base + (1n << BigInt(bitsOf(subnet.family) - subnet.prefix)) - 1n;
-  // Subnets of one or two addresses have no others (RFC 3021).
+  // In a subnet of one or two addresses, all addresses are usable (RFC 3021).
   if (last - subnet.base < 2n) return true;
   return ip.value !== subnet.base && (subnet.family === 6 || ip.value !== last);
 }
@@ -83,7 +85,10 @@ export function withPrefixOf(address: string, subnet: string): string {
   return `${address}/${subnet.slice(subnet.indexOf('/') + 1)}`;
 }
 
-/** From the IPv4 address, as Docker did for long: neighbours who remember it are right when it is used again. */
+/**
+ * Derives a MAC address from an IPv4 address, as older Docker versions did. ARP caches then stay valid when the address
+ * is reused.
+ */
 export function macOf(address: string): string {
   const ip = parseIp(address);
   if (ip?.family !== 4) throw new RangeError(`Cannot make a MAC address from "${address}"`);

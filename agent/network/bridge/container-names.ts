@@ -1,32 +1,32 @@
 import { type Answer, externalAnswer, type NameSource, reverseAddress } from '../dns/directory.ts';
 
-/** Containers restart with other addresses. */
+/** The TTL is short because a restarted container can get a different address. */
 const TTL_SECONDS = 3;
 
-/** Which addresses answer a question, by its type. */
+/** Address filters by DNS record type. */
 const RECORDS: Readonly<Record<string, (address: string) => boolean>> = {
   A: (address) => !address.includes(':'),
   AAAA: (address) => address.includes(':'),
   ANY: () => true,
 };
 
-/** A container on networks of this host, as its name server sees it. */
+/** The DNS-related settings of a container on host-local networks. */
 export type NamedContainer = Readonly<{
   containerId: string;
   name: string;
   nameservers: readonly string[] | undefined;
   /** Set for a task, whose queries go to the DNS server of the data plane. */
   sharedNamespace?: string | undefined;
-  /** On internal networks only: it must not reach the outside by questions for names either. */
+  /** Whether the container is only on internal networks. Its DNS queries must then not reach the outside either. */
   isInside: boolean;
   endpoints: readonly Readonly<{
     networkId: string;
     networkName: string;
-    /** IPv4, then IPv6 where it has one. */
+    /** The IPv4 address, followed by the IPv6 address if there is one. */
     addresses: readonly string[];
-    /** Names by which others on the network find it: none on the network `bridge`. */
+    /** Names by which other containers on the network resolve this one. Empty on the `bridge` network. */
     names: readonly string[];
-    /** Names for this container alone -> name or id of another. */
+    /** This container's link aliases, each mapped to the name or ID of another container. */
     links: Readonly<Record<string, string>>;
   }>[];
 }>;
@@ -37,15 +37,15 @@ type Zone = Readonly<{
   reverse: ReadonlyMap<string, string>;
 }>;
 
-/** What a container finds on networks of the cluster; undefined: the name is none of theirs. */
+/** Resolves a container's query on cluster networks. Returns undefined if the name belongs to none of them. */
 type ClusterNames = (
   containerId: string,
   question: Readonly<{ name: string; type: string }>,
 ) => Answer | undefined;
 
 /**
- * The names on the networks of this host, then those of the cluster's. A container sees only the names of the
- * networks that it is on.
+ * Resolves names on host-local networks first and then on cluster networks. A container can resolve only names on its
+ * own networks.
  */
 export class ContainerNames implements NameSource {
   readonly #clusterNames: ClusterNames;
@@ -79,7 +79,7 @@ export class ContainerNames implements NameSource {
     );
   }
 
-  /** Answers a task from the networks of this host that it is attached to. See `LocalNames`. */
+  /** Resolves a task's query on the host-local networks that it is attached to. See `LocalNames`. */
   lookupShared(
     namespace: string,
     question: Readonly<{ name: string; type: string }>,
@@ -112,7 +112,7 @@ export class ContainerNames implements NameSource {
     return { kind: 'addresses', addresses, ttlSeconds: TTL_SECONDS };
   }
 
-  /** A name that this container alone has for another. */
+  /** Resolves one of the container's `--link` aliases. */
   #linked(asker: NamedContainer, name: string): readonly string[] | undefined {
     for (const { networkId, links } of asker.endpoints) {
       const target = Object.entries(links).find(([alias]) => alias.toLowerCase() === name)?.[1];
@@ -150,7 +150,7 @@ export class ContainerNames implements NameSource {
   }
 }
 
-/** By itself, or qualified by the network's name: `db` and `db.back`. */
+/** Finds a name either as it is or qualified with the network's name, such as `db` or `db.back`. */
 function find(zones: readonly Zone[], name: string): readonly string[] | undefined {
   for (const { names } of zones) {
     const found = names.get(name);

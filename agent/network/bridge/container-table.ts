@@ -18,7 +18,10 @@ import type {
   PublishedPort,
 } from './types.ts';
 
-/** The containers on this host's networks: their addresses, and the ports held for them. The kernel is not its business. */
+/**
+ * Tracks the containers on host-local networks with their addresses and reserved ports. It does not configure links or
+ * rules.
+ */
 export class ContainerTable {
   readonly #ports: PortHolder;
   readonly #random: Random;
@@ -54,7 +57,7 @@ export class ContainerTable {
     });
   }
 
-  /** An address and an interface on one more network. Throws ShoalError in Docker's words. */
+  /** Allocates an address and an interface name on an additional network. Throws ShoalError with Docker's message. */
   place(network: HostNetwork, request: EndpointRequest, { attachment, places }: Attached): Place {
     const prefix = network.driver === 'bridge' ? bridgeOptions(network).interfacePrefix : 'eth';
     const names = new Set(places.map(({ endpoint }) => endpoint.interfaceName));
@@ -72,8 +75,8 @@ export class ContainerTable {
   }
 
   /**
-   * Takes in a container that runs, with what its links say of it. They are newer than its request: it may have joined or
-   * left a network since. One whose link is gone gets a place anew.
+   * Adopts a running container from its links. They take precedence over its attach request, because it may have joined
+   * or left a network since. If a link is missing, a new endpoint is allocated.
    */
   async adopt(
     attachment: HostAttachment,
@@ -91,7 +94,7 @@ export class ContainerTable {
     for (const link of links) {
       if (link.containerId !== containerId.slice(0, SHORT_ID)) continue;
       const network = networks.find(({ id }) => id.startsWith(link.networkId));
-      if (network === undefined) continue; // its link goes, as those of no container
+      if (network === undefined) continue; // The link is later removed as a stray.
       place(placeFound(network, requestFor(network) ?? { network: network.id }, attachment, link));
     }
     for (const request of endpoints) {
@@ -106,11 +109,14 @@ export class ContainerTable {
     await this.publish(container, publishedTo(table, new Set(addresses)));
   }
 
-  /** Holds the ports that a container publishes; `known`: those it has already. Throws ShoalError in Docker's words. */
+  /**
+   * Reserves a container's published ports. `known` lists the ones that it already has. Throws ShoalError with Docker's
+   * message.
+   */
   async publish(container: Attached, known: readonly PublishedPort[] = []): Promise<void> {
     const { attachment, places } = container;
     const gateway = publishedPlace(places);
-    // As in Docker: what is on internal networks only, or leaves by macvlan, is not published.
+    // As in Docker, ports are not published if all networks are internal or the default route uses macvlan or ipvlan.
     if (gateway === undefined || attachment.ports.length === 0) return;
     const { hostAddress } = bridgeOptions(gateway.network);
     const defaultAddresses = [hostAddress || '0.0.0.0'];
@@ -145,7 +151,7 @@ export class ContainerTable {
   }
 }
 
-/** The place that a running container has. */
+/** Returns the endpoint of a running container, with the addresses from its existing link. */
 function placeFound(
   network: HostNetwork,
   request: EndpointRequest,

@@ -21,17 +21,17 @@ import type {
   PublishedPort,
 } from './types.ts';
 
-/** A container's place on one network. */
+/** A container's endpoint on one network. */
 export type Place = Readonly<{
   network: HostNetwork;
   request: EndpointRequest;
   endpoint: HostEndpoint;
 }>;
 
-/** A wired container. */
+/** A container that is attached to its networks. */
 export type Attached = {
   attachment: HostAttachment;
-  /** In the order they were joined. */
+  /** Endpoints in the order in which they were added. */
   places: readonly Place[];
   ports: readonly PublishedPort[];
   held: readonly HeldPort[];
@@ -47,14 +47,14 @@ export function bridgePlan(network: HostNetwork): BridgePlan {
   };
 }
 
-/** Of macvlan and ipvlan: its link has no end on the host. */
+/** Reports whether an endpoint uses macvlan or ipvlan, in which case its link has no end on the host. */
 export function isDirect({ network }: Place): boolean {
   return isOnParent(network);
 }
 
 type Named = Pick<HostAttachment, 'name' | 'containerId' | 'hostname'>;
 
-/** Gives the container addresses and names on a network. Throws ShoalError in Docker's words. */
+/** Allocates a container's addresses and DNS names on a network. Throws ShoalError with Docker's message. */
 export function placeOn(
   network: HostNetwork,
   request: EndpointRequest,
@@ -62,7 +62,7 @@ export function placeOn(
   known: Readonly<{
     endpointId: string;
     interfaceName: string;
-    /** Addresses of others. */
+    /** Addresses that other containers are using. */
     taken: ReadonlySet<string>;
   }>,
 ): Place {
@@ -95,13 +95,13 @@ export function placeOn(
   };
 }
 
-/** The same place under another name. */
+/** Returns the endpoint with its DNS names updated for a renamed container. */
 export function renamed(place: Place, container: Named): Place {
   const names = dnsNames(place.network, place.request, container);
   return { ...place, endpoint: { ...place.endpoint, dnsNames: names } };
 }
 
-/** The same place without a name that the container alone has for another. */
+/** Returns the endpoint without a `--link` alias. */
 export function unlinked(place: Place, alias: string): Place {
   const { [alias]: _, ...links } = place.request.links ?? {};
   return { ...place, request: { ...place.request, links } };
@@ -116,7 +116,7 @@ function dnsNames(
   return [...new Set([name, ...aliases, containerId.slice(0, 12), hostname])];
 }
 
-/** What all else is reached by; undefined when all networks are internal. */
+/** Returns the endpoint that has the default route, or undefined if all networks are internal. */
 export function gatewayOf(places: readonly Place[], family: 4 | 6 = 4): Place | undefined {
   const priority = ({ request, network }: Place) =>
     isHidden(network) ? Number.MIN_SAFE_INTEGER : (request.gatewayPriority ?? 0);
@@ -134,7 +134,10 @@ export function hiddenFor(
   return cluster === 'open' && gatewayOf(shown) === undefined ? EXIT_NETWORK : undefined;
 }
 
-/** Where published ports lead to: on macvlan and ipvlan networks the container itself is what others see. */
+/**
+ * Returns the endpoint that published ports forward to. macvlan and ipvlan have none, because the container is directly
+ * reachable.
+ */
 export function publishedPlace(places: readonly Place[], family: 4 | 6 = 4): Place | undefined {
   const gateway = gatewayOf(places, family);
   return gateway?.network.driver === 'bridge' ? gateway : undefined;
@@ -162,7 +165,7 @@ function hostOf({ network }: Place, family: 4 | 6): string {
   return poolOf(network, family)?.gateway ?? '';
 }
 
-/** RFC 3927, and RFC 4291 with a subnet of its usual size. */
+/** Adds the prefix length of a link-local address, which is 16 for IPv4 (RFC 3927) and 64 for IPv6 (RFC 4291). */
 function withLinkPrefix(address: string): string {
   return `${address}/${address.includes(':') ? 64 : 16}`;
 }
@@ -198,7 +201,7 @@ export function portFacts({ places, ports }: Attached): PortFacts[] {
   });
 }
 
-/** They are set when the container starts, with those that it asked for itself. */
+/** Returns an endpoint's sysctls. They are applied at container start, together with the container's own sysctls. */
 export function sysctlsOf({
   request: { sysctls = {} },
   endpoint,
@@ -206,7 +209,7 @@ export function sysctlsOf({
   return sysctlsOn(endpoint.interfaceName, sysctls);
 }
 
-/** Throws `unimplemented` for settings that only a start can make. */
+/** Throws `unimplemented` if the request has sysctls, which can be applied only when a container starts. */
 export function refuseLateSysctls({ sysctls = {} }: EndpointRequest): void {
   if (Object.keys(sysctls).length === 0) return;
   const what = 'sysctls of an endpoint of a container that runs: stop it first';

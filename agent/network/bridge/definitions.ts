@@ -14,26 +14,26 @@ import { BRIDGE_PREFIX, DEFAULT_BRIDGE } from './names.ts';
 import { bridgeOptions, isOnParent, optionsWarning, parentOptions } from './options.ts';
 import type { AddressPool, HostNetwork, HostNetworkSpec } from './types.ts';
 
-/** Ids of the networks that each host has without anyone creating them: the same on all hosts. */
+/** IDs of the predefined networks. They are the same on every host. */
 export const BRIDGE_ID = 'b1'.repeat(32);
 const HOST_ID = 'b2'.repeat(32);
 const NONE_ID = 'b3'.repeat(32);
 /** The ids of the networks that stand for the network modes `host` and `none`. */
 export const MODE_NETWORK_IDS = { host: HOST_ID, none: NONE_ID } as const;
 
-/** What a host's administrator says of its networks: daemon.json. */
+/** Network settings from daemon.json. */
 export type NetworkSettings = Readonly<{
-  /** The host's address on the network `bridge`, with its length; empty: chosen. */
+  /** The host's address on the `bridge` network in CIDR notation. If empty, one is chosen. */
   bridgeAddress: string;
-  /** Containers there get addresses of this part; empty: of the whole subnet. */
+  /** Address range for containers on the `bridge` network. If empty, the whole subnet is used. */
   bridgeRange: string;
-  /** A subnet of IPv6 for the network `bridge`; empty: it has none. */
+  /** IPv6 subnet of the `bridge` network. If empty, it has no IPv6. */
   bridgeSubnet6: string;
-  /** Options of the network `bridge`, as `--opt` gives them to others. */
+  /** Driver options of the `bridge` network, in the same form as `--opt`. */
   bridgeOptions: Readonly<Record<string, string>>;
-  /** Of bridges that users make, unless they say else. */
+  /** Default driver options for user-defined bridge networks. */
   defaultOptions: Readonly<Record<string, string>>;
-  /** Subnets for networks that name none. */
+  /** Address pools for networks that do not specify a subnet. */
   pools: readonly PoolRange[];
   /** Whether other machines can reach published ports at the container's own address. */
   allowDirectRouting: boolean;
@@ -49,7 +49,10 @@ export const NO_NETWORK_SETTINGS: NetworkSettings = {
   allowDirectRouting: false,
 };
 
-/** Docker's three. `address` is the host's on the network `bridge`, with its length; empty: not chosen yet. */
+/**
+ * Returns the networks `bridge`, `host` and `none`. `address` is the host's CIDR address on `bridge`, or empty if none
+ * is chosen yet.
+ */
 export function predefined(address: string, settings = NO_NETWORK_SETTINGS): HostNetwork[] {
   const common = {
     createdAtMs: 0,
@@ -65,7 +68,7 @@ export function predefined(address: string, settings = NO_NETWORK_SETTINGS): Hos
   if (subnet6 !== '') {
     pools.push({ subnet: subnet6, gateway: firstAddress(subnet6), range: '', auxAddresses: {} });
   }
-  // As Docker shows them: tools look for the bridge's name here.
+  // Report the same options as Docker, because tools read the bridge's name from them.
   const options = {
     'com.docker.network.bridge.default_bridge': 'true',
     'com.docker.network.bridge.enable_icc': 'true',
@@ -106,8 +109,8 @@ export const NAMES_NETWORK: HostNetwork = {
 };
 
 /**
- * The way out of containers that are on networks of the cluster only, and to the ports that they publish on this host.
- * They do not see each other there. Nobody sees it.
+ * Hidden network that provides egress and published ports for containers that are only on cluster networks. Containers
+ * cannot reach each other on it, and it is not listed in the API.
  */
 export const EXIT_NETWORK: HostNetwork = {
   ...NAMES_NETWORK,
@@ -131,12 +134,15 @@ export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {
   return id === BRIDGE_ID || id === HOST_ID || id === NONE_ID;
 }
 
-/** This host's part of a node-local network of the cluster. */
+/** Reports whether a network is this host's instance of a node-local cluster network. */
 export function isOfCluster({ id }: Pick<HostNetwork, 'id'>): boolean {
   return isId(id);
 }
 
-/** The spec with the addresses and options of its configuration. Throws ShoalError `not-found`. */
+/**
+ * Applies the addresses and options of the config-only network in `configFrom`. Throws `not-found` if it does not
+ * exist.
+ */
 export function configured(
   spec: HostNetworkSpec,
   networks: readonly HostNetwork[],
@@ -152,11 +158,11 @@ export function configured(
   }
   const { options, pools, ipv6, labels } = config;
   const whole = { ...spec, options, pools, ipv6, labels: { ...labels, ...spec.labels } };
-  optionsWarning(whole); // throws for options that this driver lacks
+  optionsWarning(whole); // Throws if the driver does not support an option.
   return whole;
 }
 
-/** By id, name, or a unique beginning of an id. Throws ShoalError `invalid-argument` for one that several have. */
+/** Finds a network by ID, name or ID prefix. Throws `invalid-argument` if the prefix is ambiguous. */
 export function findNetwork<T extends Pick<HostNetwork, 'id' | 'name'>>(
   networks: readonly T[],
   wanted: string,
@@ -181,13 +187,13 @@ export type DefinitionContext = Readonly<{
   nowMs: number;
   networks: readonly HostNetwork[];
   pools: readonly PoolRange[];
-  /** Subnets that something else on the host uses: none of them is chosen, but one may be asked for. */
+  /** Subnets in use elsewhere on the host. They are never chosen automatically, but a user can request them. */
   used: readonly string[];
   /** Subnets that a network cannot have, even on request. */
   reserved: readonly string[];
 }>;
 
-/** A new network with all its addresses. Throws ShoalError in Docker's words. */
+/** Validates a new network and allocates its subnets. Throws ShoalError with Docker's message. */
 export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext): HostNetwork {
   const { id, nowMs, networks } = context;
   if (spec.name.trim() === '') {
@@ -234,7 +240,7 @@ export function nameTaken(name: string): ShoalError {
   return new ShoalError('already-exists', `network with name ${name} already exists`);
 }
 
-/** Those asked for, and one for each family that has none. */
+/** Returns the requested pools, plus a free one for each address family that has none. */
 function choosePools(spec: HostNetworkSpec, context: DefinitionContext): AddressPool[] {
   const subnetsOf = ({ pools }: HostNetwork) => pools.map(({ subnet }) => subnet);
   const own = context.networks.flatMap(subnetsOf);
@@ -257,17 +263,19 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
     if (chosen.some(({ subnet }) => parseCidr(subnet)?.family === family)) continue;
     const subnet = freeSubnet(rangesOf(context, family), [...own, ...context.used]);
     if (subnet === undefined) throw subnetsExhausted();
-    // A pool without a subnet may still say the rest: `--gateway` alone means nothing, and was refused.
+    // The other fields are empty, because validation rejects a gateway or range without a subnet.
     chosen.push({ subnet, gateway: firstAddress(subnet), range: '', auxAddresses: {} });
   }
   return chosen;
 }
 
-/** With IPv6 a range of the network's own, as RFC 4193 has it: nobody else can have the same. */
+/**
+ * Returns the address pools of a family. IPv6 defaults to a unique local prefix (RFC 4193) derived from the network ID.
+ */
 function rangesOf({ pools, id }: DefinitionContext, family: 4 | 6): readonly PoolRange[] {
   const ranges = pools.filter(({ base }) => base.includes(':') === (family === 6));
   if (family === 4 || ranges.length > 0) return ranges;
-  // Ids of the cluster have all letters.
+  // Cluster IDs are base 36, so map each digit to a hex digit.
   const hex = [...id].map((digit) => (Number.parseInt(digit, 36) % 16).toString(16)).join('');
   const [a, b, c] = [hex.slice(0, 2), hex.slice(2, 6), hex.slice(6, 10)];
   return [{ base: `fd${a}:${b}:${c}::/64`, size: 64 }];
@@ -280,7 +288,7 @@ export function subnetsExhausted(): ShoalError {
   );
 }
 
-/** Its first address that is not taken by name. */
+/** Returns the subnet's first address as the gateway. Throws if that is an auxiliary address. */
 function firstOf({ subnet, auxAddresses }: AddressPool): string {
   const first = firstAddress(subnet);
   if (!Object.values(auxAddresses).includes(first)) return first;

@@ -46,7 +46,10 @@ import type {
 } from './types.ts';
 import { BridgeWirer } from './wirer.ts';
 
-/** Others may break what is in the kernel at any time. Without containers nobody minds until the next one comes. */
+/**
+ * Verification interval, because other programs can change the kernel state at any time. Without containers,
+ * verification waits for the next attach.
+ */
 const VERIFY_MS = 60_000;
 
 export type HostNetworksDeps = Readonly<{
@@ -59,14 +62,14 @@ export type HostNetworksDeps = Readonly<{
   settings?: NetworkSettings | undefined;
   /** Returns the subnets of the overlays on this host. A new bridge avoids them, so that a container can join both. */
   overlaySubnets?: (() => readonly string[]) | undefined;
-  /** Who may ask for which names now. */
+  /** Updates the DNS servers with the current containers. */
   onNames: (containers: readonly NamedContainer[]) => Promise<void>;
   onChange: (change: NetworkChange) => void;
 }>;
 
 /**
- * The bridges of this host and the containers on them. One change at a time; each leaves the kernel as this object
- * says, or nothing of it. At start and once a minute the kernel is read, compared and mended.
+ * Manages this host's bridge networks and their containers. Changes run one at a time, and each is either applied
+ * completely or rolled back. The kernel state is verified and repaired at startup and once a minute.
  */
 export class HostNetworkController implements HostNetworks {
   readonly #deps: HostNetworksDeps;
@@ -76,7 +79,7 @@ export class HostNetworkController implements HostNetworks {
   readonly #containers: ContainerTable;
   #verify: Timer | undefined;
   #lookedAtMs = 0;
-  /** Running containers that were not taken in yet; undefined: all were. */
+  /** Running containers that have not been adopted yet. Undefined once adoption has succeeded. */
   #unadopted: readonly HostAttachment[] | undefined = [];
   #closed = false;
 
@@ -109,7 +112,7 @@ export class HostNetworkController implements HostNetworks {
     return container === undefined ? undefined : wiringOf(container);
   }
 
-  /** As it was attached, with its name of now. */
+  /** Returns a container's attach request, with its current name. */
   attachment(containerId: string): HostAttachment | undefined {
     return this.#containers.get(containerId)?.attachment;
   }
@@ -120,7 +123,8 @@ export class HostNetworkController implements HostNetworks {
       try {
         await this.#begin();
       } catch (error) {
-        // No reason for a host to leave its cluster: whoever needs one of these networks tries again, and is told.
+        // This must not make the host leave its cluster. The next operation on these networks retries and reports the
+        // error.
         const reason = messageOf(error);
         this.#deps.log.error('the networks of this host are not ready', { error: reason });
       }
@@ -171,7 +175,7 @@ export class HostNetworkController implements HostNetworks {
       container.places = [...places, place];
       try {
         await this.#wirer.join(container, place);
-        // It may have been on internal networks only.
+        // The ports are not published yet if the container was only on internal networks.
         if (container.ports.length === 0) await this.#containers.publish(container);
         await this.#settle();
       } catch (error) {
@@ -206,7 +210,7 @@ export class HostNetworkController implements HostNetworks {
     });
   }
 
-  /** The container has joined or left networks of the cluster: it may need another way out, or have one too many. */
+  /** Adds or removes the hidden egress network after a container has joined or left cluster networks. */
   reach(containerId: string, cluster: HostAttachment['cluster']): Promise<void> {
     return this.#turns.run(async () => {
       await this.#begin();
@@ -310,18 +314,18 @@ export class HostNetworkController implements HostNetworks {
     await this.#wirer.applyTable(this.#containers.all);
   }
 
-  /** Node-local networks of the cluster that no task is on. */
+  /** Returns the node-local cluster networks that have no tasks. */
   #deserted(): HostNetwork[] {
     return this.list().filter((one) => isOfCluster(one) && this.members(one.id).length === 0);
   }
 
-  /** Of a network that is not in the table any more. */
+  /** Removes the links of a network that has already been deleted from the table. */
   async #removeLinks(network: HostNetwork): Promise<void> {
     if (!isOnParent(network)) return this.#wirer.removeBridge(network);
     await this.#wirer.removeParents(this.list(), await this.#deps.kernel.read());
   }
 
-  /** Another program has changed packet filters of this host: the next look does not wait. */
+  /** Triggers an immediate check after another program has changed the host's firewall rules. */
   rulesChanged(change: RuleChange): void {
     if (this.#closed || this.#wirer.isIdle) return;
     if (change === 'lost') void this.#look();
@@ -338,7 +342,7 @@ export class HostNetworkController implements HostNetworks {
     await this.#deps.kernel.close();
   }
 
-  /** Before all else. Does nothing once it has succeeded. */
+  /** Loads the networks and adopts the running containers. Does nothing once it has succeeded. */
   async #begin(): Promise<void> {
     if (this.#unadopted === undefined) return;
     const { kernel, log } = this.#deps;
@@ -390,7 +394,7 @@ export class HostNetworkController implements HostNetworks {
     return this.#containers.place(this.get(id), request, container);
   }
 
-  /** For a container that would have no name server, or no way out; gives what was added. */
+  /** Adds the hidden egress network if the container needs it. Returns the new endpoint, if any. */
   async #addHidden(container: Attached): Promise<Place | undefined> {
     const { places, attachment } = container;
     if (attachment.sharedNamespace !== undefined) return undefined;
@@ -412,13 +416,13 @@ export class HostNetworkController implements HostNetworks {
     await this.#wirer.makeBridge(isDefault ? this.get(BRIDGE_ID) : network, state);
   }
 
-  /** After a failure, of which its caller tells. */
+  /** Rolls back a failed connect. The caller reports the original error. */
   async #leave(container: Attached, place: Place): Promise<void> {
     try {
       await this.#wirer.part(container, place);
       await this.#settle();
     } catch (error) {
-      // The next look at the kernel takes away what is left.
+      // The next verification removes the leftovers.
       this.#deps.log.warn('cannot take a container off a network', {
         container: container.attachment.name,
         network: place.network.name,
@@ -427,7 +431,7 @@ export class HostNetworkController implements HostNetworks {
     }
   }
 
-  /** Rules and names follow the containers. */
+  /** Updates the nftables rules and DNS names for the current containers. */
   async #settle(): Promise<void> {
     await this.#wirer.applyTable(this.#containers.all);
     await this.#tellNames();
@@ -437,7 +441,10 @@ export class HostNetworkController implements HostNetworks {
     return this.#deps.onNames(this.#containers.all.map(namesOf));
   }
 
-  /** However much of a container there is. Its ports are free only when no rule leads to it. */
+  /**
+   * Removes a container's network setup, even if it is incomplete. Its ports are released last, after the rules that
+   * forward them.
+   */
   async #takeAway(container: Attached): Promise<void> {
     const { containerId, name } = container.attachment;
     this.#containers.delete(containerId);
@@ -446,7 +453,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#wirer.unwire(container);
       for (const network of this.#deserted()) await this.#unmake(network);
     } catch (error) {
-      // The next look at the kernel takes away what is left.
+      // The next verification removes the leftovers.
       this.#deps.log.warn('cannot take away the networks of a container', {
         container: name,
         error: messageOf(error),
@@ -457,7 +464,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   async #mend(state: HostState): Promise<void> {
-    // Their links go below, as strays.
+    // Their links are removed below, as strays.
     for (const network of this.#deserted()) await this.#networks.remove(network);
     const containers = this.#containers.all;
     const used = new Set(
@@ -466,7 +473,7 @@ export class HostNetworkController implements HostNetworks {
     const present = new Set([...state.bridges.values()].map(({ networkId }) => networkId));
     const isWanted = ({ id, driver }: HostNetwork) => {
       if (driver !== 'bridge') return false;
-      // Made for the first container that needs it.
+      // The default bridge is created lazily, for the first container that needs it.
       if (id === BRIDGE_ID) return used.has(id) || present.has(id);
       return !isHidden({ id }) || used.has(id);
     };
@@ -478,11 +485,11 @@ export class HostNetworkController implements HostNetworks {
     this.#verifyLater();
   }
 
-  /** VLANs are gone after the host's own end. */
+  /** Recreates missing parent VLAN links, which do not survive a reboot, and removes unused ones. */
   async #mendParents(state: HostState): Promise<void> {
     for (const network of this.list().filter(isOnParent)) {
       await this.#wirer.makeParent(network, state).catch((error) => {
-        // A container that needs it is told; the other networks shall not suffer.
+        // Continue with the other networks. An attach to this one reports the error.
         const reason = messageOf(error);
         this.#deps.log.error('cannot make the parent of a network', {
           network: network.name,
@@ -493,7 +500,9 @@ export class HostNetworkController implements HostNetworks {
     await this.#wirer.removeParents(this.list(), state);
   }
 
-  /** Before the first container after a while without any. */
+  /**
+   * Verifies the kernel state before an attach if no container has been running and the last verification is too old.
+   */
   async #lookAgain(): Promise<void> {
     const { kernel, clock } = this.#deps;
     if (this.#containers.all.length > 0 || this.#wirer.isIdle) return;
@@ -523,7 +532,7 @@ export class HostNetworkController implements HostNetworks {
 
 const NOT_SET_UP = 'failed to set up container networking: ';
 
-/** In Docker's words, with the code of what went wrong. */
+/** Adds Docker's message prefix to an attach error and keeps its code. */
 export function setUpError(error: unknown): unknown {
   if (!isShoalError(error) || error.message.startsWith(NOT_SET_UP)) return error;
   return new ShoalError(error.code, NOT_SET_UP + error.message, { cause: error });

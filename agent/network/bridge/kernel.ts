@@ -1,29 +1,29 @@
 import type { CutFlow } from '../diff.ts';
 import type { HostState, LinkState } from './links.ts';
 
-/** What bridges need of the kernel. Every call is complete when its promise is. */
+/** The kernel operations that bridge networks need. Each operation has taken effect when its promise resolves. */
 export interface BridgeKernel {
-  /** Before anything is made, and with each look at the kernel: enables forwarding. */
+  /** Enables IP forwarding. Called before the first bridge is created and again for each verification. */
   prepare(): Promise<void>;
   read(): Promise<HostState>;
-  /** Lines of `ip -batch` in the host's namespace. Throws when one fails. */
+  /** Runs `ip -batch` lines in the host's namespace. Throws if one fails. */
   run(lines: readonly string[]): Promise<void>;
-  /** The same to take something away: what is gone already is no error. */
+  /** Like `run`, but for removals. It ignores errors about objects that no longer exist. */
   undo(lines: readonly string[]): Promise<void>;
-  /** Kernel settings of bridges: ports published on the host's 127.0.0.1, and IPv6 where it is asked for. */
+  /** Applies the sysctls of bridges, which allow published ports on 127.0.0.1 and optionally enable IPv6. */
   tune(bridges: readonly string[], ipv6: boolean): Promise<void>;
-  /** Names of containers' namespaces of ours. */
+  /** Lists the container namespaces that this module created. */
   namespaces(): Promise<string[]>;
   removeNamespaces(names: readonly string[]): Promise<void>;
-  /** Links of ours that have no end on the host. */
+  /** Returns Shoal's links inside a namespace, for link types that have no end on the host. */
   readInside(namespace: string): Promise<readonly LinkState[]>;
-  /** Lines of `ip -batch` in a container's namespace; what is there already is no error. */
+  /** Runs `ip -batch` lines in a container's namespace and ignores "already exists" errors. */
   wire(namespace: string, lines: readonly string[]): Promise<void>;
-  /** Transactions of nft, then the end of UDP flows that they strand. */
+  /** Applies nft transactions, and then deletes the conntrack entries of the `stranded` UDP flows. */
   applyTable(transactions: readonly string[], stranded: readonly CutFlow[]): Promise<void>;
-  /** Lets traffic of bridges pass the filters of other tools on the host; gives what stays in the way, in words. */
+  /** Lets bridge traffic through other tools' firewalls. Returns warnings about those that still block it. */
   passForeign(bridges: readonly string[]): Promise<readonly string[]>;
-  /** Takes back what it did for a bridge that goes. */
+  /** Removes the rules that `passForeign` added for a bridge that is being deleted. */
   leaveForeign(bridge: string): Promise<void>;
   close(): Promise<void>;
 }

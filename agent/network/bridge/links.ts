@@ -2,32 +2,32 @@ import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/cidr
 import { gatewayMac } from '../names.ts';
 import type { TableState } from '../state.ts';
 
-// Each link of ours says in its alias what it is for. So nothing has to be remembered on disk: after a crash the kernel
-// tells which container has which address, and links of others are never touched.
+// Each of Shoal's links records its purpose in its alias, so nothing has to be stored on disk. After a crash, the
+// aliases show which container has which address. Links without such an alias are never touched.
 
 const MARK = 'shoal';
-/** The data plane counts its routing tables from 100. */
+/** First routing table ID for this module. The data plane numbers its tables from 100. */
 const FIRST_SIDE_TABLE = 1000;
-/** Above the kernel's defaults, 0 for IPv4 and 1024 for IPv6. */
+/** Route metric that is higher than the kernel's defaults, which are 0 for IPv4 and 1024 for IPv6. */
 const SIDE_METRIC = 2048;
 
 /** A network's bridge. */
 export type BridgePlan = Readonly<{
   name: string;
   networkId: string;
-  /** CIDR, the host's own. */
+  /** The host's addresses on the bridge, in CIDR notation. */
   addresses: readonly string[];
   mtu: number;
 }>;
 
 /** A container's link to a bridge. */
 export type LinkPlan = Readonly<{
-  /** The host's end. */
+  /** Name of the link's end on the host. */
   name: string;
   containerId: string;
   networkId: string;
   endpointId: string;
-  /** CIDR. */
+  /** IPv4 address in CIDR notation. */
   address: string;
   /** Empty without IPv6. */
   address6: string;
@@ -35,47 +35,50 @@ export type LinkPlan = Readonly<{
   interfaceName: string;
   bridge: string;
   mtu: number;
-  /** It reaches nobody else on the bridge but the host. */
+  /** Whether the container can reach only the host on this bridge. */
   isIsolated: boolean;
-  /** Of macvlan and ipvlan: then `bridge` is the parent, and there is no end on the host; empty: it is on a bridge. */
+  /**
+   * Link type for macvlan and ipvlan, or empty for a bridge. If set, `bridge` is the parent link and there is no end on
+   * the host.
+   */
   linkType: string;
 }>;
 
-/** What the host's namespace holds. */
+/** The state of the host's network namespace. */
 export type HostState = Readonly<{
   bridges: ReadonlyMap<string, BridgeState>;
   links: readonly LinkState[];
-  /** VLANs that were made for a network -> its id. */
+  /** Maps each VLAN link that Shoal created to the ID of its network. */
   vlans: ReadonlyMap<string, string>;
   /** Names of all links. */
   devices: ReadonlySet<string>;
-  /** Destinations of the host's routes, ours left out. */
+  /** Destinations of the host's routes, except those through Shoal's bridges. */
   subnets: readonly string[];
   table: TableState | undefined;
 }>;
 
-/** Any bridge; `networkId` is '' for one that is not ours. */
+/** A bridge device on the host. `networkId` is empty if Shoal did not create it. */
 export type BridgeState = Readonly<{
   networkId: string;
   up: boolean;
   addresses: readonly string[];
-  /** Subnets that the host reaches by it. */
+  /** Subnets that the host routes through the bridge. */
   subnets: readonly string[];
 }>;
 
-/** A link of ours; ids are cut to 12 digits. */
+/** A container link as read from the kernel. Container and network IDs are truncated to 12 digits. */
 export type LinkState = Omit<LinkPlan, 'mtu' | 'isIsolated' | 'linkType'> &
   Readonly<{ up: boolean }>;
 
 export const SHORT_ID = 12;
 
-/** Commands of `ip -batch` for what a bridge lacks; none when it is as it should be. */
+/** Returns the `ip -batch` commands that create or repair a bridge. The list is empty if the bridge is correct. */
 export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined): string[] {
   const { name, networkId, addresses, mtu } = plan;
   const lines: string[] = [];
   if (found === undefined) {
-    // With an address of its own: else it takes that of a port, another one each time containers come and go, and those
-    // that stay would look for their gateway at the old one.
+    // Set a fixed MAC address. Otherwise, the bridge takes the address of a port and changes it as containers come and
+    // go, while the remaining containers keep using the old one for their gateway.
     const macAddress = gatewayMac(networkId, 'host');
     lines.push(
       `link add ${name} address ${macAddress} mtu ${mtu} type bridge`,
@@ -87,7 +90,7 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
       lines.push(`addr replace ${address} ${flagsOf(address)} dev ${name}`);
     }
   }
-  // Of a bridge of ours only, and not the link's own address of IPv6.
+  // Remove stale addresses only from Shoal's own bridges, and keep the IPv6 link-local address.
   const left = found?.networkId === networkId ? found.addresses : [];
   for (const address of left) {
     if (addresses.includes(address) || address.startsWith('fe80:')) continue;
@@ -103,7 +106,7 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
   for (const address of found?.up ? addresses : []) {
     const cidr = parseCidr(address);
     const subnet = cidr === undefined ? '' : formatCidr(cidr);
-    // Whoever had another way there took the place of this one.
+    // Restore the subnet's route, which is lost if another program replaced it with its own.
     if (cidr?.family !== 4 || found?.subnets.includes(subnet)) continue;
     lines.push(
       `route replace ${subnet} dev ${name} proto kernel scope link src ${withoutPrefix(address)}`,
@@ -112,7 +115,7 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
   return lines;
 }
 
-/** Commands of `ip -batch` for a VLAN that a network needs as its parent. */
+/** Returns the `ip -batch` commands that create a network's parent VLAN link. */
 export function vlanCommands(
   name: string,
   vlan: Readonly<{ of: string; id: number }>,
@@ -124,7 +127,10 @@ export function vlanCommands(
   ];
 }
 
-/** Commands of `ip -batch` in the host's namespace that join a container's namespace to a bridge. */
+/**
+ * Returns the `ip -batch` commands that connect a container's namespace to a bridge or parent link. They run on the
+ * host.
+ */
 export function linkCommands(plan: LinkPlan, namespace: string): string[] {
   const { name, interfaceName, macAddress, mtu, bridge } = plan;
   if (plan.linkType !== '') {
@@ -140,18 +146,18 @@ export function linkCommands(plan: LinkPlan, namespace: string): string[] {
   ];
 }
 
-/** Brings a link back to its bridge, which was made anew. */
+/** Returns the commands that reattach a link to its bridge after the bridge was recreated. */
 export function rejoinCommands(plan: LinkPlan): string[] {
   return [`link set ${plan.name} master ${plan.bridge}`, portCommand(plan)];
 }
 
 function portCommand(plan: LinkPlan): string {
-  // Hairpin: a container may reach itself by a published port, which the kernel may translate on the bridge.
+  // Hairpin mode lets a container reach itself through a published port, which the kernel may translate on the bridge.
   const port = `type bridge_slave hairpin on${plan.isIsolated ? ' isolated on' : ''}`;
   return `link set ${plan.name} addrgenmode none alias ${aliasOf(plan)} up ${port}`;
 }
 
-/** Read back by `parseAlias`. */
+/** Returns the alias of a container link. `parseAlias` parses it. */
 export function aliasOf(plan: LinkPlan): string {
   const facts = [
     plan.containerId.slice(0, SHORT_ID),
@@ -168,36 +174,36 @@ export function aliasOf(plan: LinkPlan): string {
 /** An interface inside a container. */
 export type InterfacePlan = Readonly<{
   name: string;
-  /** Empty with ipvlan, which shares that of its parent. */
+  /** Empty for ipvlan, which shares the MAC address of its parent. */
   macAddress: string;
-  /** CIDR. */
+  /** IPv4 address in CIDR notation. */
   address: string;
   /** Empty without IPv6. */
   address6: string;
-  /** CIDR, further ones. */
+  /** Additional link-local addresses in CIDR notation. */
   linkLocal: readonly string[];
-  /** Empty where the other end has one. */
+  /** The link's alias. Empty if the link has an end on the host, which then carries the alias. */
   alias: string;
   /**
-   * The network's gateways: on a bridge the host, on internal networks too. Empty
-   * where the link itself leads everywhere.
+   * The network's gateways. On a bridge, this is the host, even for an internal network. Empty if routes point directly
+   * at the link.
    */
   host: string;
   host6: string;
   isInternal: boolean;
-  /** Whether all else is reached by it, with IPv4 and with IPv6. */
+  /** Whether this interface has the default route, for IPv4 and for IPv6. */
   isGateway: boolean;
   isGateway6: boolean;
 }>;
 
-/** Commands of `ip -batch` in a container's namespace; they may be repeated. */
+/** Returns the `ip -batch` commands for a container's namespace. They are idempotent. */
 export function containerCommands(
   interfaces: readonly InterfacePlan[],
   isShared = false,
 ): string[] {
   const lines = ['link set lo up'];
   for (const { name, alias, address, address6, macAddress, linkLocal } of interfaces) {
-    // Where several links share a MAC address, the kernel alone knows how to tell them apart.
+    // ipvlan links share a MAC address, so only the kernel can generate distinct link-local addresses for them.
     const mode = macAddress === '' && address6 !== '' ? 'eui64' : 'none';
     lines.push(`link set ${name} addrgenmode ${mode}${alias && ` alias ${alias}`}`);
     const own6 = address6 !== '' && macAddress !== '' ? [linkLocalOf(macAddress)] : [];
@@ -209,7 +215,10 @@ export function containerCommands(
   return [...lines, ...(isShared ? interfaces.flatMap(sideRoutes) : routeCommands(interfaces))];
 }
 
-/** Routes beside those of the data plane: answers leave where the question came, all else only without another way out. */
+/**
+ * Returns routes for a namespace that the data plane also manages. Replies leave through the interface that received
+ * the request. Other traffic uses this interface only if there is no other default route.
+ */
 function sideRoutes(link: InterfacePlan, index: number): string[] {
   const { name, address, host, host6, isInternal, isGateway, isGateway6 } = link;
   const subnet = parseCidr(address);
@@ -225,7 +234,7 @@ function sideRoutes(link: InterfacePlan, index: number): string[] {
   ];
 }
 
-/** The part of it that depends on which other networks there are. */
+/** Returns the commands for the default routes, which depend on all of the container's networks. */
 export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
   const gateway = interfaces.find(({ isGateway }) => isGateway);
   const gateway6 = interfaces.find(({ isGateway6 }) => isGateway6);
@@ -244,7 +253,7 @@ function viaOf(gateway: string): string {
   return gateway && ` via ${gateway}`;
 }
 
-/** What the alias of a link says; undefined: it is not ours. */
+/** Parses a link's alias. Returns undefined if it is not a Shoal alias. */
 export function parseAlias(
   alias: string,
 ):
@@ -267,12 +276,15 @@ export function parseAlias(
   return { kind, containerId, networkId, endpointId, interfaceName, macAddress, address, address6 };
 }
 
-/** No look for others with the same address: nobody else gives them out, and a container would wait for a second. */
+/**
+ * Returns the flags for `ip addr`. IPv6 skips duplicate address detection, which takes a second, because only Shoal
+ * assigns these addresses.
+ */
 function flagsOf(address: string): string {
   return address.includes(':') ? 'nodad' : 'brd +';
 }
 
-/** RFC 4291, appendix A. */
+/** Derives the IPv6 link-local address from a MAC address (RFC 4291, appendix A). */
 function linkLocalOf(macAddress: string): string {
   const [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0] = macAddress
     .split(':')

@@ -1,11 +1,11 @@
 import type { HostAttachment } from './types.ts';
 
-/** The bridge of the network `bridge`, and the beginning of the others' names. */
+/** Name of the bridge device of the `bridge` network, and the name prefix of other bridge devices. */
 export const DEFAULT_BRIDGE = 'shoal0';
 export const BRIDGE_PREFIX = 'shoal-';
-/** What filters of other tools must let pass. */
+/** Pattern of the links that other tools' firewalls must allow. */
 export const BRIDGE_LINKS = 'shoal*';
-/** Containers' namespaces under /run/netns. */
+/** Name prefix of container namespaces under /run/netns. */
 export const CONTAINER_NAMESPACE_PREFIX = 'sw-c-';
 const CONTAINER_LINK_PREFIX = 'veth';
 /** Earlier versions added this address to the host's `lo` for their DNS server. */
@@ -27,7 +27,10 @@ export function namespaceOf(attachment: HostAttachment): string {
   return attachment.sharedNamespace ?? containerNamespace(attachment.containerId);
 }
 
-/** The host's end of a container's link. From the endpoint: a restarted container never meets its former link. */
+/**
+ * Returns the host-side name of a container's link. It is derived from the endpoint ID, so it never collides with the
+ * link of a previous run.
+ */
 export function hostLinkOf(endpointId: string): string {
   return CONTAINER_LINK_PREFIX + endpointId.slice(0, 10);
 }

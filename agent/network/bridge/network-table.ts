@@ -16,16 +16,16 @@ import type { HostState } from './links.ts';
 import { isOnParent, parentOptions } from './options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
-/** Where networks that users made are kept. */
+/** Persistent storage for user-defined networks. */
 export interface DefinitionStore {
-  /** Set if `load` had to leave out networks: names the file and the remedy. */
+  /** Set if `load` had to skip networks. The message names the file and the remedy. */
   readonly damage?: string | undefined;
   load(): Promise<readonly HostNetwork[]>;
-  /** All of them; on the disk when it resolves. */
+  /** Replaces all stored networks. They are on disk when it resolves. */
   save(networks: readonly HostNetwork[]): Promise<void>;
 }
 
-/** The networks of this host: Docker's three, and those of its users. */
+/** The networks of this host, which are `bridge`, `host`, `none` and the user-defined ones. */
 export class NetworkTable {
   readonly #store: DefinitionStore;
   readonly #settings: NetworkSettings;
@@ -56,7 +56,10 @@ export class NetworkTable {
     this.#chooseDefault(state);
   }
 
-  /** Chosen at start: before its bridge is made a link to another network may have come up. */
+  /**
+   * Chooses a new subnet for the default bridge if a route that appeared since startup overlaps it. Call this before
+   * creating the bridge.
+   */
   settleDefault(state: HostState): void {
     if (this.#settings.bridgeAddress !== '') return;
     const [pool] = this.get(BRIDGE_ID).pools;
@@ -107,7 +110,10 @@ export class NetworkTable {
     this.#networks = networks;
   }
 
-  /** The host's address on the default bridge: that which containers there know, one that was asked for, or a free one. */
+  /**
+   * Chooses the host's address on the default bridge. It prefers the address that containers are using, then the
+   * configured one, then the existing one, and then a free one.
+   */
   #chooseDefault(state: HostState): void {
     const { bridgeAddress, pools } = this.#settings;
     const bridge = [...state.bridges.values()].find(({ networkId }) => networkId === BRIDGE_ID);

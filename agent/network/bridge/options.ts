@@ -3,7 +3,7 @@ import { parseIp } from '../../../shared/model/cidr.ts';
 import { MTU_OPTION } from '../../../shared/model/network-options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
-/** Docker's, whatever the host's own links have. */
+/** Docker's default MTU, which does not depend on the host's links. */
 const DEFAULT_MTU = 1500;
 const MIN_MTU = { ipv4: 68, ipv6: 1280 };
 const PREFIX = 'com.docker.network.bridge.';
@@ -13,15 +13,15 @@ const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const;
 /** How other machines reach the containers of a bridge network. See docs/firewalls.md. */
 export type GatewayMode = (typeof GATEWAY_MODES)[number];
 
-/** What the options of a bridge network ask for. */
+/** The parsed driver options of a bridge network. */
 export type BridgeOptions = Readonly<{
-  /** Of the bridge; empty: one is made up. */
+  /** Name of the bridge device. If empty, a name is generated. */
   bridgeName: string;
-  /** Whether its containers may reach each other other than by published ports. */
+  /** Whether containers can reach each other directly (`enable_icc`), and not only through published ports. */
   areConnected: boolean;
-  /** Whether its containers' packets leave with the host's address. */
+  /** Whether egress traffic is masqueraded with the host's address. */
   masquerade: boolean;
-  /** Where ports are published that name no address; empty: on all. */
+  /** Default host address for published ports. If empty, they are published on all addresses. */
   hostAddress: string;
   mtu: number;
   interfacePrefix: string;
@@ -30,7 +30,7 @@ export type BridgeOptions = Readonly<{
   trustedInterfaces: readonly string[];
 }>;
 
-/** `--opt` of a bridge network. Throws ShoalError `invalid-argument` for values that mean nothing. */
+/** Parses the `--opt` values of a bridge network. Throws `invalid-argument` for an invalid value. */
 export function bridgeOptions({
   options,
   ipv6,
@@ -90,15 +90,17 @@ const MODES = {
 const IPVLAN_FLAGS = ['bridge', 'private', 'vepa'];
 const MAX_VLAN = 4094;
 
-/** What the options of a macvlan or ipvlan network ask for. */
+/** The parsed driver options of a macvlan or ipvlan network. */
 export type ParentOptions = Readonly<{
-  /** The host's link whose network containers are on. */
+  /** The host link that the containers' interfaces are created on. */
   parent: string;
-  /** Of which `parent` is a VLAN, if its name says so. */
+  /** The underlying link and VLAN ID, if `parent` has a name like `eth0.10`. */
   vlan: Readonly<{ of: string; id: number }> | undefined;
-  /** As `ip link add … type` takes it. */
+  /** The arguments for `ip link add … type`. */
   linkType: string;
-  /** Containers route, and have no neighbours: all else is reached by the link itself. */
+  /**
+   * Whether the network is in an L3 mode. Containers then have no gateway, and their routes point directly at the link.
+   */
   isRouted: boolean;
   mtu: string;
 }>;
@@ -107,7 +109,7 @@ export function isOnParent({ driver }: Pick<HostNetwork, 'driver'>): boolean {
   return driver === 'macvlan' || driver === 'ipvlan';
 }
 
-/** Throws ShoalError `invalid-argument` for values that mean nothing. */
+/** Parses the `--opt` values of a macvlan or ipvlan network. Throws `invalid-argument` for an invalid value. */
 export function parentOptions({
   driver,
   options,
@@ -155,8 +157,8 @@ const KNOWN = new Set([
 ]);
 
 /**
- * Options that change nothing, in one sentence; empty when there are none. Throws ShoalError `unimplemented` for those
- * without which the network would be another one.
+ * Returns a warning about options that have no effect, or an empty string. Throws `unimplemented` for an unsupported
+ * Docker option, because ignoring it would change the network's behavior.
  */
 export function optionsWarning({ driver, options }: HostNetworkSpec): string {
   const known = driver === 'macvlan' || driver === 'ipvlan' ? KNOWN_BY_PARENT[driver] : KNOWN;

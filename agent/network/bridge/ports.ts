@@ -4,25 +4,25 @@ import type { HeldPort, PortHolder, Relay } from '../ports.ts';
 import { ALL_ADDRESSES } from './table.ts';
 import type { PublishedPort, PublishRequest } from './types.ts';
 
-/** Tries to find a port that is free on all addresses, where any port will do. */
+/** Number of attempts to find a dynamic port that is free on all requested addresses. */
 const ANY_PORT_TRIES = 16;
 
 export type HeldPorts = Readonly<{ ports: PublishedPort[]; held: HeldPort[] }>;
 
 export type PortRules = Readonly<{
-  /** Of other containers. */
+  /** Ports published by other containers. */
   taken: readonly PublishedPort[];
-  /** What this container had before a restart of this process: kept, even if another process got in between. */
+  /** The container's ports from before shoald restarted. They are kept even if another process has bound them since. */
   known: readonly PublishedPort[];
-  /** Where ports are published that name no address. */
+  /** Host addresses for ports that do not specify one. */
   defaultAddresses: readonly string[];
-  /** The container's own address now, for connections that the kernel cannot translate. */
+  /** Returns the container's current address, for relaying connections that the kernel cannot translate. */
   relayTo: () => string | undefined;
   /** Reports whether the container's network is routed for the family of a host address. No host port is held then. */
   isRouted?: (address: string) => boolean;
 }>;
 
-/** Holds the host's ports for a container, all or none. Throws ShoalError `resource-exhausted` in Docker's words. */
+/** Reserves either all of a container's host ports or none. Throws `resource-exhausted` with Docker's message. */
 export async function holdPorts(
   holder: PortHolder,
   requests: readonly PublishRequest[],
@@ -57,7 +57,7 @@ export async function holdPorts(
         ports.push(...found.ports);
         held.push(...found.held);
       }
-      // `localhost` is ::1 first for many clients. Somebody else's port there is no reason to refuse this one.
+      // Many clients resolve `localhost` to ::1 first, so listen there too. It is not an error if that port is in use.
       const published = ports.at(-1)?.published ?? 0;
       if (request.protocol === 'tcp' && addresses.join() === '0.0.0.0') {
         const hold = await holder.hold('tcp', published, '::1', relay).catch(() => undefined);
@@ -71,7 +71,7 @@ export async function holdPorts(
   return { ports, held };
 }
 
-/** The first port of the range that is free on all addresses. */
+/** Reserves the first port in the requested range that is free on all addresses. */
 async function holdOne(
   holder: PortHolder,
   { protocol, target, first, last }: PublishRequest,

@@ -3,7 +3,7 @@ import { ruleCount } from '../tables.ts';
 import { type BridgeState, type HostState, type LinkState, parseAlias } from './links.ts';
 import { BRIDGE_SHAPE } from './table.ts';
 
-/** Answers of `ip -j` and `nft -j`, one text each. */
+/** JSON output of `ip` and `nft` for the host's namespace. */
 export type HostDump = Readonly<{
   /** ip -d -j link show */
   links: string;
@@ -23,7 +23,7 @@ type Link = { ifname: string; flags?: string[]; master?: string; ifalias?: strin
 type Address = { ifname: string; addr_info?: { local: string; prefixlen: number }[] };
 type Route = { dst?: string; dev?: string; type?: string };
 
-/** `ip -d -j link show` */
+/** Returns Shoal's container links from the output of `ip -d -j link show`. */
 export function parseLinks(json: string): LinkState[] {
   return list<Link>(json).flatMap(({ ifname, flags, master, ifalias }) => {
     const facts = parseAlias(ifalias ?? '');
@@ -44,7 +44,7 @@ export function parseHostState(dump: HostDump): HostState {
   const subnetsBy = (wanted: (device: string) => boolean) =>
     routes.flatMap(({ dst, dev = '', type }) => {
       if (dst === undefined || dst === 'default' || !wanted(dev)) return [];
-      // The loopback's and the multicast routes of each device are in nobody's way.
+      // Loopback and multicast routes cannot conflict with a network's subnet.
       if (type === 'multicast' || dst.startsWith('127.')) return [];
       if (dst.includes('/')) return [dst];
       return [`${dst}/${dst.includes(':') ? 128 : 32}`];
@@ -73,6 +73,6 @@ export function parseHostState(dump: HostDump): HostState {
 }
 
 function list<T>(json: string): T[] {
-  // `ip` says nothing at all where there is nothing to say.
+  // `ip` prints nothing instead of an empty array.
   return json.trim() === '' ? [] : (JSON.parse(json) as T[]);
 }

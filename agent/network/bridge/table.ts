@@ -24,13 +24,15 @@ function perFamily(
 }
 
 /**
- * The rules for all bridges of this host, whose facts are in its sets. A network is reached from outside by published
- * ports only, and an internal one not at all; what comes from a network leaves with the host's address.
+ * The nftables rules for all bridges on this host. Per-network data is stored in the sets. By default, a network is
+ * reachable from outside only through published ports, and an internal network is not reachable at all. Egress is
+ * masqueraded with the host's address.
  */
 export const BRIDGE_SHAPE = shape(
   BRIDGE_TABLE,
   [
-    // Ports published on all addresses of the host, and on one.
+    // `any` maps ports that are published on all host addresses, and `one` maps ports that are published on a single
+    // address.
     'map any { type inet_proto . inet_service : ipv4_addr . inet_service; }',
     'map any6 { type inet_proto . inet_service : ipv6_addr . inet_service; }',
     'map one { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }',
@@ -64,10 +66,11 @@ export const BRIDGE_SHAPE = shape(
     },
     {
       name: 'pre',
-      // Before services of the cluster: one that comes later publishes its port on all hosts, this one too.
+      // This runs before the rules for cluster services, because a service that is created later publishes its port on
+      // this host too.
       hook: 'type nat hook prerouting priority -101',
       rules: [
-        // Its own 127.0.0.1 is inside the container: ports published there are not for it.
+        // A container's 127.0.0.1 is its own loopback, so it must not reach ports published on the host's.
         'iifname @bridges ip daddr 127.0.0.0/8 return',
         'fib daddr type local jump published',
       ],
@@ -75,16 +78,16 @@ export const BRIDGE_SHAPE = shape(
     {
       name: 'out',
       hook: 'type nat hook output priority -101',
-      // The kernel takes no packets from ::1 beyond `lo`: the port's own socket relays them.
+      // The kernel does not route packets from ::1 beyond `lo`, so the socket that reserves the port relays them.
       rules: ['ip6 daddr ::1 return', 'fib daddr type local jump published'],
     },
     {
       name: 'post',
       hook: 'type nat hook postrouting priority 100',
       rules: [
-        // Where the answer would not come by this host, or could not be told from the host's own.
+        // Masquerade if the reply would bypass this host or would be indistinguishable from the host's own traffic.
         'oifname @bridges ip saddr 127.0.0.0/8 masquerade',
-        // By address: a packet that stays on its bridge has no incoming device here.
+        // Match by address, because a packet that stays on its bridge has no input interface at this hook.
         'oifname @bridges ip saddr @subnets ct status dnat masquerade',
         'oifname @bridges ip6 saddr @subnets6 ct status dnat masquerade',
         'oifname != @bridges ip saddr @egress masquerade',
@@ -99,7 +102,7 @@ export const BRIDGE_SHAPE = shape(
         // loopback0 is the Windows side of WSL 2 with mirrored networking.
         'oifname @bridges iifname != "loopback0" ct direction original ct original ip daddr 127.0.0.0/8 drop',
         'ct state established,related accept',
-        // Also what stays on one bridge, where the kernel shows it to filters.
+        // This includes traffic within one bridge, if the kernel passes bridged packets to netfilter.
         'iifname . oifname @loops accept',
         'iifname @internal drop',
         'oifname @internal drop',
@@ -130,19 +133,19 @@ export const BRIDGE_SHAPE = shape(
   'inet',
 );
 
-/** A network's bridge as the rules see it. */
+/** The properties of a bridge network that the nftables rules depend on. */
 export type BridgeFacts = Readonly<{
   name: string;
   internal: boolean;
   subnets: readonly string[];
-  /** Its packets leave with the host's address. */
+  /** Whether egress traffic is masqueraded with the host's address. */
   masquerade: boolean;
   gatewayModes: Readonly<Record<4 | 6, GatewayMode>>;
   trustedInterfaces: readonly string[];
   allowDirectRouting: boolean;
 }>;
 
-/** `address` is the container's, of the family of `hostAddress`. */
+/** A published port. `address` is the container's address in the same family as `hostAddress`. */
 export type PortFacts = PublishedPort & Readonly<{ address: string; bridge: string }>;
 
 export const ALL_ADDRESSES = ['0.0.0.0', '::'];
@@ -231,7 +234,7 @@ function setOf(elements: readonly string[]): Map<string, string> {
 
 const PORT_MAPS = ['any', 'any6', 'one', 'one6'];
 
-/** The published ports that lead to one of these addresses. */
+/** Returns the published ports that forward to any of these addresses. */
 export function publishedTo(
   table: TableState | undefined,
   addresses: ReadonlySet<string>,
@@ -255,8 +258,8 @@ export function publishedTo(
 }
 
 /**
- * UDP flows that would go on as before for as long as their client sends: to a container that has gone, or to the host
- * itself from before the port was published.
+ * Returns the UDP flows whose conntrack entries must be deleted. While the client keeps sending, such a flow would keep
+ * going to a removed container, or to the host itself if it started before the port was published.
  */
 export function strandedFlows(before: TableState | undefined, now: TableState): CutFlow[] {
   return PORT_MAPS.flatMap((map) => {
@@ -276,7 +279,7 @@ function isIpv6(address: string): boolean {
   return address.includes(':');
 }
 
-/** As the kernel shows it. */
+/** Formats a subnet in the way that the kernel lists it. */
 function canonical(subnet: string): string {
   const cidr = parseCidr(subnet);
   return cidr === undefined ? subnet : formatCidr(cidr);

@@ -1,14 +1,14 @@
 import type { Wiring } from '../types.ts';
 
-/** A network that only this host has: one of Docker's three, or one that a user made. */
+/** A host-local network, either predefined or user-defined. */
 export type HostNetwork = HostNetworkSpec &
   Readonly<{
-    /** 64 hex digits; the cluster's id for this host's part of a node-local network. */
+    /** 64 hex digits, or the cluster's ID for this host's instance of a node-local network. */
     id: string;
     createdAtMs: number;
   }>;
 
-/** What a user says of a network. */
+/** The user-specified settings of a network. */
 export type HostNetworkSpec = Readonly<{
   name: string;
   driver: 'bridge' | 'macvlan' | 'ipvlan' | 'host' | 'null';
@@ -16,60 +16,66 @@ export type HostNetworkSpec = Readonly<{
   options: Readonly<Record<string, string>>;
   internal: boolean;
   ipv6: boolean;
-  /** Those that are missing are chosen; `host` and `none` have none. */
+  /** Address pools. Missing ones are allocated automatically. `host` and `none` have no pools. */
   pools: readonly AddressPool[];
-  /** Only shown: every container can attach to a network of its host. */
+  /** For display only, because every container can attach to a host-local network. */
   attachable?: boolean;
-  /** Only shown: the request had an empty `IPAM.Options`, as the CLI sends it. */
+  /** For display only. Whether the request had an empty `IPAM.Options`, as the CLI sends it. */
   hasIpamOptions?: boolean;
-  /** It only holds addresses and options for other networks; its driver is `null`. */
+  /** Whether the network only holds addresses and options for other networks. Its driver is then `null`. */
   configOnly?: boolean;
-  /** Name of the config-only network that gives it addresses and options. */
+  /** Name of the config-only network that provides the addresses and options. */
   configFrom?: string;
 }>;
 
-/** Where a network's addresses come from: IPv4 or IPv6. */
+/** An IPv4 or IPv6 address pool of a network. */
 export type AddressPool = Readonly<{
-  /** Empty in a request: any that is free. */
+  /** If empty in a request, a free subnet is chosen. */
   subnet: string;
-  /** The host's address on the bridge, without a prefix length. Empty in a request: the first of the subnet. */
+  /**
+   * The host's address on the bridge, without a prefix length. If empty in a request, the subnet's first address is
+   * used.
+   */
   gateway: string;
-  /** The request named the subnet but no gateway. */
+  /** Whether the request specified the subnet but no gateway. */
   isGatewayChosen?: boolean;
-  /** Containers get addresses of this part only; empty: of the whole subnet. */
+  /** Address range for containers. If empty, the whole subnet is used. */
   range: string;
-  /** Name -> address that no container gets. */
+  /** Reserved addresses by name. They are never assigned to containers. */
   auxAddresses: Readonly<Record<string, string>>;
 }>;
 
-/** What a container asks for on one network. */
+/** A container's requested settings on one network. */
 export type EndpointRequest = Readonly<{
-  /** Name, id, or the beginning of an id. */
+  /** Network name, ID or ID prefix. */
   network: string;
-  /** Further names of the container, for others on the network. */
+  /** Additional DNS names of the container on this network. */
   aliases?: readonly string[];
-  /** Of a node-local network of the cluster, whose id `network` is: the host has it while a task is on it. */
+  /**
+   * Definition of a node-local cluster network, in which case `network` is its ID. It exists on the host while a task
+   * uses it.
+   */
   definition?: HostNetworkSpec;
-  /** Names for this container alone -> the container (name or id) that they mean. */
+  /** This container's link aliases, each mapped to the name or ID of another container. */
   links?: Readonly<Record<string, string>>;
   address?: string;
   address6?: string;
   macAddress?: string;
-  /** Further addresses of its interface, IPv4 or IPv6, for this link alone. */
+  /** Additional link-local IPv4 or IPv6 addresses for the interface. */
   linkLocal?: readonly string[];
-  /** The container leaves by the network with the greatest one, of those by the first name; 0 when absent. */
+  /** The network with the highest priority gets the default route, and ties are broken by name. Defaults to 0. */
   gatewayPriority?: number;
-  /** Inside the container; empty: the first of eth0, eth1, … that is free. */
+  /** Interface name in the container. Defaults to the first free name of eth0, eth1 and so on. */
   interfaceName?: string;
-  /** Settings of the interface, which their names call IFNAME. */
+  /** Sysctls for the interface. IFNAME in a key is replaced with the interface name. */
   sysctls?: Readonly<Record<string, string>>;
 }>;
 
-/** `-p`: the host's ports `first` to `last`, of which the first free one is taken; both 0: any. */
+/** A `-p` request. The first free host port from `first` to `last` is used. If both are 0, any free port is used. */
 export type PublishRequest = Readonly<{
   protocol: 'tcp' | 'udp' | 'sctp';
   target: number;
-  /** Of the host, IPv4 or IPv6; empty: all. */
+  /** IPv4 or IPv6 host address to publish on. If empty, all addresses are used. */
   hostAddress: string;
   first: number;
   last: number;
@@ -78,37 +84,43 @@ export type PublishRequest = Readonly<{
 export type PublishedPort = Readonly<{
   protocol: 'tcp' | 'udp' | 'sctp';
   target: number;
-  /** 0.0.0.0 and :: for all. */
+  /** 0.0.0.0 and :: mean all addresses. */
   hostAddress: string;
   /** 0 on a routed network, where the port is open only at the container's own address. */
   published: number;
 }>;
 
-/** A container as the networks of its host see it: wired from `attach` to `detach`, which is while it runs. */
+/**
+ * A container's host-local network settings. The container is attached from `attach` to `detach`, which is while it
+ * runs.
+ */
 export type HostAttachment = Readonly<{
   containerId: string;
-  /** Without a leading slash. */
+  /** Container name without a leading slash. */
   name: string;
   hostname: string;
-  /** In the order eth0, eth1, … None: a namespace with nothing but `lo`. */
+  /** Endpoints in the order eth0, eth1 and so on. If empty, the namespace contains only `lo`. */
   endpoints: readonly EndpointRequest[];
   ports: readonly PublishRequest[];
-  /** Asked for names that are not containers'; absent: the host's own. */
+  /** Upstream DNS servers for external names. Defaults to the host's DNS servers. */
   nameservers?: readonly string[] | undefined;
-  /** It is on networks of the cluster, too, and by one of them (`open`) has a way out; absent: it is on none. */
+  /** Set if the container is also on cluster networks. `open` means that at least one of them allows egress. */
   cluster?: 'open' | 'internal' | undefined;
-  /** Of a task that the data plane wires, too: its name under /run/netns. Its resolver and default route stay as they are. */
+  /**
+   * For a task that is also on overlay networks, its namespace under /run/netns. Its DNS server and default route are
+   * left unchanged.
+   */
   sharedNamespace?: string | undefined;
-  /** Of one that runs: the places that its configuration says it has. */
+  /** For a running container, the endpoints in its stored configuration. */
   joined?: readonly HostEndpoint[] | undefined;
 }>;
 
-/** A container's place on a network; has all that `ContainerEndpoint` of the runtime has. */
+/** A container's endpoint on a network. It is a superset of the runtime's `ContainerEndpoint`. */
 export type HostEndpoint = Readonly<{
   endpointId: string;
   networkId: string;
   networkName: string;
-  /** CIDR. */
+  /** IPv4 address in CIDR notation. */
   address: string;
   /** Empty on an internal network. */
   gateway: string;
@@ -116,12 +128,12 @@ export type HostEndpoint = Readonly<{
   address6: string;
   gateway6: string;
   macAddress: string;
-  /** As asked for. */
+  /** The aliases as requested. */
   aliases: readonly string[];
-  /** All names that others on the network find it by. */
+  /** All names by which other containers on the network can resolve this one. */
   dnsNames: readonly string[];
   interfaceName: string;
-  /** Of networks of the cluster: whether this one leads nowhere else. */
+  /** Whether the network is internal. Set only for cluster networks. */
   internal?: boolean;
 }>;
 
@@ -129,60 +141,63 @@ export type HostWiring = Wiring &
   Readonly<{
     endpoints: readonly HostEndpoint[];
     ports: readonly PublishedPort[];
-    /** By which the container reaches its host; empty where it does not. */
+    /** The address at which the container reaches its host, or empty if it cannot. */
     hostAddress: string;
   }>;
 
 /** One container on a network, as `docker network inspect` shows it. */
 export type HostMember = Readonly<{ containerId: string; name: string; endpoint: HostEndpoint }>;
 
-/** What users did, for `docker events`. Starts and ends of containers are told by who starts them. */
+/** A user action, for `docker events`. The code that starts and stops containers emits the events for those. */
 export type NetworkChange = Readonly<{
   action: 'create' | 'destroy' | 'connect' | 'disconnect';
   network: HostNetwork;
-  /** Of the last two. */
+  /** Set for `connect` and `disconnect`. */
   containerId?: string;
 }>;
 
 /**
- * The networks of this host and the containers on them, whether or not it is in a cluster. What the kernel holds outlives
- * this process: connections of running containers go on. Errors are ShoalError in Docker's words: `not-found` (no such
- * network), `resource-exhausted` (a port or an address is taken), `invalid-argument`, `failed-precondition`.
+ * Manages the host-local networks and their containers, whether or not the host is in a cluster. The kernel state
+ * outlives shoald, so the connections of running containers continue.
  *
- * Not for `--network host` (the container has no namespace) nor `container:X` (it gets X's `netnsPath`).
+ * Methods throw ShoalError with Docker's messages. The codes include `not-found` for an unknown network,
+ * `resource-exhausted` for a port or address in use, `invalid-argument` and `failed-precondition`.
+ *
+ * This is not used for `--network host`, which has no namespace, or for `container:X`, which uses X's `netnsPath`.
  */
 export interface HostNetworks {
   /**
-   * At start, before all else: the containers that run. They keep their wiring; what else is ours in the kernel goes.
-   * Their requests are those of their last `attach`. Never rejects: what is not ready then is tried again by whoever needs it.
+   * Adopts the running containers, each with the request of its last `attach`. Their network setup is kept and all
+   * other leftovers are removed. Call this first at startup. It never rejects, because the next operation retries after
+   * a failure.
    */
   adopt(running: readonly HostAttachment[]): Promise<void>;
   /**
-   * Before the container starts: makes its namespace and wires it. Repeating it gives the same wiring. Nothing stays when
-   * it throws.
+   * Creates and connects a container's namespace before the container starts. The call is idempotent, and a failure
+   * leaves nothing behind.
    */
   attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring>;
-  /** Once it has ended. No error when nothing is there. */
+  /** Removes a container's network setup after it has exited. Succeeds if it is not attached. */
   detach(containerId: string): Promise<void>;
-  /** As `attach` gave it, with later changes; undefined when it is not attached. */
+  /** Returns the result of `attach` including later changes, or undefined if the container is not attached. */
   wiring(containerId: string): HostWiring | undefined;
-  /** Joins an attached container to one more network. Throws `permission-denied` when it is on it. */
+  /** Connects an attached container to another network. Throws `permission-denied` if it is already connected. */
   connect(containerId: string, endpoint: EndpointRequest): Promise<HostWiring>;
-  /** Throws `permission-denied` when it is not on it. */
+  /** Disconnects a container from a network. Throws `permission-denied` if it is not connected. */
   disconnect(containerId: string, network: string): Promise<HostWiring>;
-  /** Others find it by its new name only. */
+  /** Replaces a container's DNS name. */
   rename(containerId: string, name: string): Promise<void>;
-  /** The container no longer knows another one by this name of its own. */
+  /** Removes one of a container's `--link` aliases. */
   unlink(containerId: string, alias: string): Promise<void>;
   list(): readonly HostNetwork[];
-  /** By id, name, or a unique beginning of an id. Throws ShoalError `not-found`. */
+  /** Finds a network by ID, name or unique ID prefix. Throws `not-found`. */
   get(network: string): HostNetwork;
   members(networkId: string): readonly HostMember[];
   create(spec: HostNetworkSpec): Promise<HostNetwork>;
-  /** Throws `permission-denied` while a container is on it. */
+  /** Removes a network. Throws `permission-denied` if a container is connected to it. */
   remove(network: string): Promise<void>;
-  /** What on this host stands in the way of containers, for its administrator. */
+  /** Warnings for the administrator about host settings that block container traffic. */
   readonly warnings: readonly string[];
-  /** Changes nothing in the kernel. */
+  /** Stops managing the networks and leaves the kernel state unchanged. */
   close(): Promise<void>;
 }

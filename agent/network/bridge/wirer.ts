@@ -26,14 +26,14 @@ import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
 import { BRIDGE_SHAPE, bridgeTable, strandedFlows } from './table.ts';
 import type { HostNetwork } from './types.ts';
 
-/** Makes the kernel show what networks and containers say. For one caller at a time. */
+/** Applies networks and container attachments to the kernel. Calls must not run concurrently. */
 export class BridgeWirer {
   readonly #kernel: BridgeKernel;
   readonly #log: Log;
   readonly #allowDirectRouting: boolean;
-  /** Networks whose bridge is in the kernel. */
+  /** Networks whose bridge device exists. */
   readonly #bridged = new Map<string, HostNetwork>();
-  /** As the kernel has it; undefined: not known. */
+  /** Cached state of the nftables table, or undefined if it is unknown. */
   #table: TableState | undefined;
   #prepared = false;
   #warnings: readonly string[] = [];
@@ -62,21 +62,21 @@ export class BridgeWirer {
     await this.passForeign();
   }
 
-  /** For a network of macvlan or ipvlan: the VLAN that is its parent, unless there is one. */
+  /** Creates the parent VLAN link of a macvlan or ipvlan network, unless it exists. */
   async makeParent(network: HostNetwork, { devices }: HostState): Promise<void> {
     const { parent, vlan } = parentOptions(network);
     if (vlan === undefined || devices.has(parent)) return;
     await this.#kernel.run(vlanCommands(parent, vlan, network.id));
   }
 
-  /** Takes away VLANs that were made for networks, and that none of these has as its parent. */
+  /** Removes the VLAN links that Shoal created and that none of `networks` uses as its parent. */
   async removeParents(networks: readonly HostNetwork[], { vlans }: HostState): Promise<void> {
     const used = new Set(networks.filter(isOnParent).map((each) => parentOptions(each).parent));
     const left = [...vlans.keys()].filter((name) => !used.has(name));
     if (left.length > 0) await this.#kernel.undo(left.map((name) => `link del ${name}`));
   }
 
-  /** One that was there before us stays. */
+  /** Removes a network's bridge device, unless it existed before Shoal used it. */
   async removeBridge(network: HostNetwork): Promise<void> {
     this.#bridged.delete(network.id);
     const { name } = bridgePlan(network);
@@ -86,7 +86,7 @@ export class BridgeWirer {
     await this.#kernel.leaveForeign(name);
   }
 
-  /** A container's namespace with all its links. */
+  /** Creates a container's namespace and all of its links. */
   async wire(container: Attached): Promise<void> {
     const { attachment, places } = container;
     const namespace = namespaceOf(attachment);
@@ -98,7 +98,7 @@ export class BridgeWirer {
     await this.#kernel.wire(namespace, commandsOf(container));
   }
 
-  /** One link more, of a container that may run; its routes follow all of `places`. */
+  /** Adds one link to a container that may be running, and updates its routes for all of its networks. */
   async join(container: Attached, place: Place): Promise<void> {
     const { attachment } = container;
     const namespace = namespaceOf(attachment);
@@ -114,7 +114,8 @@ export class BridgeWirer {
   }
 
   async unwire({ attachment, places }: Attached): Promise<void> {
-    // The kernel ends a namespace some time later: until then it would answer in place of who gets its addresses next.
+    // The kernel destroys a namespace asynchronously. Until then, these links would answer for addresses that may be
+    // reassigned.
     const inside = places.filter(isDirect);
     if (inside.length > 0) {
       await this.#removeInside(namespaceOf(attachment), inside);
@@ -132,12 +133,12 @@ export class BridgeWirer {
   async #removeInside(namespace: string, places: readonly Place[]): Promise<void> {
     const lines = places.map(({ endpoint }) => `link del ${endpoint.interfaceName}`);
     await this.#kernel.wire(namespace, lines).catch((error) => {
-      // As a rule the namespace was taken away by hand, with all that is in it.
+      // Usually the namespace was deleted manually, together with its links.
       this.#log.warn('cannot remove links of a container', { error: messageOf(error) });
     });
   }
 
-  /** Makes the rules those of the bridges and these containers. */
+  /** Updates the nftables table for the current bridges and these containers. */
   async applyTable(containers: readonly Attached[]): Promise<void> {
     const bridges = [...this.#bridged.values()].map((network) => {
       const { masquerade, gatewayModes, trustedInterfaces } = bridgeOptions(network);
@@ -155,7 +156,7 @@ export class BridgeWirer {
     const wanted = bridgeTable(bridges, containers.flatMap(portFacts));
     const { change } = diffTable(before, wanted);
     if (change.kind === 'none') return;
-    this.#table = undefined; // until it is known to be there
+    this.#table = undefined; // The state is unknown until the update succeeds.
     await this.#kernel.applyTable(
       tableTransactions(BRIDGE_SHAPE, wanted, change, 0),
       strandedFlows(before, wanted),
@@ -163,17 +164,17 @@ export class BridgeWirer {
     this.#table = wanted;
   }
 
-  /** Compares the kernel with what should be there, and makes it so. Links that are right stay as they are. */
+  /** Reconciles the kernel with the given networks and containers. Links that are already correct are not touched. */
   async mend(
     state: HostState,
     networks: readonly HostNetwork[],
     containers: readonly Attached[],
   ): Promise<void> {
     this.#table = state.table;
-    this.#prepared = false; // settings of the host may have been loaded anew
+    this.#prepared = false; // The host's sysctls may have been reloaded.
     for (const network of networks) {
       await this.#mendBridge(network, state).catch((error) => {
-        // The others shall not suffer; a container that needs this one tries again, and is told.
+        // Continue with the other networks. The next attach to this one retries and reports the error.
         const reason = messageOf(error);
         this.#log.error('cannot make a bridge', { network: network.name, error: reason });
         this.#bridged.delete(network.id);
@@ -217,7 +218,7 @@ export class BridgeWirer {
     for (const container of containers) {
       const { containerId, name, sharedNamespace } = container.attachment;
       for (const place of container.places) {
-        if (isDirect(place)) continue; // nothing of it is on the host
+        if (isDirect(place)) continue; // The link has no end on the host.
         const plan = linkPlan(containerId, place);
         const link = found.get(plan.name);
         found.delete(plan.name);
@@ -241,7 +242,7 @@ export class BridgeWirer {
     await this.#kernel.undo([...found.keys()].map((name) => `link del ${name}`));
   }
 
-  /** Filters of other tools may have come, or been loaded anew, at any time. */
+  /** Lets bridge traffic through other tools' firewalls, which can be installed or reloaded at any time. */
   async passForeign(): Promise<void> {
     const bridges = [...this.#bridged.values()].map((network) => bridgePlan(network).name);
     const warnings = await this.#kernel

@@ -1,9 +1,9 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { MessageFacts } from './wire.ts';
 
-/** Longer than any container should wait for a change outside to be seen. */
+/** Maximum time in the cache, which bounds how long a container can miss an external change. */
 const MAX_TTL_SECONDS = 60;
-/** Of answers "no such name" and "no data" that do not say it themselves. */
+/** TTL for NXDOMAIN and NODATA responses that do not specify one. */
 const NEGATIVE_TTL_SECONDS = 5;
 const MAX_ENTRIES = 2_000;
 /** Maximum size of a key plus its response. */
@@ -11,7 +11,7 @@ const MAX_ENTRY_BYTES = 4096;
 
 export type CachedMessage = Readonly<{ bytes: Uint8Array; facts: MessageFacts }>;
 
-/** Answers of other name servers, for as long as they say; the oldest go first when it is full. */
+/** Caches upstream responses for their TTL. When the cache is full, the oldest entry is evicted. */
 export class MessageCache {
   readonly #clock: Clock;
   readonly #entries = new Map<string, CachedMessage & { storedMs: number; untilMs: number }>();
@@ -32,7 +32,7 @@ export class MessageCache {
     return { bytes: entry.bytes, facts: entry.facts, ageSeconds };
   }
 
-  /** Keeps answers and "no such name"; failures and cut answers are asked for again. */
+  /** Caches a NOERROR or NXDOMAIN response. Failures and truncated responses are not cached. */
   put(key: string, message: CachedMessage): void {
     const { bytes, facts } = message;
     if (key.length + bytes.length > MAX_ENTRY_BYTES) return;

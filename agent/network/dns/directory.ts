@@ -4,18 +4,18 @@ import { type Addressed, addressIn, IPV4, IPV6 } from '../family.ts';
 import type { LocalTask, NetworkView } from '../types.ts';
 import { type NetworkSlice, sameSlice, sliceView } from '../view.ts';
 
-/** A virtual address stays with its service for life. */
+/** A service keeps its VIP for its whole lifetime. */
 const VIP_TTL_SECONDS = 30;
-/** Tasks come and go: as little as resolvers honour. */
+/** Tasks change often, so this is the lowest TTL that resolvers honor. */
 const TASK_TTL_SECONDS = 3;
 
-/** What a question has for an answer. */
+/** The result of a DNS lookup. */
 export type Answer =
   | Readonly<{ kind: 'addresses'; addresses: readonly string[]; ttlSeconds: number }>
   | Readonly<{ kind: 'name'; name: string; ttlSeconds: number }>
-  /** The name exists, but has no record of this type (or no ready task). */
+  /** The name exists, but it has no record of this type or no ready task. */
   | Readonly<{ kind: 'no-data' }>
-  /** It is ours, and does not exist. */
+  /** The name does not exist, and the query is not forwarded. */
   | Readonly<{ kind: 'no-name' }>
   /**
    * The query goes to `nameservers`, or to the host's servers if the container has none of its own. `isInternal` is set for a
@@ -27,13 +27,13 @@ export type Answer =
 export interface NameSource {
   /** Reports whether the client's networks are known. */
   knows(client: string): boolean;
-  /** `type` is A, AAAA, PTR, …; the name may end in a dot. */
+  /** Resolves a name for a client. `type` is a record type such as A, AAAA or PTR. The name can end in a dot. */
   lookup(client: string, question: Readonly<{ name: string; type: string }>): Answer;
 }
 
 /**
- * Answers a task from the networks of its host. For other names, it returns `forward` if one of these networks gives the task outbound
- * access, and otherwise undefined.
+ * Resolves a task's query on the host-local networks. For other names, it returns `forward` if one of these networks
+ * gives the task outbound access, and otherwise undefined.
  */
 export type LocalNames = (
   taskId: string,
@@ -50,8 +50,8 @@ type Zone = Readonly<{
 }>;
 
 /**
- * The names of a host's containers. A task sees only the names of the networks that it is
- * on. Zones are made when first asked for after a change.
+ * Resolves the names of services and tasks for this host's containers. A task can resolve only names on its own
+ * networks. Zones are rebuilt lazily after a change.
  */
 export class Directory implements NameSource {
   #slices: ReadonlyMap<string, NetworkSlice> = new Map();
@@ -67,7 +67,7 @@ export class Directory implements NameSource {
   update(view: NetworkView | undefined, tasks: readonly AttachedTask[]): void {
     const slices = view === undefined ? new Map<string, NetworkSlice>() : sliceView(view);
     const hosts = new Set<string>();
-    // This host's tasks have their host names at once, before a manager announces them.
+    // The hostnames of local tasks resolve immediately, before a manager announces them.
     const changed =
       tasks.length !== this.#tasks.length || tasks.some((t, i) => t.task !== this.#tasks[i]?.task);
     if (changed) {
@@ -106,7 +106,7 @@ export class Directory implements NameSource {
 
   #lookupElsewhere(task: LocalTask, question: Readonly<{ name: string; type: string }>): Answer {
     const { taskId, nameservers, attachments, isBridged, guest } = task;
-    // The networks of the host decide where the other queries of a standalone container go.
+    // The bridge module decides where a standalone container's other queries go.
     if (guest !== undefined) return { kind: 'forward' };
     const local = this.#localNames(taskId, question);
     if (local !== undefined && local.kind !== 'forward') return local;
@@ -122,7 +122,7 @@ export class Directory implements NameSource {
     const known = this.#zones.get(networkId);
     if (known !== undefined) return known;
     const slice = this.#slices.get(networkId);
-    // The ingress network joins all published services: their names are no business of each other's.
+    // The ingress network connects all published services, which must not be able to resolve each other through it.
     if (slice === undefined || slice.network.spec?.ingress === true) return undefined;
     const zone = makeZone(slice, this.#tasks);
     this.#zones.set(networkId, zone);
@@ -145,7 +145,7 @@ function makeZone(
     if (address !== '' && !entry.addresses.includes(address)) entry.addresses.push(address);
     names.set(key, entry);
   };
-  // A service's own name goes before another's alias, and both before names of single tasks.
+  // Service names and aliases take precedence over the names of individual tasks.
   const ready = new Map<string, string[]>();
   const starting = new Map<string, string[]>();
   for (const endpoint of endpoints) {
@@ -156,7 +156,7 @@ function makeZone(
   for (const vip of vips) {
     const { serviceId, serviceName, aliases } = vip;
     const addresses = addressesOf(vip);
-    // Databases that form a cluster look for each other before the first of them listens.
+    // Fall back to starting tasks, because clustered databases discover each other before any of them is ready.
     const backends = ready.get(serviceId) ?? starting.get(serviceId) ?? [];
     for (const name of [serviceName, ...aliases]) {
       if (addresses.length === 0) putAll(name, backends);
@@ -201,7 +201,7 @@ function isOfType(address: string, type: string): boolean {
   return type === 'ANY' || type === (address.includes(':') ? 'AAAA' : 'A');
 }
 
-/** By itself, or qualified by the network's name: `web` and `web.front`. */
+/** Finds a name either as it is or qualified with the network's name, such as `web` or `web.front`. */
 function find(zones: readonly Zone[], name: string) {
   for (const zone of zones) {
     const found = zone.names.get(name);
@@ -228,7 +228,7 @@ export function externalAnswer(
   return { kind: 'forward', nameservers, ...(isInternal && { isInternal }) };
 }
 
-/** Undefined for an address that is on none of the networks. */
+/** Answers a reverse lookup. Returns undefined if the address is not on any of the networks. */
 function lookupReverse(zones: readonly Zone[], address: string, type: string): Answer | undefined {
   for (const zone of zones) {
     const name = zone.reverse.get(address);
@@ -246,7 +246,7 @@ function lookupReverse(zones: readonly Zone[], address: string, type: string): A
   return inside ? { kind: 'no-name' } : undefined;
 }
 
-/** 4.3.2.1.in-addr.arpa -> 1.2.3.4, and 32 hex digits before ip6.arpa. */
+/** Returns the address of a reverse name, such as 1.2.3.4 for 4.3.2.1.in-addr.arpa. Also supports ip6.arpa. */
 export function reverseAddress(name: string): string | undefined {
   const digits = /^((?:[0-9a-f]\.){32})ip6\.arpa$/.exec(name)?.[1]?.split('.');
   if (digits !== undefined) {

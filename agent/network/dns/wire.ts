@@ -1,6 +1,6 @@
 /**
- * The little of DNS messages (RFC 1035) that is read without decoding them: answers of other servers are
- * passed on as they are, whatever records they hold, but for their id and times to live.
+ * Minimal parsing of DNS messages (RFC 1035). Upstream responses are forwarded without decoding their records. Only the
+ * ID and the TTLs are rewritten.
  */
 
 const HEADER_BYTES = 12;
@@ -11,14 +11,14 @@ const TRUNCATED = 0x02;
 export const RCODE = { noError: 0, formatError: 1, serverFailure: 2, nameError: 3, refused: 5 };
 
 export type MessageFacts = Readonly<{
-  /** Low four bits of the flags. */
+  /** The response code (RCODE). */
   code: number;
   truncated: boolean;
-  /** Where each record's 32-bit time to live is; pseudo records have none. */
+  /** Offset of each record's 32-bit TTL. OPT pseudo-records are excluded. */
   ttlOffsets: readonly number[];
-  /** The least of them; undefined when there are no records. */
+  /** The smallest TTL, or undefined if there are no records. */
   ttlSeconds: number | undefined;
-  /** The question section's bytes, as text: equal for an answer and its question. */
+  /** The question section as a lowercase string, which is the same in a query and its response. */
   question: string;
   answers: number;
 }>;
@@ -27,7 +27,7 @@ export function isResponse(bytes: Uint8Array): boolean {
   return ((bytes[2] ?? 0) & 0x80) !== 0;
 }
 
-/** Undefined when the message is malformed. */
+/** Parses a message. Returns undefined if it is malformed. */
 export function readMessage(bytes: Uint8Array): MessageFacts | undefined {
   if (bytes.length < HEADER_BYTES) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -51,7 +51,7 @@ export function readMessage(bytes: Uint8Array): MessageFacts | undefined {
     if (type !== OPT) {
       ttlOffsets.push(end + 4);
       let ttl = view.getUint32(end + 4);
-      // A negative answer lives as long as the SOA's last field says (RFC 2308, section 5).
+      // The TTL of a negative response is limited by the SOA's MINIMUM field (RFC 2308, section 5).
       if (type === SOA && answers === 0 && length >= 4) {
         ttl = Math.min(ttl, view.getUint32(end + 10 + length - 4));
       }
@@ -69,7 +69,7 @@ export function readMessage(bytes: Uint8Array): MessageFacts | undefined {
   };
 }
 
-/** A copy for another asker: with its id, and times to live less what has passed. */
+/** Returns a copy of a response with the ID of another query and its TTLs reduced by `ageSeconds`. */
 export function reissue(
   bytes: Uint8Array,
   facts: MessageFacts,
@@ -85,13 +85,16 @@ export function reissue(
   return copy;
 }
 
-/** The question's header with an error code and nothing else; undefined when there is no header to answer. */
+/**
+ * Returns a response with the query's header and question, the given code and no records. Returns undefined if the
+ * query has no header.
+ */
 export function errorMessage(query: Uint8Array, code: number): Uint8Array | undefined {
   if (query.length < HEADER_BYTES) return undefined;
   const facts = readQuestionEnd(query);
   const answer = Uint8Array.from(query.subarray(0, facts ?? HEADER_BYTES));
   const view = new DataView(answer.buffer);
-  // Response; operation and "recursion desired" as asked.
+  // Set the response flag, and keep the query's opcode and "recursion desired" flag.
   view.setUint8(2, 0x80 | (view.getUint8(2) & 0x79));
   view.setUint8(3, 0x80 | code);
   view.setUint16(4, facts === undefined ? 0 : view.getUint16(4));
@@ -110,7 +113,7 @@ function readQuestionEnd(bytes: Uint8Array): number | undefined {
   return at;
 }
 
-/** Where a name ends; compression pointers end it and are not followed. */
+/** Returns the offset after a name. A compression pointer ends the name and is not followed. */
 function skipName(bytes: Uint8Array, start: number): number | undefined {
   let at = start;
   for (;;) {

@@ -20,7 +20,7 @@ import type { DataPlane, LocalTask } from '../types.ts';
 
 type Question = Readonly<{ name: string; type: string }>;
 
-/** What a membership of this host in a cluster gives to containers that no service made. */
+/** The operations that this host's cluster membership provides to standalone containers. */
 export interface ClusterPlane {
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>;
   detachNetwork(request: DetachNetworkRequest): Promise<void>;
@@ -29,10 +29,10 @@ export interface ClusterPlane {
   lookup(endpointId: string, question: Question): Answer;
 }
 
-/** Who asks: a container of this host. */
+/** A standalone container on this host that attaches to a cluster network. */
 export type Guest = Readonly<{ containerId: string; name: string; hostname: string }>;
 
-/** A container's place on one network of the cluster. */
+/** A container's attachment to one cluster network. */
 export type ClusterLink = Readonly<{
   guest: Guest;
   request: EndpointRequest;
@@ -42,15 +42,18 @@ export type ClusterLink = Readonly<{
 
 type Entry = {
   link: ClusterLink;
-  /** Store index at which the managers had it; from then on they are to show it. */
+  /** Store index at which the managers created the attachment. Reports from this index on must include it. */
   revision: number;
 };
 
 export type ClusterLinksDeps = Readonly<{ clock: Clock; random: Random; log: Log }>;
 
-/** Another try may succeed: nothing is wrong with what was asked. */
+/** Transient errors, for which a retry may succeed. */
 const PASSING: readonly ErrorCode[] = ['unavailable', 'unknown-outcome', 'deadline-exceeded'];
-/** As long as Docker waits for the managers. A host that starts needs some of it to find them. */
+/**
+ * Timeout for an attach request, which is the same as Docker's. A host that is starting needs part of it to reach the
+ * managers.
+ */
 const WITHIN_MS = 20_000;
 const WIRE_WITHIN_MS = 15_000;
 const RETURN_WITHIN_MS = 1_000;
@@ -59,9 +62,11 @@ const SETTLE_RETRY = { firstMs: 500, lastMs: 30_000 };
 const NEVER = Number.POSITIVE_INFINITY;
 
 /**
- * The places that containers without a service have on networks of the cluster: asked for from the managers, wired by the
- * data plane. What the managers show of this host is compared with what its containers have, whenever it changes: what no
- * container has is given back, what they lack is asked for again. So a crash between any two steps leaves nothing.
+ * Manages the attachments of standalone containers to cluster networks. The managers allocate them, and the data plane
+ * sets them up.
+ *
+ * Whenever the managers' list for this host changes, it is reconciled with the local containers. Unused attachments are
+ * released and missing ones are requested again, so a crash between any two steps leaks nothing.
  */
 export class ClusterLinks {
   readonly #deps: ClusterLinksDeps;
@@ -70,7 +75,7 @@ export class ClusterLinks {
   #arrival: PromiseWithResolvers<void> | undefined;
   #shown: ReadonlyMap<string, Task> | undefined;
   #shownRevision = 0;
-  /** Given back already, and still shown. */
+  /** Attachments that have been released but that the managers still report. */
   readonly #returned = new Set<string>();
   #settling: Promise<void> | undefined;
   #isStale = false;
@@ -81,7 +86,7 @@ export class ClusterLinks {
     this.#deps = deps;
   }
 
-  /** This host is in a cluster, and `join` is to come: who asks until then waits. */
+  /** Declares that this host is in a cluster and that `join` will be called. Until then, attach requests wait. */
   expect(): void {
     if (this.#plane === undefined) this.#arrival ??= Promise.withResolvers();
   }
@@ -90,7 +95,7 @@ export class ClusterLinks {
     return this.#plane !== undefined || this.#arrival !== undefined;
   }
 
-  /** Before the data plane adopts what runs. */
+  /** Connects to the cluster. Call this before the data plane adopts the running tasks. */
   join(plane: ClusterPlane): void {
     this.#plane = plane;
     this.#arrival?.resolve();
@@ -98,7 +103,9 @@ export class ClusterLinks {
     plane.dataPlane.expect([...this.#links.values()].map(({ link }) => localTask(link)));
   }
 
-  /** `isOver`: the host is in no cluster any more, so that its containers have lost these networks. */
+  /**
+   * Disconnects from the cluster. `isOver` means that the host has left it, so the containers lose their attachments.
+   */
   leave(isOver: boolean): void {
     this.#plane = undefined;
     this.#shown = undefined;
@@ -108,7 +115,7 @@ export class ClusterLinks {
     if (isOver) this.#links.clear();
   }
 
-  /** What the managers show of this host, whole, as of a store index. */
+  /** Receives the managers' complete list of this host's attachments as of a store index. */
   shown(attachments: ReadonlyMap<string, Task>, revision: number): void {
     this.#shown = attachments;
     this.#shownRevision = revision;
@@ -116,7 +123,7 @@ export class ClusterLinks {
     this.#settleSoon();
   }
 
-  /** Of a container that runs, as its configuration has it. */
+  /** Restores an attachment of a running container from its stored configuration. */
   adopt(guest: Guest, request: EndpointRequest, endpoint: HostEndpoint): void {
     this.#links.set(endpoint.endpointId, { link: { guest, request, endpoint }, revision: 0 });
   }
@@ -127,7 +134,7 @@ export class ClusterLinks {
     );
   }
 
-  /** Asks for a place. Throws ShoalError in Docker's words. */
+  /** Requests an attachment from the managers. Throws ShoalError with Docker's message. */
   async ask(guest: Guest, request: EndpointRequest): Promise<ClusterLink> {
     const { clock, random } = this.#deps;
     const { network } = request;
@@ -137,7 +144,7 @@ export class ClusterLinks {
     }
     const id = newId(random);
     const endpoint = placeOf(guest, request, { id, networkId: '', networkName: network });
-    // Known from here on: the managers may show it before their answer comes.
+    // Register the entry now, because the managers may report the attachment before their response arrives.
     const entry: Entry = { link: { guest, request, endpoint }, revision: NEVER };
     this.#links.set(id, entry);
     const untilMs = clock.monotonicMs() + WITHIN_MS;
@@ -159,13 +166,13 @@ export class ClusterLinks {
           continue;
         }
         this.#links.delete(id);
-        this.#settleSoon(); // an answer that was lost may have been a yes
+        this.#settleSoon(); // The request may have succeeded even though its response was lost.
         throw refusal(network, error);
       }
     }
   }
 
-  /** Makes the interface in the container's namespace, which is there. */
+  /** Creates the interface in the container's namespace, which must already exist. */
   async wire(link: ClusterLink, interfaceName: string, signal: AbortSignal): Promise<ClusterLink> {
     const { clock } = this.#deps;
     const id = link.endpoint.endpointId;
@@ -187,13 +194,13 @@ export class ClusterLinks {
     }
   }
 
-  /** Takes the interfaces away, while the container's namespace is still there. */
+  /** Removes the interfaces. Call this while the container's namespace still exists. */
   async unwire(links: readonly ClusterLink[]): Promise<void> {
     const { dataPlane } = this.#plane ?? {};
     await Promise.all(links.map(({ endpoint }) => dataPlane?.detach(endpoint.endpointId)));
   }
 
-  /** Gives the places back, after `unwire`. Never throws: what fails is done later. */
+  /** Releases attachments after `unwire`. Never throws, because failures are retried later. */
   async drop(links: readonly ClusterLink[]): Promise<void> {
     const ids = links.map(({ endpoint }) => endpoint.endpointId);
     for (const id of ids) this.#links.delete(id);
@@ -201,7 +208,7 @@ export class ClusterLinks {
     if (ids.length === 0 || plane === undefined) return;
     const returned = plane.detachNetwork({ ids });
     try {
-      // Nobody's container ends later because the managers have no leader.
+      // Do not delay the container's exit when the managers have no leader.
       if (!(await within(this.#deps.clock, RETURN_WITHIN_MS, returned))) return this.#settleLater();
       await returned;
       for (const id of ids) if (this.#shown?.has(id)) this.#returned.add(id);
@@ -211,7 +218,7 @@ export class ClusterLinks {
     }
   }
 
-  /** Others find the container by its new name. */
+  /** Updates a container's DNS name on its cluster networks. */
   rename(containerId: string, name: string): void {
     for (const entry of this.#links.values()) {
       const { guest, request, endpoint } = entry.link;
@@ -228,7 +235,7 @@ export class ClusterLinks {
     }
   }
 
-  /** `docker rm --link`: the container no longer knows another one by this name. */
+  /** Removes a link alias from a container, for `docker rm --link`. */
   unlink(containerId: string, alias: string): void {
     for (const entry of this.#links.values()) {
       const { guest, request } = entry.link;
@@ -238,7 +245,7 @@ export class ClusterLinks {
     }
   }
 
-  /** Undefined for a name of none of the container's networks. */
+  /** Resolves a name on the container's cluster networks. Returns undefined if it belongs to none of them. */
   lookup(containerId: string, question: Question): Answer | undefined {
     for (const link of this.of(containerId)) {
       const name = this.#linked(link, question.name) ?? question.name;
@@ -251,7 +258,7 @@ export class ClusterLinks {
     return undefined;
   }
 
-  /** The name, on its network, of a container of this host that `--link` gave another name to. */
+  /** Resolves a `--link` alias to the name of the local container that it refers to on the same network. */
   #linked({ request, endpoint }: ClusterLink, asked: string): string | undefined {
     const wanted = asked.toLowerCase().replace(/\.$/, '');
     const links = Object.entries(request.links ?? {});
@@ -314,7 +321,7 @@ export class ClusterLinks {
     entry.revision = revision;
   }
 
-  // ---- what the managers show, and what containers have ---------------------------------------
+  // ---- Reconciliation with the managers --------------------------------------------------------
 
   #settleLater(): void {
     this.#failures += 1;
@@ -360,7 +367,10 @@ export class ClusterLinks {
     }
   }
 
-  /** A running container whose attachment the managers have no more: the host was thought to be lost. */
+  /**
+   * Requests a running container's attachment again after the managers removed it because they considered the host
+   * lost.
+   */
   async #regain(id: string, entry: Entry): Promise<void> {
     const { guest, endpoint } = entry.link;
     const fields = { container: guest.name, network: endpoint.networkName };
@@ -370,9 +380,9 @@ export class ClusterLinks {
       this.#deps.log.info('a container is on its network again', fields);
     } catch (error) {
       if (PASSING.some((code) => isShoalError(error, code))) throw error;
-      if (isShoalError(error, 'unimplemented')) throw error; // the leader's version is older
+      if (isShoalError(error, 'unimplemented')) throw error; // The leader runs an older version.
       if (this.#links.get(id) !== entry) return;
-      // Another one may have its address by now.
+      // Another container may have been given the address, so remove the interface.
       this.#links.delete(id);
       await this.#plane?.dataPlane.detach(id);
       const reason = messageOf(error);
@@ -417,7 +427,7 @@ function localTask({ guest, endpoint }: ClusterLink): LocalTask {
   };
 }
 
-/** A manager of an earlier version passes over what it does not know. */
+/** Reports whether a requested IPv6 address is missing. A manager of an earlier version ignores that field. */
 function lacksAddress6(
   { address6 = '' }: EndpointRequest,
   { addresses }: AttachNetworkResponse,
@@ -435,7 +445,7 @@ function gone(network: string): ShoalError {
   return new ShoalError('unavailable', `this host has left the cluster of network ${network}`);
 }
 
-/** In Docker's words where it has some. */
+/** Converts an attach error to Docker's message, if there is one. */
 function refusal(network: string, error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const { code, message } = error;

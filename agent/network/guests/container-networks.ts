@@ -15,7 +15,7 @@ import type {
 } from '../bridge/types.ts';
 import type { ClusterLink, ClusterLinks } from './cluster-links.ts';
 
-/** What this needs of the host's own networks beyond what it gives itself. */
+/** `HostNetworks` plus the additional operations that this module needs from the host-local networks. */
 export type OwnNetworks = HostNetworks &
   Readonly<{
     attachment(containerId: string): HostAttachment | undefined;
@@ -25,13 +25,13 @@ export type OwnNetworks = HostNetworks &
 export type ContainerNetworksDeps = Readonly<{
   own: OwnNetworks;
   links: ClusterLinks;
-  /** A running container joined or left a network of the cluster. */
+  /** Called when a running container is connected to or disconnected from a cluster network. */
   onChange: (action: 'connect' | 'disconnect', endpoint: HostEndpoint, containerId: string) => void;
 }>;
 
 /**
- * All networks that containers without a service may be on: those of this host, and those of its cluster. The host's own
- * networks make a container's namespace and its way out; each network of the cluster is one interface more.
+ * Combines host-local and cluster networks for standalone containers. The host-local networks provide the container's
+ * namespace and egress. Each cluster network adds one interface.
  */
 export class ContainerNetworks implements HostNetworks {
   readonly #own: OwnNetworks;
@@ -48,7 +48,7 @@ export class ContainerNetworks implements HostNetworks {
     for (const attachment of running) {
       for (const endpoint of attachment.joined ?? []) {
         const { networkId, networkName } = endpoint;
-        if (!isId(networkId)) continue; // the host's own have longer ones
+        if (!isId(networkId)) continue; // Host-local networks have longer IDs.
         const isIts = ({ network }: EndpointRequest) => [networkId, networkName].includes(network);
         const request = attachment.endpoints.find(isIts) ?? { network: networkId };
         this.#links.adopt(attachment, request, endpoint);
@@ -147,7 +147,7 @@ export class ContainerNetworks implements HostNetworks {
       this.#onChange('connect', endpoint, containerId);
     } catch (error) {
       await this.#leave(link);
-      // It may have got a way out for this network alone.
+      // Remove the egress link if it was added only for this network.
       if (this.#own.attachment(containerId) !== undefined) {
         await this.#own.reach(containerId, this.#reachOf(containerId));
       }
@@ -211,7 +211,9 @@ export class ContainerNetworks implements HostNetworks {
     await this.#links.drop([link]);
   }
 
-  /** Whether a name that a container gives means a network of the cluster, if it means any. */
+  /**
+   * Reports whether a network reference should be resolved by the cluster, because no host-local network matches it.
+   */
   #isClusters(network: string): boolean {
     return this.#links.isMember && findNetwork(this.list(), network) === undefined;
   }

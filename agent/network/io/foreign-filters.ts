@@ -19,13 +19,15 @@ import {
 import { run } from './run.ts';
 import { oneLine } from './shells.ts';
 
-/** Tools of the older kind, with the names of the tables that they have in this namespace; nft does not see them. */
+/**
+ * The legacy iptables tools, each with the file that lists its tables in this namespace. nft cannot see these tables.
+ */
 const LEGACY: readonly Readonly<{ family: IptablesFamily; tool: string; tables: string }>[] = [
   { family: 'ip', tool: 'iptables-legacy', tables: '/proc/self/net/ip_tables_names' },
   { family: 'ip6', tool: 'ip6tables-legacy', tables: '/proc/self/net/ip6_tables_names' },
 ];
 
-/** Lets our traffic pass the filters of other tools; gives what it cannot do. */
+/** Lets Shoal's traffic through other tools' firewalls. Returns warnings about those that still block it. */
 export async function passForeignFilters(own: OwnLinks): Promise<readonly string[]> {
   const chains = await listChains();
   const filters = await foreignFilters(chains);
@@ -42,7 +44,10 @@ export async function removeFromForeignFilters(own: OwnLinks): Promise<void> {
   if (zoned.length > 0) await firewallCmd(zoneArguments('remove', zoned));
 }
 
-/** For as long as firewalld runs: its permanent settings are the administrator's. */
+/**
+ * Adds Shoal's links to a zone in firewalld's runtime configuration. The permanent configuration is left to the
+ * administrator.
+ */
 async function passFirewalld(
   filters: readonly ForeignFilter[],
   own: OwnLinks,
@@ -53,7 +58,7 @@ async function passFirewalld(
   return problem === undefined ? [] : [firewalldWarning(zoneless, problem, own.of)];
 }
 
-/** Gives what went wrong. */
+/** Runs firewall-cmd. Returns an error message, or undefined on success. */
 async function firewallCmd(args: readonly string[]): Promise<string | undefined> {
   try {
     const { status, stderr } = await run('firewall-cmd', args);
@@ -84,7 +89,7 @@ export async function nft(commands: readonly string[]): Promise<void> {
 async function legacy(
   decide: (rules: string, family: IptablesFamily) => string[][],
 ): Promise<void> {
-  // Another user of the lock is waited for, but not for ever.
+  // Wait up to 5 s for the xtables lock.
   const wait = ['-w', '5'];
   for (const { family, tool, tables } of LEGACY) {
     const names = await readFile(tables, 'utf8').catch(() => '');

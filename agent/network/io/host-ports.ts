@@ -3,15 +3,15 @@ import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import type { HeldPort, PortHolder, Relay } from '../ports.ts';
 
-/** Through this process, for one port. */
+/** Maximum number of connections that shoald relays per port. */
 const RELAYED_CONNECTIONS = 256;
 
-/** Holds ports by listening on them; what gets through in spite of the translation is relayed or turned away. */
+/** Reserves host ports by listening on them. A connection that reaches the socket despite NAT is relayed or closed. */
 export class SocketPortHolder implements PortHolder {
-  /** Published by rules alone, without a socket: `tcp 80`. */
+  /** Ports that are published by nftables rules without a socket, in the form `tcp 80`. */
   #reserved: ReadonlySet<string> = new Set();
 
-  /** Ports that services of the cluster have on each host: from now on nobody else gets them. */
+  /** Sets the ports that cluster services publish on every host. `hold` treats them as in use from now on. */
   reserve(ports: ReadonlySet<string>): void {
     this.#reserved = ports;
   }
@@ -42,7 +42,7 @@ async function hold(
       case 'udp':
         return await holdUdp(port, address);
       default:
-        // Sockets of other protocols cannot be opened from here; only the rule is made then.
+        // Node cannot open sockets for other protocols, so those ports only get an nftables rule.
         return { port, release: () => Promise.resolve() };
     }
   } catch (error) {
@@ -97,7 +97,7 @@ function passOn(socket: Socket, target: ReturnType<Relay>): void {
     return;
   }
   const onward = connect({ ...target, allowHalfOpen: true });
-  // An error of one side ends the other: that is all either can be told.
+  // An error on one side closes the other, which is the only way to report it.
   pipeline(socket, onward, () => undefined);
   pipeline(onward, socket, () => undefined);
 }

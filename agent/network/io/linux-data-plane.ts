@@ -14,24 +14,24 @@ import { WireGuard } from './wireguard.ts';
 export type LinuxDataPlaneOptions = DnsResolversOptions &
   Readonly<{
     nodeId: string;
-    /** Underlay address that this host's VXLAN packets come from: the one in the cluster's view. */
+    /** This host's underlay address in the cluster's view, which is the source of its VXLAN packets. */
     hostAddress: string;
     forwarding: HostForwarding;
-    /** Shared with all else on this host that publishes ports. */
+    /** Port reservations, shared with everything else that publishes ports on this host. */
     ports?: SocketPortHolder | undefined;
-    /** Without it, changes that other programs make to packet filters are found once a minute. */
+    /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
     rules?: RuleChanges | undefined;
     localNames?: LocalNames | undefined;
-    /** Subnet of containers without networks; private to the host, so hosts may share one. */
+    /** Subnet for containers without networks. It is host-local, so all hosts can use the same one. */
     egressPool?: string | undefined;
   }>;
 
 /**
- * The data plane on Linux. The process must run in the host's own network and mount namespaces, as root, with
- * iproute2, nftables and util-linux installed (conntrack is used when it is there).
+ * The data plane on Linux. The process must run as root in the host's network and mount namespaces. It requires
+ * iproute2, nftables and util-linux, and uses conntrack if it is installed.
  */
 export class LinuxDataPlane extends NetworkController {
-  /** Its public key is for the managers to tell. */
+  /** The WireGuard setup. The managers distribute its public key. */
   readonly encryption: WireGuard;
   readonly #dns: DnsResolvers;
   readonly #directory: Directory;
@@ -82,7 +82,7 @@ export class LinuxDataPlane extends NetworkController {
   override async attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
     const { taskId, guest } = task;
     const wiring = await super.attach(this.#hasIpv6 ? task : taskWithoutIpv6(task), signal);
-    // The networks of the host run the DNS server of a standalone container.
+    // The bridge module runs the DNS server of a standalone container.
     if (guest !== undefined) return wiring;
     try {
       await this.#dns.start(taskId, taskNamespace(taskId));

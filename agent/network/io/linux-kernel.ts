@@ -32,12 +32,15 @@ import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell }
 
 const NETNS_DIR = '/run/netns';
 const NSFS_MAGIC = 0x6e736673;
-/** At least this many flow removals are worth a look at the table first. */
+/**
+ * With at least this many flows to delete, it is cheaper to list the conntrack table first and skip flows that do not
+ * exist.
+ */
 const CUT_ONE_BY_ONE = 4;
 
 type Shells = { ip: IpShell; ip6: IpShell; bridge: IpShell; nft: NftShell; reader: NftReader };
 
-/** The kernel by way of iproute2, nft and conntrack. */
+/** Implements `Kernel` with iproute2, nft and conntrack. */
 export class LinuxKernel implements Kernel {
   readonly #clock: Clock;
   readonly #log: Log;
@@ -57,7 +60,7 @@ export class LinuxKernel implements Kernel {
 
   async prepareHost(): Promise<void> {
     await this.#forwarding.prepare();
-    // Networks do not wait for it: it may be large.
+    // Run this in the background, because the file can be large.
     this.#tidied ??= removeOldHistory(this.#closing.signal, this.#log);
   }
 
@@ -72,7 +75,8 @@ export class LinuxKernel implements Kernel {
   }
 
   async namespaces(): Promise<string[]> {
-    // Without a single namespace there is no folder. One that cannot be read is no empty one: all would be made anew.
+    // The directory does not exist until the first namespace does. Other errors must not look like an empty list, or
+    // all namespaces would be recreated.
     const names = await readdir(NETNS_DIR).catch((error) => {
       ignoreMissing(error);
       return [];
@@ -87,7 +91,7 @@ export class LinuxKernel implements Kernel {
   }
 
   async makeNamespaces(names: readonly string[]): Promise<void> {
-    // A tool that still runs in a former namespace of the name would go on working there.
+    // A tool that is still running in an old namespace of the same name would keep operating on that one.
     await Promise.all(names.map((name) => this.#closeShells(name)));
     const lines = names.map((name) => `netns add ${name}`);
     check(lines, await this.#of(undefined).ip.run(lines), /File exists/);
@@ -97,7 +101,7 @@ export class LinuxKernel implements Kernel {
     await Promise.all(names.map((name) => this.#closeShells(name)));
     const lines = names.map((name) => `netns del ${name}`);
     const errors = await this.#of(undefined).ip.run(lines);
-    // A name without a namespace behind it, as a crash can leave it, is no mount: only its file is left.
+    // A crash can leave a stale name that is not a mount point. Only its file needs to be removed.
     for (const { index } of errors)
       await unlink(`${NETNS_DIR}/${names[index]}`).catch(ignoreMissing);
   }
@@ -105,7 +109,7 @@ export class LinuxKernel implements Kernel {
   async tune(namespace: Namespace, links: readonly string[], ipv6 = false): Promise<void> {
     if (namespace === undefined) {
       for (const link of links) {
-        // Published ports on 127.0.0.1: see the rules that go with it in tables.ts.
+        // Allow published ports on 127.0.0.1. The rules in tables.ts restrict this.
         await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
         // The reverse path of a legacy connection depends on its mark.
         await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
@@ -170,9 +174,10 @@ export class LinuxKernel implements Kernel {
   }
 
   async makeLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
-    // One that exists is of a namespace that is on its way out: the next try finds its place free.
+    // "File exists" is an error here. Such a link belongs to a namespace that is being destroyed, so a retry will
+    // succeed.
     check(lines, await this.#of(namespace).ip.run(lines), /^$/);
-    // Another one may have its name soon, and a tool that still runs would go on working in this one.
+    // The namespace may be recreated under the same name, and a running tool would keep operating on the old one.
     if (namespace !== undefined) await this.#closeShells(namespace);
   }
 
@@ -194,7 +199,7 @@ export class LinuxKernel implements Kernel {
       const answer = answers[index];
       if (answer === undefined) return 'the shell ended early';
       const errors = lineErrors(answer, lines.length, 0);
-      // Anything said that no line accounts for: the namespace itself could not be entered.
+      // Output that belongs to no line means that the namespace could not be entered.
       if (errors.length === 0) return answer.trim() === '' ? undefined : answer.trim();
       const real = errors.filter(
         ({ index: at, message }) =>
@@ -231,7 +236,7 @@ export class LinuxKernel implements Kernel {
     });
   }
 
-  /** Lines that name IPv6 as `ip` wants it have a process of their own. */
+  /** Runs `ip` lines. Those with the `-6` prefix go to a separate `ip -6` process. */
   async #runIp(namespace: Namespace, lines: readonly string[], tolerated: RegExp): Promise<void> {
     const { ip, ip6 } = this.#of(namespace);
     const { rulePrefix } = IPV6;
@@ -242,7 +247,7 @@ export class LinuxKernel implements Kernel {
     check(others, await ip6.run(others), tolerated);
   }
 
-  /** A tool that runs remembers which link has a name, also after others made another one of that name. */
+  /** Restarts `ip`, which caches the index of each link name even after another process has recreated the link. */
   async forgetLinks(): Promise<void> {
     await this.#shells.get(undefined)?.ip.close();
   }
@@ -261,7 +266,7 @@ export class LinuxKernel implements Kernel {
       ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
     check(lines, await ip.run(lines), GONE);
-    // Most hosts have neither, so the exit status is of no interest.
+    // Most hosts have neither the rule nor the table, so ignore the exit status.
     const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
     for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
     await removeFromForeignFilters(OVERLAY_LINKS);
@@ -277,8 +282,8 @@ export class LinuxKernel implements Kernel {
   }
 
   /**
-   * Ends the UDP flows of back-ends that are out of the maps: an entry lives on as long as its client sends.
-   * Without the tool they end by their time-out only, which is said once.
+   * Deletes the conntrack entries of UDP flows to removed backends, which would otherwise last as long as the client
+   * sends. Without the conntrack tool, the entries can only time out, and a warning is logged once.
    */
   async #cut(namespace: Namespace, flows: readonly CutFlow[]): Promise<void> {
     let wanted = flows.flatMap((flow) => {
@@ -306,7 +311,7 @@ export class LinuxKernel implements Kernel {
   async #conntrack(namespace: Namespace, calls: readonly string[][]): Promise<string> {
     const enter = namespace === undefined ? [] : ['nsenter', `--net=${NETNS_DIR}/${namespace}`];
     const [only, ...others] = calls;
-    // One call needs no shell around it, and is what a backend that leaves one service comes to.
+    // A single call needs no shell. This is the common case of one backend leaving one service.
     const [command = '', ...args] =
       others.length === 0 ? [...enter, 'conntrack', ...(only ?? [])] : [...enter, 'sh'];
     const script = calls
@@ -347,19 +352,19 @@ export class LinuxKernel implements Kernel {
   }
 }
 
-/** False for a name with nothing behind it. Throws for one that is not there. */
+/** Returns false for a stale name without a namespace. Throws if the name does not exist. */
 export async function isNamespace(name: string): Promise<boolean> {
   return (await statfs(`${NETNS_DIR}/${name}`)).type === NSFS_MAGIC;
 }
 
-/** What the removal of something that is gone already says. */
+/** Matches the errors for removing something that no longer exists. */
 const GONE =
   /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/;
 
 /**
- * Of a network's namespace. The strict source check on containers' links (they are made after this) keeps a
- * container from sending with another's address; on the others it must be off, as answers of the ingress
- * network come by another way than the route to the client.
+ * Script that configures a network's namespace. Container links are created later and inherit strict reverse path
+ * filtering, which prevents address spoofing. The other links must not have it, because traffic on the ingress network
+ * does not follow the route to the client.
  */
 const NETWORK_SETTINGS = `set -e
 ip link set lo up
@@ -379,7 +384,7 @@ done
 const WITHOUT_IPV6 =
   '[ ! -e ipv6 ] || { echo 1 > ipv6/conf/all/disable_ipv6; echo 1 > ipv6/conf/default/disable_ipv6; }\n';
 
-/** Links get no addresses by themselves: all neighbours are known, and nobody is to be asked for any. */
+/** Enables IPv6 without autoconfiguration, because all addresses and neighbors are static. */
 const WITH_IPV6 = `cd ipv6/conf
 for link in default ${VXLAN_LINK} ${GATEWAY_LINK}; do
   [ ! -e $link ] || { echo 1 > $link/addr_gen_mode; echo 0 > $link/accept_ra; echo 0 > $link/accept_dad; }
@@ -409,12 +414,15 @@ function dumpScript(table: string, ipv6: boolean): string {
     .join(`echo; echo %%\n`);
 }
 
-/** A link with an MTU below 1280, and any on a host without IPv6, has no addresses of it that could be kept away. */
+/**
+ * Reports whether `addrgenmode none` failed harmlessly because the link has no IPv6, due to the host or an MTU below
+ * 1280.
+ */
 function hasNoIpv6(line: string, message: string): boolean {
   return line.endsWith('addrgenmode none') && /Address family not supported/.test(message);
 }
 
-/** Throws for the first line that failed for another reason than a tolerated one. */
+/** Throws for the first line whose error does not match `tolerated`. */
 function check(lines: readonly string[], errors: readonly LineError[], tolerated: RegExp): void {
   const real = errors.filter(({ message }) => !tolerated.test(message));
   const [first] = real;
@@ -425,11 +433,11 @@ function check(lines: readonly string[], errors: readonly LineError[], tolerated
   );
 }
 
-/** A file under /proc/sys/net; one that is not there is no error. */
+/** Writes a sysctl under /proc/sys/net. Does nothing if the file does not exist. */
 export async function writeSetting(name: string, value: string): Promise<void> {
   const path = `/proc/sys/net/${name}`;
   const now = await readFile(path, 'utf8').catch(() => undefined);
-  // A link that is gone by now has no settings.
+  // The file is missing if its link has been deleted.
   if (now === undefined || now.trim() === value) return;
   await writeFile(path, value);
 }

@@ -3,7 +3,7 @@ import { release } from 'node:os';
 import type { NetworkFeature } from '../../../shared/model/network-features.ts';
 import { TOOL_ENV } from './run.ts';
 
-/** What this host can do for networks of the cluster. */
+/** Returns the cluster network features that this host supports. */
 export function networkFeatures(): NetworkFeature[] {
   return [
     'allow-from',
@@ -14,7 +14,7 @@ export function networkFeatures(): NetworkFeature[] {
   ];
 }
 
-/** By the kernel's module or by a program that stands in for it. */
+/** Reports whether WireGuard is available, as a kernel module or as wireguard-go. */
 function canEncrypt(): boolean {
   kernelHasWireguard ??= looksForModule();
   return hasTool('wg') && (kernelHasWireguard || hasTool('wireguard-go'));
@@ -29,7 +29,7 @@ function looksForModule(): boolean {
     try {
       return /\/wireguard\.ko/.test(readFileSync(`${folder}/${name}`, 'utf8'));
     } catch {
-      return false; // a host that shares another's kernel has no such folder
+      return false; // A host that shares another machine's kernel has no modules directory.
     }
   });
 }
@@ -38,11 +38,11 @@ function hasTool(name: string): boolean {
   return TOOL_ENV.PATH.split(':').some((folder) => existsSync(`${folder}/${name}`));
 }
 
-/** Where the kernel has it and the administrator has not switched it off. */
+/** Reports whether the kernel has IPv6 and it is not disabled. */
 export function hasIpv6(): boolean {
   try {
     return readFileSync('/proc/sys/net/ipv6/conf/lo/disable_ipv6', 'utf8').trim() === '0';
   } catch {
-    return false; // a kernel without IPv6 has no such file
+    return false; // A kernel without IPv6 has no such file.
   }
 }

@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { HOST_TABLE, NETWORK_TABLE } from '../names.ts';
 
-/** Where nft without a home folder kept all commands that earlier versions of this program sent it. */
+/** The history file in which nft, without a home directory, recorded all commands from earlier Shoal versions. */
 const OLD_HISTORY = '/.nft.history';
 const LIBEDIT_HEADER = '_HiStOrY_V2_';
 const MARKER = /^list map ip shoal sync\d+$/;
@@ -13,7 +13,7 @@ const OWN = new RegExp(
   `^(?:(?:add|delete) element|list set) ip (?:${HOST_TABLE}|${NETWORK_TABLE}) `,
 );
 
-/** Removes the file if every line of it is a command of ours; anybody else's stays. Never rejects. */
+/** Removes the history file if it contains only Shoal's commands. Never rejects. */
 export async function removeOldHistory(
   signal: AbortSignal,
   log: Log,
@@ -34,7 +34,7 @@ async function isOwn(path: string, signal: AbortSignal): Promise<boolean> {
   let markers = 0;
   try {
     for await (const escaped of createInterface({ input })) {
-      const line = escaped.replaceAll('\\040', ' '); // libedit's blank
+      const line = escaped.replaceAll('\\040', ' '); // libedit's escape for a space
       if (MARKER.test(line)) markers += 1;
       else if (line !== LIBEDIT_HEADER && !line.split('; ').every((part) => OWN.test(part))) {
         return false;
@@ -43,6 +43,6 @@ async function isOwn(path: string, signal: AbortSignal): Promise<boolean> {
   } finally {
     input.destroy();
   }
-  signal.throwIfAborted(); // the rest was not read
+  signal.throwIfAborted(); // After an abort, the rest of the file was not checked.
   return markers > 0;
 }

@@ -9,8 +9,8 @@ import { RuleChanges } from '../rule-changes.ts';
 const RETRY = { firstMs: 1_000, lastMs: 600_000 };
 
 /**
- * Notices of changes that others make to the packet filters of this host, by a small program that the kernel notifies.
- * Without it they are found by the look once a minute.
+ * Reports changes that other programs make to the host's firewall, using a small child process that the kernel
+ * notifies. If that process fails, changes are detected by the verification once a minute.
  */
 export class RuleWatch extends RuleChanges {
   readonly #program: string;
@@ -54,7 +54,7 @@ export class RuleWatch extends RuleChanges {
       if (line === 'lost' || line === 'changed') this.notice(line);
     });
     child.on('close', () => {
-      if (this.#child !== child) return; // closed
+      if (this.#child !== child) return; // The watch was closed.
       this.#failures += 1;
       if (this.#failures === 1) {
         this.#log.warn('changes of firewalls are noticed once a minute only', { reason });

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 
 /**
- * System tools come from the system's folders only: a PATH made by npm may lead to programs of the same
- * name (a package in our own tree ships an `nft`). No folder is their home: `nft -i` would read and write a file of
- * all commands there, in `/` when there is no home at all. Nor do a user's key bindings concern them.
+ * Environment for system tools. PATH contains only system directories, because a PATH set by npm can contain programs
+ * with the same names. One of Shoal's dependencies ships an `nft`. HOME is /dev/null because `nft -i` keeps a command
+ * history there, or in `/` if HOME is unset. Users' key bindings are disabled too.
  */
 export const TOOL_ENV = {
   PATH: '/usr/sbin:/usr/bin:/sbin:/bin',
@@ -13,12 +13,14 @@ export const TOOL_ENV = {
   EDITRC: '/dev/null',
 };
 
-/** A tool that hangs is killed after this time; the longest real call is a dump of a very large table. */
+/** Timeout after which a tool is killed. The slowest legitimate call is a dump of a very large table. */
 const LIMIT_MS = 30_000;
 
 export type Outcome = Readonly<{ status: number; stdout: string; stderr: string }>;
 
-/** Runs a tool to its end; a status other than 0 is an answer, not an error. Throws when it cannot be started. */
+/**
+ * Runs a tool and returns its output and exit status, even if that is not 0. Throws only if the tool cannot be started.
+ */
 export function run(
   command: string,
   args: readonly string[],
@@ -43,7 +45,7 @@ export function run(
       });
     });
     if (child.stdin !== null) {
-      // A tool that ends before it has read all says so by its status.
+      // If the tool exits before it has read all input, its exit status reports the failure.
       child.stdin.on('error', () => undefined);
       child.stdin.end(input);
     }

@@ -4,27 +4,27 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Namespace } from '../kernel.ts';
 import { type Outcome, run, TOOL_ENV } from './run.ts';
 
-/** An idle tool is ended after this time: each holds about 6 MiB (nft) or 1 MiB (ip). */
+/** Idle time after which a tool is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
 const IDLE_MS = 5_000;
-/** A batch that takes longer has hung: the tool is killed. */
+/** Timeout for one batch, after which the tool is killed. */
 const ANSWER_MS = 30_000;
 /**
- * A tool that has read this much is replaced by a new one: nft keeps every line in its history for as long as it runs.
- * One that is asked once a second is replaced every few minutes, which costs 5 ms.
+ * Amount of input after which a tool is restarted, because nft keeps every line in its in-memory history. With one
+ * query per second, this happens every few minutes and costs 5 ms.
  */
 const RENEW_BYTES = 256 * 1024;
-/** `nft -i` reads lines; a longer transaction has a process of its own. */
+/** Maximum line length for `nft -i`. A longer transaction runs in a separate process. */
 const MAX_LINE_BYTES = 60_000;
 
-/** A line of a batch that failed, by its place in the batch. */
+/** A failed line, identified by its index in the batch. */
 export type LineError = Readonly<{ index: number; message: string }>;
 
-/** What a tool answered to one batch; `shown` is empty where nothing is asked for. */
+/** A tool's response to one batch. `output` is its stderr, and `shown` is its stdout if that is captured. */
 type Said = Readonly<{ output: string; linesBefore: number; shown: string }>;
 
 /**
- * A tool that reads commands from a pipe, kept running between batches: 0.3 ms each instead of 4 ms for a new
- * process. The end of a batch is marked by a command that must fail with a text of its own.
+ * A long-running tool that reads commands from a pipe. A batch takes 0.3 ms, compared with 4 ms for a new process. Each
+ * batch ends with a marker command that produces a recognizable message on stderr.
  */
 abstract class Shell {
   readonly #clock: Clock;
@@ -32,14 +32,14 @@ abstract class Shell {
   readonly #shows: boolean;
   #child: ChildProcess | undefined;
   #output = '';
-  /** Answers of a tool that is asked to show something. */
+  /** The tool's stdout, if it is captured. */
   #shown = '';
   #waiting: { done: () => boolean; reject: (error: Error) => void } | undefined;
   #idle: Timer | undefined;
   /** Never rejects. */
   #queue: Promise<void> = Promise.resolve();
   #sequence = 0;
-  /** Lines this child has been fed: `ip` counts them from its start. */
+  /** Number of lines sent to the current process. `ip` reports line numbers relative to its start. */
   #linesFed = 0;
   #bytesFed = 0;
 
@@ -49,7 +49,7 @@ abstract class Shell {
     this.#command = inNamespace(namespace, tool);
   }
 
-  /** Ends the tool, after the batches before; it starts again with the next one. */
+  /** Stops the tool after the queued batches. The next batch starts it again. */
   close(): Promise<void> {
     this.#idle?.cancel();
     const ended = this.#queue.then(() => this.#end());
@@ -58,8 +58,8 @@ abstract class Shell {
   }
 
   /**
-   * Feeds `text` and gives what the tool says before `end`; one batch at a time. What it shows comes by another
-   * pipe, so that `complete` has to tell whether all of it is there.
+   * Sends `text` and returns the tool's stderr up to the `end` marker. Batches run one at a time. Stdout is a separate
+   * pipe, so `complete` must report whether all of it has arrived.
    */
   protected batch(
     text: (sequence: number) => string,
@@ -131,16 +131,16 @@ abstract class Shell {
     this.#linesFed = 0;
     this.#bytesFed = 0;
     const fail = (reason: string) => {
-      if (this.#child !== child) return; // it was replaced, and another one answers now
+      if (this.#child !== child) return; // This process has been replaced.
       this.#child = undefined;
       this.#waiting?.reject(
         new ShoalError('internal', `${this.#command.join(' ')} ${reason}: ${this.#output.trim()}`),
       );
     };
     child.on('error', (error) => fail(error.message));
-    // Not at its exit: the reason may still be in the pipe.
+    // Use `close` rather than `exit`, because the error message may still be in the pipe.
     child.on('close', (code, signal) => fail(`ended (${signal ?? code})`));
-    child.stdin?.on('error', () => undefined); // its exit says it all
+    child.stdin?.on('error', () => undefined); // The `close` handler reports the failure.
     child.stderr?.setEncoding('utf8');
     const heard = () => {
       if (this.#waiting?.done()) this.#waiting = undefined;
@@ -169,7 +169,7 @@ export class IpShell extends Shell {
     super(clock, namespace, [tool, ...options, '-force', '-batch', '-']);
   }
 
-  /** Runs all lines, also past failures, which it gives back. */
+  /** Runs all lines, continuing after failures, and returns the failures. */
   async run(lines: readonly string[]): Promise<LineError[]> {
     if (lines.length === 0) return [];
     const { output, linesBefore } = await this.batch(
@@ -181,15 +181,15 @@ export class IpShell extends Shell {
 }
 
 /**
- * `sh` in the host's namespace, for tools that need a process for each job: started by it one costs a few tenths of a
- * millisecond, started by this large process several, in which nothing else is done here.
+ * A long-running `sh` in the host's namespace, for tools that need one process per job. Spawning from the shell takes a
+ * few tenths of a millisecond. Spawning from the much larger shoald blocks it for several milliseconds.
  */
 export class ScriptShell extends Shell {
   constructor(clock: Clock) {
     super(clock, undefined, ['sh']);
   }
 
-  /** What the script, of whole lines, says on its standard error. */
+  /** Runs a script of complete lines and returns its stderr. */
   async run(script: string): Promise<string> {
     const { output } = await this.batch(
       (n) => `${script}echo sync${n} >&2\n`,
@@ -199,7 +199,7 @@ export class ScriptShell extends Shell {
   }
 }
 
-/** `nft -i` in one namespace: one line is one transaction. */
+/** `nft -i` in one namespace. Each line is one transaction. */
 export class NftShell extends Shell {
   readonly #namespace: Namespace;
   readonly #tool: string;
@@ -211,9 +211,9 @@ export class NftShell extends Shell {
     this.#tool = tool;
   }
 
-  /** Applies one transaction, free of comments. Throws what nft says. */
+  /** Applies one transaction, which must not contain comments. Throws with nft's error message. */
   async apply(transaction: string): Promise<void> {
-    // One line cannot hold a table's blocks.
+    // A table definition with blocks does not fit on one line.
     const isLine = transaction.length <= MAX_LINE_BYTES && !transaction.includes('{\n');
     if (isLine && this.#isInteractive) {
       try {
@@ -239,7 +239,7 @@ export class NftShell extends Shell {
   }
 }
 
-/** Shows sets of one namespace: 0.3 ms each, where a process of its own takes 5 ms. */
+/** Lists nftables sets in one namespace. Each takes 0.3 ms, compared with 5 ms for a new process. */
 export class NftReader extends Shell {
   readonly #namespace: Namespace;
   readonly #tool: string;
@@ -251,7 +251,10 @@ export class NftReader extends Shell {
     this.#tool = tool;
   }
 
-  /** Each set as nft's JSON; `table` as in `ip sw`. Throws what nft says when one of them is not there. */
+  /**
+   * Returns each set as nft's JSON. `table` includes the family, as in `ip sw`. Throws nft's error if a set does not
+   * exist.
+   */
   async sets(table: string, names: readonly string[]): Promise<string[]> {
     const commands = names.map((name) => `list set ${table} ${name}`);
     if (this.#isInteractive) {
@@ -262,7 +265,7 @@ export class NftReader extends Shell {
         this.#isInteractive = false;
       }
     }
-    // One process for each: nft 1.0 finds only the last of several sets that one command names.
+    // Use one process per set, because nft 1.0 finds only the last set if one invocation lists several.
     return Promise.all(commands.map((command) => this.#showAlone(command)));
   }
 
@@ -289,17 +292,17 @@ function once(namespace: Namespace, tool: readonly string[], input?: string): Pr
   return run(command, args, input);
 }
 
-// Not `ip -n`: it would hold a copy of all mounts for as long as it runs.
+// Use nsenter, because `ip -n` would keep a copy of all mounts for as long as it runs.
 function inNamespace(namespace: Namespace, tool: readonly string[]): readonly string[] {
   return namespace === undefined ? tool : ['nsenter', `--net=/run/netns/${namespace}`, ...tool];
 }
 
-/** Some distributions build nft without a line editor: then it has no `-i`, and ends at once. */
+/** Reports whether nft lacks `-i`. Some distributions build it without a line editor, and it then exits immediately. */
 function isWithoutShell(error: unknown): boolean {
   return /interactive CLI not supported/.test(messageOf(error));
 }
 
-/** Whole lines that are answers: nft built with readline repeats its prompt and each command in between. */
+/** Returns the complete JSON lines. nft built with readline also echoes its prompt and each command. */
 function answersIn(text: string): string[] {
   const answers: string[] = [];
   let from = 0;
@@ -310,12 +313,15 @@ function answersIn(text: string): string[] {
   return answers;
 }
 
-/** What went wrong before the marker, whose own failure is the last one that is said before its text. */
+/** Returns the errors in nft's output, except for the last one, which the marker command causes. */
 function errorsOf(output: string): string[] {
   return output.split(/^Error: /m).slice(1, -1);
 }
 
-/** Reads "MESSAGE / Command failed -:LINE" pairs; `before` lines were read in former batches. */
+/**
+ * Parses the pairs of a message and a "Command failed -:LINE" line from `ip`. `before` is the number of lines in
+ * earlier batches.
+ */
 export function lineErrors(output: string, count: number, before: number): LineError[] {
   const errors: LineError[] = [];
   let message = '';
@@ -332,7 +338,7 @@ export function lineErrors(output: string, count: number, before: number): LineE
   return errors;
 }
 
-/** What a tool said, for an error's message. */
+/** Shortens a tool's output to one line for an error message. */
 export function oneLine(text: string): string {
   return text.replace(/\s+/g, ' ').trim().slice(0, 300);
 }

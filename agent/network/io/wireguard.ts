@@ -19,26 +19,29 @@ import { isNamespace } from './linux-kernel.ts';
 import { run, TOOL_ENV } from './run.ts';
 
 const DEVICE = 'wg-shoal';
-/** Of wireguard-go, as long as it runs. */
+/** The control socket of wireguard-go, which exists while it runs. */
 const SOCKET = `/var/run/wireguard/${DEVICE}.sock`;
 const NETNS = `/run/netns/${ENCRYPTED_NAMESPACE}`;
-/** As long as Docker's keys live. */
+/** Key rotation interval, which is the same as Docker's. */
 const ROTATE_MS = 12 * 3_600_000;
-/** Nothing else is done meanwhile. */
+/** Timeout for reading the key. The call is synchronous and blocks the daemon. */
 const KEY_ANSWER_MS = 5_000;
 
-/** By the kernel's module, or by `wireguard-go` where there is none. Keys are in memory and in the device alone. */
+/**
+ * Encrypts traffic between hosts with the WireGuard kernel module, or with `wireguard-go` as a fallback. Keys are never
+ * written to disk.
+ */
 export class WireGuard implements EncryptedWay {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #listeners = new Set<() => void>();
   #key: KeyPair;
-  /** Announced, and not used before the others have been told. */
+  /** The next key. It is announced, but not used until the managers have distributed it. */
   #next: KeyPair | undefined;
-  /** Undefined: it may be there by half. */
+  /** The applied plan. If undefined, the device may be partially configured. */
   #plan: EncryptedWayPlan | undefined;
   #config = '';
-  /** Of that configuration. */
+  /** The keys in `#config`. */
   #keys: KnownKeys | undefined;
   #rotation: Timer | undefined;
 
@@ -48,7 +51,7 @@ export class WireGuard implements EncryptedWay {
     this.#key = keyInUse() ?? newKey();
   }
 
-  /** Public key that the other hosts are to be told. */
+  /** The public key to announce to the other hosts. */
   get announced(): string {
     return (this.#next ?? this.#key).publicKey;
   }
@@ -57,7 +60,9 @@ export class WireGuard implements EncryptedWay {
     this.#listeners.add(listener);
   }
 
-  /** Another key: this host goes on with the former one until the others know it. One announced before stays the next. */
+  /**
+   * Announces a new key, unless one is already pending. The current key stays in use until the new one is distributed.
+   */
   rotate(): void {
     this.#next ??= newKey();
     for (const listener of this.#listeners) listener();
@@ -99,11 +104,12 @@ export class WireGuard implements EncryptedWay {
     await inside('ip', ['link', 'del', DEVICE]);
     await this.#removeUnmoved();
     await run('ip', ['netns', 'del', ENCRYPTED_NAMESPACE]);
-    // wireguard-go ends by itself now. While it does, another one of the name would lose its device.
+    // wireguard-go now exits on its own. Wait for that, or it would delete the device of a new instance with the same
+    // name.
     for (let looks = 0; looks < 40 && existsSync(SOCKET); looks++) await sleep(this.#clock, 50);
   }
 
-  /** The way stays. */
+  /** Stops key rotation. The WireGuard device keeps working. */
   close(): void {
     this.#rotation?.cancel();
     this.#rotation = undefined;
@@ -117,11 +123,11 @@ export class WireGuard implements EncryptedWay {
 
   async #make({ address, mtu }: EncryptedWayPlan): Promise<void> {
     this.#forget();
-    // A crash can leave a name with nothing behind it.
+    // A crash can leave a stale name without a namespace.
     if (existsSync(NETNS) && !(await isNamespace(ENCRYPTED_NAMESPACE))) await rm(NETNS);
     if (!existsSync(NETNS)) await must('ip', ['netns', 'add', ENCRYPTED_NAMESPACE]);
     if ((await inside('ip', ['link', 'show', DEVICE])).status !== 0) await this.#makeDevice();
-    // Its socket stays in the host's namespace, where it was made.
+    // The device's UDP socket stays in the host's namespace, where the device was created.
     const lines = [
       'link set lo up',
       // A link without IPv6 rejects `addrgenmode`.
@@ -142,22 +148,22 @@ export class WireGuard implements EncryptedWay {
         const why = 'install wireguard-tools, and wireguard-go where the kernel has no WireGuard';
         throw new ShoalError('failed-precondition', `this host cannot encrypt networks: ${why}`);
       }
-      // It goes on behind us, and ends if its device is moved before it has found it: once it has, it answers.
+      // wireguard-go daemonizes, and it exits if its device is moved before it has initialized. Wait until it responds.
       await must('wg', ['show', DEVICE, 'public-key']);
       this.#log.info('networks are encrypted by wireguard-go: the kernel has no WireGuard');
     }
     await must('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
   }
 
-  /** A device that a crash left before it was in its namespace. */
+  /** Removes a device that a crash left in the host's namespace before it could be moved. */
   async #removeUnmoved(): Promise<void> {
     await run('ip', ['link', 'del', DEVICE]);
   }
 
   async #configure(config: string): Promise<void> {
-    // By a pipe of the shell's own: what comes from here is a socket, which cannot be opened by a name.
+    // Pipe through `cat`, because Node provides stdin as a socket, which cannot be opened as /dev/stdin.
     const { status } = await inside('sh', ['-c', `cat | wg syncconf ${DEVICE} /dev/stdin`], config);
-    // What it says may have a key in it.
+    // Do not include the tool's output, which may contain a key.
     if (status !== 0) throw new ShoalError('internal', `wg syncconf failed with status ${status}`);
   }
 }
@@ -182,7 +188,7 @@ function newKey(): KeyPair {
   };
 }
 
-/** Of the device that a former run of this process left: the others know its key. */
+/** Returns the key of a device left by the previous shoald process, because the other hosts already have that key. */
 function keyInUse(): KeyPair | undefined {
   if (!existsSync(NETNS)) return undefined;
   const ask = (what: string) =>
@@ -196,6 +202,6 @@ function keyInUse(): KeyPair | undefined {
     const [privateKey, publicKey] = [ask('private-key'), ask('public-key')];
     return privateKey === '(none)' ? undefined : { privateKey, publicKey };
   } catch {
-    return undefined; // the device is gone, and is made anew with another key
+    return undefined; // The device no longer exists and will be recreated with a new key.
   }
 }

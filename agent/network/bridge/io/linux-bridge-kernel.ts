@@ -31,7 +31,7 @@ const DUMP = [
   .map((command) => `${command} || exit 1\n`)
   .join(`echo; echo %%\n`);
 
-/** Bridges by way of iproute2 and nft, in the network namespace of this process. */
+/** Implements `BridgeKernel` with iproute2 and nft, in this process's network namespace. */
 export class LinuxBridgeKernel implements BridgeKernel {
   readonly #kernel: LinuxKernel;
   readonly #forwarding: HostForwarding;

@@ -14,21 +14,21 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
   Readonly<{
     onChange: (change: NetworkChange) => void;
     forwarding: HostForwarding;
-    /** Shared with all else on this host that publishes ports. */
+    /** Port reservations, shared with everything else that publishes ports on this host. */
     ports?: SocketPortHolder | undefined;
-    /** Without it, changes that other programs make to packet filters are found once a minute. */
+    /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
     rules?: RuleChanges | undefined;
     settings?: NetworkSettings | undefined;
     overlaySubnets?: (() => readonly string[]) | undefined;
-    /** For the networks that users make. */
+    /** Path of the file that stores user-defined networks. */
     definitionFile: string;
     /** Receives the names of the containers. The data plane reads it too. */
     names?: ContainerNames | undefined;
   }>;
 
 /**
- * The networks of this host on Linux. The process must run in the host's own network and mount namespaces, as root, with
- * iproute2, nftables and util-linux installed.
+ * The host-local networks on Linux. The process must run as root in the host's network and mount namespaces. It
+ * requires iproute2, nftables and util-linux.
  */
 export class LinuxHostNetworks extends HostNetworkController {
   readonly #dns: DnsResolvers;
