@@ -31,6 +31,11 @@ clean_up() {
     rm -rf "/dev/shm/$name"
     find /sys/fs/cgroup -maxdepth 2 -name "$name" -exec find {} -depth -type d -delete \;
   done 2>/dev/null
+  # Left by an interrupted run of the flag tables (test/e2e/support/run-flag-table.ts).
+  for path in /sys/fs/cgroup/{,*/}shoal-e2e-flags-* /dev/shm/flags-of-host-*; do
+    [ -e "$path" ] && [ ! -d "/proc/${path##*-}" ] || continue
+    if [ -d "$path" ]; then find "$path" -depth -type d -delete; else rm -f "$path"; fi
+  done 2>/dev/null
   # dockerd writes these outside of its data-root.
   [ -n "$had_docker" ] || { rm -rf /var/lib/docker/network/files; rmdir /var/lib/docker/network /var/lib/docker; } 2>/dev/null
   rm -rf --one-file-system "$out"
@@ -92,8 +97,8 @@ check 'dead code' knip --no-progress
 NODE_COMPILE_CACHE="$out/compiled" suite 'unit, property, simulation and real-part tests' --concurrency $(($(nproc) + 1))
 if [ -z "$quick" ]; then
   # These load the processor, measure it, or count the requests that fail in time.
-  alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust,upgrade}.test.ts)
-  suite 'end to end, two clusters at a time' --config test/e2e/ava.config.js --concurrency 2 'test/e2e/*.test.ts' "${alone[@]/#/!}"
+  alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust}.test.ts)
+  suite 'end to end, three clusters at a time' --config test/e2e/ava.config.js --concurrency 3 'test/e2e/*.test.ts' "${alone[@]/#/!}"
   suite 'end to end, one cluster at a time' --config test/e2e/ava.config.js "${alone[@]}"
   suite 'compared with dockerd' --config test/differential/ava.config.js --concurrency 2
 fi
