@@ -1,7 +1,7 @@
-// What the leader spends on services that follow their load: node test/bench/autoscale-round.ts [SERVICES [TASKS [ROUNDS]]].
-// Each second of a virtual clock every task sends a sample and every service is decided about. Printed are milliseconds of
-// CPU of this process, for taking the samples (decoding them included), for a round of decisions, and for writing what
-// it changes. Prints, asserts nothing.
+// Measures the leader's CPU cost of autoscaling. In each second of a virtual clock, every task sends a sample and every
+// service is evaluated. Prints this process's CPU time in milliseconds for decoding and recording the samples, for a
+// round of decisions, and for writing the changes. Asserts nothing.
+// Usage: node test/bench/autoscale-round.ts [SERVICES [TASKS [ROUNDS]]]
 
 import { decide } from '../../manager/autoscaler/decide.ts';
 import { AutoscaleLoop } from '../../manager/autoscaler/loop.ts';
@@ -50,7 +50,7 @@ const loop = new AutoscaleLoop({ ...fixture, decide, outside, log: silentLog });
 store.onCommit((batch) => loop.onCommit(batch));
 loop.start(() => undefined);
 
-/** As they come from other managers: encoded, with noise of `spread` around the target. */
+/** Returns encoded sample batches as other managers send them, with noise of `spread` around the target. */
 function batches(spread: number): Uint8Array[] {
   const byNode = new Map<string, TaskSample[]>();
   for (const { id, serviceId, nodeId } of tasks) {

@@ -1,6 +1,7 @@
-// autoscale-step.ts [REPETITIONS]: three hosts, a web service that follows its CPU with the default settings. From the
-// moment a client begins to load it: until the decision is written, until the first new task runs, until the count is
-// steady, and what the client got per second before and after.
+// Measures how fast a web service on three hosts reacts to a step in load, with default CPU autoscaling. Prints the
+// time until the scaling decision is written and until the first new task runs, the final task count, and the requests
+// per second before and after.
+// Usage: autoscale-step.ts [REPETITIONS]
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { TestCluster, until } from '../e2e/support/cluster.ts';
@@ -10,7 +11,7 @@ const cluster = new TestCluster('bench-as');
 const LOAD_S = 30;
 const LOCAL_CLUSTER = fileURLToPath(new URL('../../deploy/local-cluster', import.meta.url));
 
-/** Requests per second of eight clients for so many seconds. */
+/** Runs eight concurrent clients for `seconds` and returns the requests per second. */
 function load(url: string, seconds: number): Promise<number> {
   const child = spawn(
     LOCAL_CLUSTER,
@@ -41,7 +42,7 @@ try {
     await cluster.create(h1, 'web', '-d --limit-cpu 0.2 --publish 8083:80');
     await until('an answer', () => cluster.fetchFrom(h1, url));
     const before = await load(url, 5);
-    await new Promise((resolve) => setTimeout(resolve, 10_000)); // that load is forgotten
+    await new Promise((resolve) => setTimeout(resolve, 10_000)); // Let that load leave the autoscaler's window.
     await cluster.ok(h1, `service update -d ${labels} web`);
     await new Promise((resolve) => setTimeout(resolve, 5_000));
     const startMs = performance.now();
@@ -63,7 +64,7 @@ try {
       `round ${round}: decided ${decided}, second task running ${second}, ${tasks} tasks after ${LOAD_S} s, requests/s from ${before.toFixed(0)} to ${after.toFixed(0)}`,
     );
     await cluster.ok(h1, 'service rm web');
-    await new Promise((resolve) => setTimeout(resolve, 3_000)); // its tasks are gone
+    await new Promise((resolve) => setTimeout(resolve, 3_000)); // Wait for the tasks to stop.
   }
 } finally {
   await cluster.down();

@@ -1,8 +1,10 @@
-// What a container costs: N containers of one image made, started and removed through ContainerdRuntime, on a
-// private containerd. Needs root and busybox-static.
-//   node test/bench/container-starts.ts [--count 50] [--concurrency 4] [--group N] [--native] [--oci-runtime crun|runc] [--rounds 3]
-// Prints a line per round: rate, CPU per container of containerd + shims + OCI runtime + container (its cgroup)
-// and of this process, and memory per running container (PSS of shims and log helpers).
+// Measures the cost of creating, starting and removing N containers of one image through ContainerdRuntime, on a
+// private containerd. Requires root and busybox-static.
+// Usage: node test/bench/container-starts.ts [--count 50] [--concurrency 4] [--group N] [--native] [--oci-runtime
+// crun|runc] [--rounds 3]
+// Each round prints the rate, the CPU time per container, and the memory per running container (PSS of shims and log
+// helpers). CPU time has two parts. The first is the cgroup with containerd, the shims, the OCI runtime and the
+// containers. The second is this process.
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { parseCgroupMounts, parseKeyed } from '../../agent/runtime/cgroup.ts';
@@ -32,7 +34,7 @@ const own = `${root}${daemon.cgroupParent}`;
 mkdirSync(`${own}/sys`, { recursive: true });
 writeFileSync(`${own}/sys/cgroup.procs`, String(daemon.pid));
 
-/** All CPU time of the daemon's side so far, ms. */
+/** Returns the total CPU time of containerd and its descendants, in milliseconds. */
 function cpuMs(): number {
   if (mounts.version === 1) return Number(readFileSync(`${own}/cpuacct.usage`, 'utf8')) / 1e6;
   return (parseKeyed(readFileSync(`${own}/cpu.stat`, 'utf8')).get('usage_usec') ?? 0) / 1e3;
@@ -43,7 +45,7 @@ function ownCpuMs(): number {
   return (user + system) / 1e3;
 }
 
-/** PSS of the shims and log helpers, KiB. */
+/** Returns the PSS of the shims and log helpers, in KiB. */
 function helpersKib(): number {
   let sum = 0;
   for (const line of daemon.processes()) {
@@ -122,7 +124,7 @@ function removeEverywhere(path: string): void {
     try {
       rmdirSync(`/sys/fs/cgroup/${name}${path}`);
     } catch {
-      // Not in this hierarchy.
+      // The cgroup does not exist in this hierarchy.
     }
   }
 }

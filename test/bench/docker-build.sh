@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# docker-build.sh IMAGE.tar IMAGE NAME=SOCKET=CPU...: what `docker build` costs on several engines, in turn. IMAGE has
-# busybox; CPU is a command that prints the seconds of CPU that the engine and its containers have used. Prints a Markdown table:
-# seconds of CPU and of time, for a file of three stages (built anew, and from the cache) and for a COPY of 2,000 files (40 MB). The
-# median of RUNS (default 5). Clients take buildx where it is installed; their own CPU does not count. Engines write
-# records and collect garbage after they have answered: the next AFTER seconds (default 0.5) count as CPU of that build.
+# docker-build.sh IMAGE.tar IMAGE NAME=SOCKET=CPU...
+# Compares the cost of `docker build` on several engines, taking turns. IMAGE must contain busybox. CPU is a command
+# that prints the CPU seconds that the engine and its containers have used.
+#
+# Prints a Markdown table of CPU seconds and elapsed seconds for a three-stage build (cold and cached) and for a COPY
+# of 2,000 files (40 MB). Each figure is the median of RUNS (default 5). The client uses buildx if it is installed, and
+# its own CPU time is not counted. Engines write records and collect garbage after they respond, so the CPU time of the
+# next AFTER seconds (default 0.5) counts toward the build.
 set -euo pipefail
 tar=$1 image=$2 runs=${RUNS:-5}
 shift 2
@@ -34,7 +37,7 @@ CMD ["cat", "both"]
 FILE
 printf 'FROM %s\nCOPY . /files\n' "$image" >"$work/files/Dockerfile"
 used() { eval "$cpu"; }
-measure() { # measure FOLDER OPTION...: "CPU TIME" of one build
+measure() { # measure DIRECTORY OPTION...: runs one build and prints "CPU TIME"
   local folder=$1 before from until
   shift
   before=$(used) from=$(date +%s.%N)
@@ -43,11 +46,11 @@ measure() { # measure FOLDER OPTION...: "CPU TIME" of one build
   sleep "${AFTER:-0.5}"
   awk -v a="$before" -v b="$(used)" -v c="$from" -v d="$until" 'BEGIN { printf "%.3f %.2f\n", b - a, d - c }'
 }
-median() { # median COLUMN, of lines on stdin
+median() { # median COLUMN: prints the median of that column of stdin
   awk -v c="$1" '{print $c}' | sort -n | sed -n "$(((runs + 1) / 2))p"
 }
 row() { printf ' %s / %s |' "$(median 1 <"$1")" "$(median 2 <"$1")"; }
-on() { # on ENGINE: sets the name, and all that `docker` and `used` need
+on() { # on ENGINE: selects the engine for `docker` and `used`, and sets its name
   IFS='=' read -r name socket cpu <<<"$1"
   export DOCKER_HOST=unix://$socket
 }
@@ -55,7 +58,7 @@ for engine in "$@"; do
   on "$engine"
   docker load -q -i "$tar" >/dev/null
 done
-# In turn, so that whatever else the machine does meets all of them. The first round compiles and warms, and does not count.
+# Alternate the engines, so that other load affects them equally. The first round is a warm-up and is not counted.
 for run in $(seq 0 "$runs"); do
   for engine in "$@"; do
     on "$engine"

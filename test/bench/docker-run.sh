@@ -1,21 +1,22 @@
 #!/usr/bin/env bash
-# docker-run.sh IMAGE.tar IMAGE NAME=SOCKET...: what `docker run` costs on several engines, in turn, so that a busy machine
-# slows all of them. IMAGE has a shell's `true` and `sleep`. Prints a Markdown table of milliseconds: medians of 15 single
-# commands, and of ROUNDS (3) times 50 containers.
+# docker-run.sh IMAGE.tar IMAGE NAME=SOCKET...
+# Compares the cost of `docker run` on several engines. They take turns, so that a busy machine slows all of them
+# equally. IMAGE must contain `true` and `sleep`. Prints a Markdown table in milliseconds, with the medians of 15
+# single commands and of ROUNDS (default 3) batches of 50 containers.
 set -euo pipefail
 tar=$1 image=$2
 shift 2
 times=$(mktemp -d)
 trap 'rm -rf "$times"' EXIT
 now() { date +%s%3N; }
-took() { # took WHAT COMMAND...: notes its time for the engine whose turn it is
+took() { # took WHAT COMMAND...: records the duration of the command for the current engine
   local from what=$1; shift
   from=$(now); "$@" >/dev/null; echo $(($(now) - from)) >>"$times/$name.$what"
 }
 median() { sort -n "$times/$1" | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 many() { seq 50 | xargs -P 4 -I{} docker run -d --name bench-{} "$image" sleep 600; }
 names() { seq -f 'bench-%g' 50; }
-in_turn() { # in_turn COUNT COMMAND...: on each engine, COUNT times
+in_turn() { # in_turn COUNT COMMAND...: runs the command on each engine, COUNT times
   local count=$1 engine; shift
   for _ in $(seq "$count"); do
     for engine in "${engines[@]}"; do name=${engine%%=*} DOCKER_HOST=unix://${engine#*=} "$@"; done

@@ -1,8 +1,8 @@
-// What a cluster costs while nothing happens, by process and thread:
-//   node test/bench/idle.ts [--name CLUSTER] [--seconds 60] [--settle 20]
-// Measures the local cluster of that name; without one, three hosts of its own, which are removed at the end. Needs root.
-// Of each thread: its share of one core, and how often a second it went to sleep (each time it was woken before). Of
-// each host: packets on its link to the others, TCP segments there and on loopback, calls that read or write.
+// Measures the cost of an idle cluster by process and thread. Requires root.
+// Usage: node test/bench/idle.ts [--name CLUSTER] [--seconds 60] [--settle 20]
+// Without --name, it creates a local cluster of three hosts and removes it afterwards. For each thread, it prints the
+// share of one core and the wake-ups per second (voluntary context switches). For each host, it prints the packets on
+// the link to the other hosts, the TCP segments including loopback, and the read and write system calls.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,10 +24,10 @@ const ask = (...words: string[]) =>
     .filter((line) => line !== '')
     .map((line) => line.split(' '));
 
-/** Everything here only grows. */
+/** Cumulative counters. */
 type Counts = { cpuMs: number; wakes: number };
 type HostCounts = {
-  /** Taking stock of a host lasts seconds on a busy machine, so each has a time span of its own. */
+  /** Time of the sample. Each host has its own, because sampling a host can take seconds on a busy machine. */
   atMs: number;
   cpuMs: number;
   threads: Map<string, Counts>;
@@ -48,7 +48,7 @@ function threadsOf(pid: string): [string, Counts][] {
   });
 }
 
-/** A column of one of the kernel's tables that have a line of names and a line of values. */
+/** Returns a TCP counter from /proc/net/snmp, which has one line of names and one line of values. */
 function tcpCount(text: string, column: string): number {
   const [names = [], counts = []] = text
     .split('\n')
@@ -74,7 +74,7 @@ function look(host: string): HostCounts {
       }
       if (kind === 'shoald') anyPid = pid;
     } catch {
-      // It ended while it was looked at; the host's own figure has what it used.
+      // The process exited while it was being read. The host's total still includes its usage.
     }
   }
   const link = /eth0:\s+\d+\s+(\d+)(?:\s+\d+){7}\s+(\d+)/.exec(

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# image-spread.sh [HOSTS] [MB]: an image in four layers, loaded on one host, runs on all. Prints how long that took and what
-# each host sent and got. Root; makes a local cluster and takes it down.
+# image-spread.sh [HOSTS] [MB]
+# Loads an image with four data layers on one host and runs it on all hosts. Prints the elapsed time and the bytes that
+# each host sent and received. Requires root. Creates a local cluster and removes it afterwards.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 hosts=${1:-10} megabytes=${2:-200} name=spread
@@ -15,7 +16,7 @@ traffic() {
     deploy/local-cluster exec --name $name --host "$host" -- sed -n 's/eth0: *//p' /proc/net/dev | awk -v h="$host" '{print h, $1, $9}'
   done
 }
-# Its registry is away: nobody listens there.
+# Nothing listens on this port, so the image's registry is unreachable.
 image=127.0.0.1:9/spread:1
 mkdir -p "$work/root/bin" "$work/archive"
 cp /bin/busybox "$work/root/bin/busybox"; ln -s busybox "$work/root/bin/sleep"

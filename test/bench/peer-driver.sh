@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# peer-driver.sh up OUT.env | down: a local cluster for a benchmark that compares cluster systems through the
-# Docker Engine API, and the file of shell variables that tells such a benchmark how to reach it:
-#   BENCH_HOSTS "NAME=ENDPOINT=ADDRESS ..." (managers first), BENCH_IMAGE (an id every node has), and the hooks
-#   BENCH_FRESH, _DROP, _KILL, _START, _CUT, _HEAL, _PIDS, _CPU, each called with a host's name (FRESH: its number).
+# peer-driver.sh up OUT.env | down
+# Starts a local cluster for a benchmark that compares cluster systems through the Docker Engine API. OUT.env gets the
+# shell variables BENCH_HOSTS ("NAME=ENDPOINT=ADDRESS ...", managers first), BENCH_IMAGE (an image id that every node
+# has), and the hooks BENCH_FRESH, _DROP, _KILL, _START, _CUT, _HEAL, _PIDS and _CPU. Each hook takes a host's name,
+# except FRESH, which takes its number.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)

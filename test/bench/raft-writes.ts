@@ -1,8 +1,8 @@
 /**
- * Writes per second through three managers in this process, each with its consensus thread, over
- * mutual TLS on loopback and synced disks. Prints a table; asserts nothing.
+ * Measures writes per second through three in-process managers, each with its own consensus thread, using mutual TLS on
+ * loopback and synced disks. Prints a table and asserts nothing.
  *
- *     node test/bench/raft-writes.ts [seconds per row, default 3] [clients...]
+ * Usage: node test/bench/raft-writes.ts [seconds per row, default 3] [clients...]
  */
 import { startWorkerConsensus } from '../../manager/raft/io/start.ts';
 import { type Manager, TestCluster } from '../manager/raft/io/harness.ts';
@@ -15,7 +15,7 @@ const rows = clientTexts.length > 0 ? clientTexts.map(Number) : [1, 8, 64];
 const cluster = await TestCluster.create({ tickMs: 100, starter: startWorkerConsensus });
 await cluster.grow(3);
 const leader = await cluster.leader();
-// The words would fill the memory; what is measured is consensus and not this state machine.
+// Disable the test state machine, which would fill the memory. Only consensus is measured.
 for (const { words } of cluster.managers) words.apply = () => undefined;
 
 console.log('clients   writes/s   p50 ms   p99 ms   reads/s   cpu µs/write (all three managers)');

@@ -1,9 +1,9 @@
-// What it costs to measure the containers of a host once a second, as a share of one core:
-//   node test/bench/sampling.ts [CONTAINERS [SECONDS]]
-// The cgroups are real ones, made below one of their own in each tree and removed at the end; the containers' networks
-// are those of ten processes in namespaces of their own. Requests are read from sets of one counter for each container
-// in a namespace of its own. Counted is the CPU time of this process (reading, parsing, encoding; without gRPC) and
-// of the tool that reads the sets. Needs root.
+// Measures the cost of sampling a host's containers once a second, as a share of one core. Requires root.
+// Usage: node test/bench/sampling.ts [CONTAINERS [SECONDS]]
+// It creates real cgroups below a temporary parent in each hierarchy and removes them afterwards. Ten processes provide
+// the containers' network namespaces. Request counts come from nftables sets with one counter per container, in a
+// separate namespace. The result includes the CPU time of nft and of this process (reading, parsing and encoding, but
+// no gRPC).
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -81,7 +81,7 @@ async function tearDown(): Promise<void> {
           rmdirSync(join(root, name, id));
           break;
         } catch {
-          await pause(20); // a process that was killed leaves its cgroup some time later
+          await pause(20); // A killed process takes some time to leave its cgroup.
         }
       }
     }
@@ -89,7 +89,7 @@ async function tearDown(): Promise<void> {
   execFileSync('ip', ['netns', 'del', namespace], { env });
 }
 
-/** CPU of children that run now; `sleep` uses none. */
+/** Returns the CPU time of the running child processes. The `sleep` processes use none. */
 function childrenMs(): number {
   let ticks = 0;
   for (const pid of readdirSync('/proc').filter((entry) => /^\d+$/.test(entry))) {
@@ -98,7 +98,7 @@ function childrenMs(): number {
       const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
       if (Number(fields[1]) === process.pid) ticks += Number(fields[11]) + Number(fields[12]);
     } catch {
-      // It has ended meanwhile.
+      // The process exited in the meantime.
       ticks += 0;
     }
   }

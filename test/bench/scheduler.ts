@@ -1,5 +1,6 @@
-// How long placing takes: node test/bench/scheduler.ts. Prints, asserts nothing.
-// To compare: SwarmKit's own figures of 2016 are 1.8 s for 10k tasks on 1k nodes, 22.6 s for 100k.
+// Measures how long task placement takes, and asserts nothing. For comparison, SwarmKit's own figures from 2016 are 1.8
+// s for 10k tasks on 1k nodes and 22.6 s for 100k tasks.
+// Usage: node test/bench/scheduler.ts
 
 import { groupKey, plan } from '../../manager/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../manager/scheduler/usage.ts';

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Durable writes of three etcd members and of three managers, one right after the other, in one table:
-# figures of different runs on a shared machine do not compare.
+# Measures durable writes of three etcd members and of three managers back to back, and prints one table. Results of
+# separate runs on a shared machine are not comparable.
 #
-#     sh test/bench/store-beside-etcd.sh DIR [REPS]
+# Usage: sh test/bench/store-beside-etcd.sh DIR [REPS]
 #
-# DIR (or PEER_DIR) holds `store-bench.sh -r REPS`, which measures etcd and prints a JSON line a figure
-# as store-writes.ts does: members, scenario, clients, per_second, p50_ms, p99_ms, cpu_servers, n, rep.
+# DIR (or PEER_DIR) must contain `store-bench.sh -r REPS`, which measures etcd. Like store-writes.ts, it prints one
+# JSON line per result with members, scenario, clients, per_second, p50_ms, p99_ms, cpu_servers, n and rep.
 set -eu
 dir=${1:-${PEER_DIR:-}}
 reps=${2:-3}

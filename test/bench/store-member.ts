@@ -1,8 +1,8 @@
 /**
- * One manager's consensus and store in a process of its own, for store-writes.ts. Orders come over
- * the channel of its parent; writes over a socket on loopback: frames of {u32 length, u32 id, value},
- * each answered by {u32 id, u32 0 for done}. A write is a Config, checked and written as the Control
- * service does it.
+ * Runs one manager's consensus and store in a separate process, for store-writes.ts. Commands arrive over the parent's
+ * IPC channel. Writes arrive over a loopback socket as {u32 length, u32 id, value} frames, and each is answered with
+ * {u32 id, u32 status}, where 0 means success. Each write creates a Config with the same validation as the Control
+ * service.
  */
 import { createServer, type Socket } from 'node:net';
 import { createFile } from '../../manager/control/files.ts';
@@ -24,7 +24,7 @@ import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../support
 export type StoreMemberInput = Readonly<{
   folder: string;
   port: number;
-  /** Where links are taken, when not at the member's own address: behind a relay. */
+  /** Listen address for Raft connections. It differs from the member's own address if the member is behind a relay. */
   listen: string;
   identity: TlsIdentity;
   member: RaftMember;
@@ -34,7 +34,9 @@ export type StoreMemberInput = Readonly<{
 export type Order =
   | Readonly<{ id: number; call: 'add'; member: RaftMember }>
   | Readonly<{ id: number; call: 'compaction'; snapshotEveryEntries: number }>
-  /** So many tasks of one service for 1,000 nodes; answered when the scheduler has placed all. */
+  /**
+   * Creates one service with `tasks` tasks and 1,000 nodes. The reply is sent when the scheduler has placed all tasks.
+   */
   | Readonly<{ id: number; call: 'schedule'; tasks: number }>
   | Readonly<{ id: number; call: 'status' }>;
 export type Reply = Readonly<{
@@ -83,7 +85,7 @@ async function carryOut(order: Order): Promise<void> {
     consensus.setCompaction({
       ...DEFAULT_COMPACTION,
       snapshotEveryEntries,
-      // However large the state is: its snapshots are what is measured then.
+      // Take snapshots regardless of the state's size, because they are what is being measured.
       ...(often ? { leastLogRatio: 0 } : {}),
     });
   }
@@ -129,7 +131,7 @@ function tell(id: number, error?: string): void {
 function serve(socket: Socket): void {
   socket.setNoDelay(true);
   let rest: Buffer = Buffer.alloc(0);
-  // One segment for all that was answered in a turn, as any server that expects load does.
+  // Batch the responses of one event loop turn into one TCP segment, as a server built for load would.
   let answers: Buffer[] = [];
   const answer = (id: number, code: number) => {
     const frame = Buffer.allocUnsafe(8);

@@ -1,6 +1,6 @@
 /**
- * Lines of JSON about writes in, a table of the best rep of each system and number of clients out, then
- * all other figures of managers as they came. For store-beside-etcd.sh.
+ * Reads JSON lines of write results for store-beside-etcd.sh. Prints a table with the best repetition for each system
+ * and client count, followed by Shoal's other results unchanged.
  */
 import { text } from 'node:stream/consumers';
 
@@ -41,7 +41,7 @@ for (const figure of figures) {
   if (figure.system === 'shoal' && !puts.includes(figure)) console.log(JSON.stringify(figure));
 }
 
-/** The rep with most writes: what others do on the machine only ever takes away. */
+/** Returns the repetition with the highest throughput, because other load on the machine can only lower it. */
 function best(system: string, clients: number): Figure | undefined {
   const reps = puts.filter((one) => one.system === system && one.clients === clients);
   return reps.sort((a, b) => (b.per_second ?? 0) - (a.per_second ?? 0))[0];

@@ -1,18 +1,19 @@
 /**
- * Durable writes of three managers, each a process of its own with consensus, log and store, as fast
- * as clients on loopback sockets can make them: 256-byte values, every one acknowledged after it is
- * synced on two of three and applied. Then what a member costs that comes back far behind, and how
- * long writes wait while a large state is snapshotted. Prints one JSON line a figure; asserts nothing.
+ * Measures durable writes with three managers, each a separate process with consensus, log and store. Clients on
+ * loopback sockets write 256-byte values as fast as they can. A write is acknowledged after two of the three managers
+ * have synced it and it is applied. The benchmark also measures how long a member that is far behind takes to catch up,
+ * and how long writes wait while a large state is snapshotted. Prints one JSON line per result and asserts nothing.
  *
- *     node test/bench/store-writes.ts [--seconds 4] [--reps 3] [--clients 1,8,64,256]
- *         [--behind 100000] [--snapshot 24000]
- *     node test/bench/store-writes.ts --burst 32 [--seconds 4] [--reps 3]
- *     node test/bench/store-writes.ts --schedule 10000 [--reps 3]
+ * Usage:
+ * - node test/bench/store-writes.ts [--seconds 4] [--reps 3] [--clients 1,8,64,256] [--behind 100000] [--snapshot
+ *   24000]
+ * - node test/bench/store-writes.ts --burst 32 [--seconds 4] [--reps 3]
+ * - node test/bench/store-writes.ts --schedule 10000 [--reps 3]
  *
- * `--clients ''`, `--behind 0` and `--snapshot 0` leave a part out. `--schedule` measures heartbeats only:
- * how much later than due the leader is heard while it places so many tasks. `--burst` measures CPU
- * only: so many writes every 10 ms, whatever becomes of the ones before, so that what others do on
- * the machine changes neither the number of writes nor how many share a sync.
+ * `--clients ''`, `--behind 0` and `--snapshot 0` each skip one part. `--schedule N` measures only how late the
+ * leader's heartbeats are while it places N tasks. `--burst N` measures only CPU. It sends N writes every 10 ms without
+ * waiting for earlier ones, so that other load on the machine changes neither the number of writes nor how many share a
+ * sync.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -34,7 +35,7 @@ import { freePort } from '../support/ports.ts';
 import type { Order, Reply, StoreMemberInput } from './store-member.ts';
 
 const VALUE_BYTES = 256;
-/** Between two writes whose delays tell of a snapshot: the members are not busy otherwise. */
+/** Pause between the writes that measure snapshot delays, so that the members are otherwise idle. */
 const PACE_MS = 2;
 const CONNECTIONS = 8;
 const BURST_MS = 10;
@@ -57,7 +58,7 @@ type Unnumbered<T> = T extends unknown ? Omit<T, 'id'> : never;
 
 class Member {
   readonly member: RaftMember;
-  /** Where it takes links itself. */
+  /** Address on which the member itself accepts Raft connections. */
   listen: string;
   readonly port: number;
   readonly #identity: TlsIdentity;
@@ -72,7 +73,7 @@ class Member {
     this.#identity = identity;
     this.#folder = folder;
   }
-  /** Of its own state, finished. */
+  /** Returns the file names of the member's completed snapshots. */
   snapshots(): string[] {
     return readdirSync(this.#folder).filter((name) => /^snap-[\d-]+$/.test(name));
   }
@@ -111,7 +112,7 @@ class Member {
   }
 }
 
-/** Connections shared by all clients; each client has one write under way at a time. */
+/** Connections shared by all clients. Each client has one write in flight at a time. */
 class Clients {
   readonly #sockets: Array<ReturnType<typeof connect>>;
   readonly #waiting = new Map<number, (code: number) => void>();
@@ -164,7 +165,7 @@ class Clients {
 const ca = createRootCa();
 const root = await mkdtemp(join(tmpdir(), 'shoal-store-bench-'));
 const members: Member[] = [];
-/** What passed to a member through its relay: who called, and when. */
+/** The connection and arrival time of each chunk that reached a member through its relay. */
 const heard: { to: Member; link: object; atMs: number }[] = [];
 try {
   await grow(3);
@@ -260,7 +261,7 @@ async function writes(leader: Member, clients: number, rep: number): Promise<voi
   });
 }
 
-/** The first burst's time warms the members up and does not count. */
+/** Measures the CPU time per write under paced bursts. The first repetition is a warm-up and is not counted. */
 async function bursts(leader: Member, count: number): Promise<void> {
   const link = await Clients.open(leader.port, CONNECTIONS);
   for (let rep = 0; rep <= reps; rep++) {
@@ -288,7 +289,9 @@ function serverSeconds(): number {
   return members.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
 }
 
-/** A follower is away for `entries` writes: from its start until it has applied all of them. */
+/**
+ * Stops a follower during `entries` writes, and measures the time from its restart until it has applied all of them.
+ */
 async function catchUp(leader: Member, entries: number): Promise<void> {
   const follower = members.find((one) => one !== leader) as Member;
   await follower.end();
@@ -309,7 +312,7 @@ async function catchUp(leader: Member, entries: number): Promise<void> {
   });
 }
 
-/** Links to `member` pass through here, so that it can be seen when something comes. */
+/** Proxies the Raft connections to `member` in order to record when data arrives. */
 async function relay(member: Member, raftPort: number): Promise<void> {
   const port = await freePort();
   member.listen = `127.0.0.1:${port}`;
@@ -322,8 +325,8 @@ async function relay(member: Member, raftPort: number): Promise<void> {
 }
 
 /**
- * The leader sends each follower something between two heartbeats at least. Of the followers' links only the one
- * from the leader is never silent for long; how much longer than that pause it is, is lateness.
+ * Measures how late heartbeats are while the leader schedules tasks. The leader sends each follower something at least
+ * once per heartbeat interval, so any silence on its connection beyond that interval counts as lateness.
  */
 async function heartbeats(leader: Member, tasks: number): Promise<void> {
   heard.length = 0;
@@ -336,7 +339,7 @@ async function heartbeats(leader: Member, tasks: number): Promise<void> {
   const pauseMs = DEFAULT_TIMING.tickMs * DEFAULT_TIMING.heartbeatTicks;
   for (const link of new Set(heard.filter(({ to }) => to !== leader).map((one) => one.link))) {
     const times = heard.filter((one) => one.link === link).map(({ atMs }) => atMs);
-    // Others than the leader only ping, once a second at most.
+    // Skip the connections from other followers, which send at most one ping per second.
     if (times.length < (2 * (end - start)) / 1_000 + 2) continue;
     for (const [i, atMs] of times.entries()) {
       const silence = atMs - (times[i - 1] ?? start);
@@ -368,7 +371,10 @@ async function fill(leader: Member, entries: number): Promise<void> {
   link.close();
 }
 
-/** Delays of paced writes to a leader with so many objects: without snapshots, then with one after another. */
+/**
+ * Measures the latency of paced writes to a leader with `objects` objects, first without snapshots and then with
+ * continuous snapshots.
+ */
 async function snapshots(leader: Member, objects: number): Promise<void> {
   await fill(leader, objects);
   for (const snapshotEveryEntries of [1_000_000, 200]) {
@@ -409,7 +415,7 @@ function round(value: number): number {
   return Number(value.toFixed(3));
 }
 
-/** User and system seconds so far, of a process with all its threads. */
+/** Returns the total user and system CPU seconds of a process, including all its threads. */
 function cpuSeconds(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
   return (Number(fields[11]) + Number(fields[12])) / 100;

@@ -1,5 +1,5 @@
-// Requests lost while a service changes under load, by cause: with new and with kept connections, on a quiet machine and with every core
-// busy. As root; some minutes.
+// Counts the requests that are lost while a service changes under load, by cause. It runs with new and with kept-alive
+// connections, on a quiet machine and with every core busy. Requires root and takes several minutes.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +15,7 @@ type Lost = Readonly<{ error: string; reached: string }>;
 async function main(): Promise<void> {
   await cluster.up(3, 3);
   const manager = cluster.host(1);
-  // The image has no such server: the machine's own files do.
+  // The image has no keep-alive server, so run one from a bind mount of the machine's files.
   const program = ['chroot', '/machine', process.execPath, SERVER, '80'];
   await cluster.ok(
     manager,

@@ -1,4 +1,4 @@
-// The commands against the API on its real socket, with the real control plane behind it.
+// Tests the autoscale commands against the API on a real socket, with the real control plane.
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { EngineHost } from '../support/engine-host.ts';
 const test = anyTest as TestFn<{ host: EngineHost; engine: Engine; folder: string }>;
 test.before(async (t) => {
   const host = await EngineHost.start();
-  // As the leader's autoscaler answers, as far as it is about what was declared.
+  // Stub the leader's autoscaler with responses that reflect each service's declared settings.
   host.autoscaling = async ({ services }) => {
     const { objects } = await host.control.list(
       ListRequest.fromPartial({ kind: 'service', exactNames: services }),

@@ -138,7 +138,7 @@ for (const [name, file, earlier] of SAVED) {
     await writeFile(join(dir, 'pass'), file);
     const fromFile = await passphrase(join(dir, 'pass'), true);
     t.is(fromFile.words, 'correct horse');
-    // As versions before this one sealed it.
+    // Encrypt the backup with the passphrase as earlier versions read it.
     await writeBackup(backup, earlier, all(MESSAGES), NO_PROGRESS);
     for (const { words, earlier } of [fromFile, passphraseOf('correct horse')]) {
       t.is((await read(backup, words, ...earlier)).length, MESSAGES.length);

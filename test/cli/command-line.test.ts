@@ -7,7 +7,10 @@ import { readCommandLine } from '../../cli/io/command-line.ts';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-/** Every command, flag and short form of released versions, with arguments after `|`. Lines are added, never removed. */
+/**
+ * Every command, flag and short flag of the released versions, with positional arguments after `|`. Never remove a
+ * line.
+ */
 const RELEASED = `
 info
 doctor
@@ -247,7 +250,7 @@ test('each example of the help is a command line that is accepted', (t) => {
       const args = words.map((word) => word.replace(/^(["'])(.*)\1$/, '$2'));
       if (args[0] === 'sudo') args.shift();
       if (args.shift() !== 'shoal') continue;
-      // `local` has flags of its own, which its script reads.
+      // `local` has its own flags, which its shell script parses.
       if (args[0] !== 'local') t.is(readCommandLine(args, COMMANDS).kind, 'run', example);
     }
   }

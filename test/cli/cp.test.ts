@@ -18,7 +18,7 @@ test('cp ends when its files are refused, however many are left', async (t) => {
       response.writeHead(409).end(JSON.stringify({ message: 'read-only' }));
     } else response.end(JSON.stringify(request.url?.includes('/tasks') ? [task] : []));
   });
-  server.keepAliveTimeout = 0; // it waits as long as the client does
+  server.keepAliveTimeout = 0; // Keep the connection open until the client closes it.
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -30,6 +30,6 @@ test('cp ends when its files are refused, however many are left', async (t) => {
     said += data;
   });
   child.stdin.on('error', () => undefined);
-  child.stdin.write(Buffer.alloc(100_000)); // and no end
+  child.stdin.write(Buffer.alloc(100_000)); // Never close stdin.
   t.deepEqual([...(await once(child, 'close')), said], [1, null, 'shoal: read-only\n']);
 });

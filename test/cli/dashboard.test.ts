@@ -42,13 +42,13 @@ test('shoal dashboard prints its address, serves the page and ends by Ctrl-C', a
   t.is((await fetch(new URL('missing.js', start), { headers })).status, 404);
   t.is((await fetch(start)).status, 403);
 
-  // A stream of events has no end of its own.
+  // An event stream never ends unless the server closes it.
   const events = await fetch(new URL('api/events', start), { headers });
   t.is(events.status, 200);
   child.kill('SIGINT');
   const [code] = await once(child, 'exit');
   t.deepEqual([code, complaints], [0, '']);
-  await events.text().catch(() => undefined); // cut
+  await events.text().catch(() => undefined); // The server aborted the stream.
 });
 
 test('shoal dashboard refuses a port that is none', async (t) => {

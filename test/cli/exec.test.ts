@@ -1,4 +1,5 @@
-// `shoal exec` against the API of a manager, with tasks here and on another host. Commands are processes of this machine.
+// Tests `shoal exec` against a manager's API, with tasks on the same host and on another. The commands run as local
+// processes.
 
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -48,7 +49,7 @@ async function run(host: EngineHost, args: readonly string[], input?: Uint8Array
   child.stderr.on('data', (data: Buffer) => {
     stderr += data;
   });
-  child.stdin.on('error', () => undefined); // a command may end before it has taken all
+  child.stdin.on('error', () => undefined); // A command can exit before it reads all input.
   child.stdin.end(input);
   const code = await new Promise((resolve) => child.once('close', resolve));
   return { code, stdout: Buffer.concat(output), stderr };

@@ -1,4 +1,4 @@
-// `service plan` and `service explain` against the API on its real socket, with the docker client.
+// Tests `service plan` and `service explain` against the API on a real socket, using the docker CLI.
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

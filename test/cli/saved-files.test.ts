@@ -1,4 +1,4 @@
-// Files as Windows saves them, through the command and the Engine API.
+// Tests files with Windows encodings and line endings, through both the shoal command and the Engine API.
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
@@ -56,7 +56,7 @@ test('env files, compose files and JSON bodies are read whatever saved them', as
   });
 });
 
-/** The status of a request to create a network. */
+/** Sends a network create request with this body and returns the HTTP status. */
 function fetchOn(host: EngineHost, body: Uint8Array): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': 'application/json', 'content-length': body.length };

@@ -1,4 +1,4 @@
-// `shoal stack` and the docker client in turn on one stack, and secrets that get new content, with the real control plane.
+// Tests `shoal stack` and the docker CLI taking turns on one stack, and secret rotation, with the real control plane.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -126,7 +126,7 @@ test.serial('a wrong x-cron or x-autoscale is refused before anything is deploye
 test.serial('a config that no service uses is there once after a rotation', async (t) => {
   const file = join(folder, 'settings');
   await writeFile(file, 'one');
-  // By its labels the managers may use it themselves: twice would be twice.
+  // The managers can select a config by its labels, so a duplicate would be used twice.
   await docker('config', 'create', '--label', 'for=managers', 'settings', file);
   await writeFile(file, 'two');
   await shoal('config', 'rotate', 'settings', file);

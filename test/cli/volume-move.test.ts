@@ -1,4 +1,4 @@
-// A volume moves between two hosts of a cluster, whose managers, relay and file tool are real.
+// Moves a volume between two hosts of a cluster, using the real manager, relay and file tool.
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -30,7 +30,7 @@ async function setUp(t: ExecutionContext) {
     );
   const far = (...path: string[]) => join(host.folder, 'far-volumes', ...path);
   const nodes = await engine.get<NodeJson[]>('/nodes');
-  /** Where the task of the service runs now. */
+  /** Waits for the service's task to run, and returns the name of its host. */
   const place = async (name: string) => {
     for (;;) {
       const tasks = await engine.get<TaskJson[]>('/tasks', { service: [name] });

@@ -1,4 +1,4 @@
-// Volumes to files and back, over the real socket and the real file tool.
+// Exports volumes to files and restores them, using a real socket and the real file tool.
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Goal: what the daemons load is the program as it was written, without its comments.
+// Checks that compaction removes only comments and trailing spaces from the code that the daemons load.
 import { globSync, readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -40,7 +40,7 @@ for (const [what, source] of [
   });
 }
 
-/** The program as a compiler prints it: nothing of how it was written is left. */
+/** Returns the program as a compiler prints it, without comments or original formatting. */
 function printed(source: string): string {
   const minify = { compress: false, mangle: false, format: { comments: false } } as const;
   const parser = { syntax: 'ecmascript', explicitResourceManagement: true } as const;

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 const DEPLOY = fileURLToPath(new URL('../../deploy/', import.meta.url));
 const STRIPPER = 'NativeModule internal/deps/amaro/dist/index';
 
-/** A checkout of one program, and its compiled copy. */
+/** Creates a minimal checkout with these sources, and functions to compile and run its copy. */
 function checkout(t: ExecutionContext, sources: Readonly<Record<string, string>>) {
   const root = mkdtempSync(join(tmpdir(), 'shoal-strip-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));

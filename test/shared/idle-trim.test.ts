@@ -25,7 +25,10 @@ test('judgeTrim() leaves a thread alone that holds hardly more than after the la
   t.true(judgeTrim(settled, { ...idle, heldBytes: 92 * MIB }).collect);
 });
 
-/** After how many checks each collection comes, while the thread idles; `heldBytes` by how many there were. */
+/**
+ * Returns the checks at which an idle thread collects garbage. `heldBytes` returns the memory held after a number of
+ * collections.
+ */
 function collectionsOf(checks: number, heldBytes: (collections: number) => number): number[] {
   const at: number[] = [];
   let state = TRIM_START;

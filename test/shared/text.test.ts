@@ -1,5 +1,5 @@
-// Goal: a text that a person wrote is read as it was meant, or refused, whatever their editor saved it as.
-// Method: a table of saved forms, and seeded texts through all encodings and through noise.
+// Checks that a text file is either decoded as intended or rejected, whichever encoding the editor used. The tests use
+// a table of encodings, and seeded texts in every encoding and with random noise.
 import test from 'ava';
 import { asciiText, decodeJsonText, decodeText, type TextEncoding } from '../../shared/text.ts';
 import fc from '../support/properties.ts';
@@ -36,7 +36,7 @@ const REFUSED: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['an archive', Buffer.from('PK\x03\x04\x14\0\0\0\x08\0', 'latin1'), /not plain text/],
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0x4b]), /not plain text/],
   ['rich text', Buffer.from('{\\rtf1\\ansi correct horse}'), /rich text/],
-  // What these editors save for the words in the names.
+  // The bytes of each named word in the named legacy encoding.
   ['пароль in windows-1251', Buffer.from('efe0f0eeebfc', 'hex'), /code page is not certain/],
   ['密码 in GBK', Buffer.from('c3dcc2eb', 'hex'), /code page is not certain/],
   ['żółw in windows-1250', Buffer.from('bff3b377', 'hex'), /code page is not certain/],

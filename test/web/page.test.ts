@@ -1,4 +1,4 @@
-// The page in a real browser, by its own server, against the API with the real control plane behind it.
+// Tests the dashboard in a real browser, served by its own server and backed by the API with the real control plane.
 
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -19,7 +19,7 @@ type Context = {
   browser: Browser;
   visitor: BrowserContext;
   page: Page;
-  /** Of the page: also what its content policy refused. */
+  /** Errors that the page logged, including Content Security Policy violations. */
   complaints: string[];
 };
 const test = anyTest as TestFn<Context>;
@@ -42,7 +42,8 @@ test.before(async (t) => {
   page.on('pageerror', (error) => complaints.push(String(error)));
   page.on('console', (message) => {
     const text = message.text();
-    // Other tests make and remove networks on this machine: the page asks again. A shell may end before it has its size.
+    // Ignore two harmless errors. Other tests change this machine's networks, after which the page retries. A shell can
+    // also exit before its terminal is resized.
     const isHarmless = text.includes('ERR_NETWORK_') || /\/resize\?/.test(message.location().url);
     if (message.type() === 'error' && !isHarmless) complaints.push(text);
   });
@@ -75,7 +76,7 @@ const row = (page: Page, list: string, name: string) =>
 const serviceNamed = (host: EngineHost, name: string) =>
   [...host.store.all('service')].find(({ spec }) => spec?.name === name);
 
-/** What opens by a button, over the page. */
+/** Returns the dialog with this name. */
 const opened = (page: Page, name: string) => page.getByRole('dialog', { name, exact: true });
 
 test.serial('what runs, what waits and why, and what happens, without a reload', async (t) => {
@@ -170,7 +171,7 @@ test.serial('a stack is deployed, and edited once its changes were seen', async 
   await opened(page, 'Stack shop').getByRole('button', { name: 'Remove…' }).click();
   await opened(page, 'Remove shop').getByRole('button', { name: 'Remove' }).click();
   await row(page, 'stacks', 'shop').waitFor({ state: 'detached' });
-  complaints.length = 0; // no registry has these images
+  complaints.length = 0; // Ignore the errors about images that no registry has.
 });
 
 test.serial('a service is created by its form and removed', async (t) => {
@@ -193,7 +194,7 @@ test.serial('a service is created by its form and removed', async (t) => {
   await opened(page, 'Service small').getByRole('button', { name: 'Remove…' }).click();
   await opened(page, 'Remove small').getByRole('button', { name: 'Remove' }).click();
   await row(page, 'services', 'small').waitFor({ state: 'detached' });
-  t.context.complaints.length = 0; // what was refused
+  t.context.complaints.length = 0; // Ignore the error of the rejected request.
 });
 
 test.serial('a terminal in a task of any host, whose shell ends with it', async (t) => {
@@ -207,10 +208,10 @@ test.serial('a terminal in a task of any host, whose shell ends with it', async 
       .first()
       .click();
     await by.getByRole('button', { name: 'Terminal' }).click();
-    // The terminal takes the keyboard once its shell listens.
+    // The terminal gets the focus once its shell is ready.
     await by.locator('.xterm-helper-textarea:focus').waitFor({ state: 'attached' });
   };
-  // The played containers have no terminal that makes a new line of Enter.
+  // The fake containers have no TTY to translate Enter into a newline.
   const run = async (by: Page, command: string) => {
     await by.keyboard.type(command);
     await by.keyboard.press('Control+j');
@@ -270,7 +271,7 @@ test.serial('a manager that is gone is reported, and found again', async (t) => 
   t.true(await row(page, 'services', 'web').isVisible());
   host.standing = standing;
   await page.getByRole('alert').waitFor({ state: 'detached' });
-  complaints.length = 0; // the browser notes each answer that is no success
+  complaints.length = 0; // The browser logs every failed response.
 });
 
 test.serial('no other page in the same browser can change the cluster', async (t) => {
@@ -280,7 +281,7 @@ test.serial('no other page in the same browser can change the cluster', async (t
   });
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
   t.teardown(() => other.close());
-  // The restart is over: until then managers write into the service, and the version would be old.
+  // Wait for the restart to finish. Until then, the managers update the service and its version would be outdated.
   await row(page, 'services', 'web').locator('.mark.ok').waitFor();
   const { ID, Version, Spec } = await engine.get<ServiceJson>('/services/web');
   const call = new URL(`api/services/${ID}/update?version=${Version.Index}`, page.url()).href;
@@ -292,7 +293,7 @@ test.serial('no other page in the same browser can change the cluster', async (t
   };
   const send = `fetch(${JSON.stringify(call)}, ${JSON.stringify(options)}).then(({ ok }) => ok, () => false)`;
   const stranger = await visitor.newPage();
-  // The same site for cookies, which know no ports.
+  // Cookies ignore ports, so this page counts as the same site.
   await stranger.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`);
   t.false(await stranger.evaluate(send));
   t.is(replicas(host), 2);

@@ -1,4 +1,4 @@
-// Signing in, in a real browser, to the dashboard as a host serves it.
+// Tests signing in to a host's dashboard in a real browser.
 
 import test from 'ava';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
@@ -12,7 +12,7 @@ test('people sign in, change their password, and sign out', async (t) => {
   t.teardown(() => dashboard.close());
   const browser = await openBrowser();
   t.teardown(() => browser.close());
-  // The browser does not know the cluster's root.
+  // The browser does not trust the cluster's root CA.
   const visitor = await browser.newContext({ ignoreHTTPSErrors: true });
   visitor.setDefaultTimeout(BROWSER_WITHIN_MS);
   const page = await visitor.newPage();

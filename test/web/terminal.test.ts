@@ -1,6 +1,6 @@
 import test from 'ava';
 
-// By its address: a plain import would bring the browser's types to all tests.
+// Import by URL, because a static import would add the DOM types to all tests.
 const { openShell } = await import(`${new URL('../../web/io/terminal.ts', import.meta.url)}`);
 
 class FakeSocket extends EventTarget {

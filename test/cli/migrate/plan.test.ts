@@ -20,7 +20,7 @@ import {
   WEB,
 } from './worlds.ts';
 
-/** `KIND NAME VERDICT` of each item, with its first note. */
+/** Returns `KIND NAME VERDICT` for each item of the plan, followed by its first note. */
 function planned(
   old: Partial<OldWorld>,
   now: Partial<NewWorld> = {},
@@ -33,7 +33,7 @@ function planned(
   );
 }
 
-/** The service as this command would have made it here. */
+/** Returns the service as an earlier migration would have created it in Shoal. */
 function taken(one: ReturnType<typeof service>, source?: string): NewWorld['services'][number] {
   const digest = source ?? OPTIONS.digest(canonical(one.Spec));
   const spec: ServiceSpec = { ...one.Spec, Labels: { [SOURCE]: digest } };

@@ -1,4 +1,4 @@
-// The way back, also after a run that ended in the middle.
+// Tests rolling back a migration, including one that was interrupted.
 import test from 'ava';
 import { Engine } from '../../../cli/io/engine.ts';
 import type { Container } from '../../../cli/migrate/docker-types.ts';

@@ -1,4 +1,4 @@
-// A plan carried out, from a Docker that is played to a manager of this cluster on a real socket.
+// Executes migration plans from a fake Docker to a Shoal manager on a real socket.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -112,7 +112,7 @@ test('services that share a volume move together, or none does', async (t) => {
   const { docker, engine, open } = await setUp(t);
   const { EndpointSpec } = docker.services.get('old-db')?.Spec ?? {};
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }];
-  // It is refused when it shall start: the other one has its port by then.
+  // Starting this service fails, because the other service has taken its port by then.
   docker.addService('web', {
     EndpointSpec,
     TaskTemplate: { ContainerSpec: { Image: IMAGE, Mounts } },

@@ -10,7 +10,7 @@ import type {
 import type { Options } from '../../../cli/migrate/plan-types.ts';
 import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
 
-/** Builds small worlds for tests: what a table does not say is what Docker says of something plain. */
+/** Fixtures for the old and new state of a migration. Fields that a test omits have Docker's defaults. */
 export const OPTIONS: Options = {
   only: [],
   stopOld: false,

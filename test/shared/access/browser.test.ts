@@ -8,7 +8,7 @@ import {
 
 const HOST = 'h1.example:8443';
 
-/** Method, `Origin`, `Sec-Fetch-Site`, whether it is let in. */
+/** Each case has the method, the `Origin` and `Sec-Fetch-Site` headers, and whether the request is allowed. */
 const REQUESTS: readonly [string, string | undefined, string | undefined, boolean][] = [
   ['GET', undefined, undefined, true],
   ['GET', undefined, 'same-origin', true],

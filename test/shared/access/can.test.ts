@@ -13,7 +13,7 @@ const caller = (role: Role, rest: Partial<Caller> = {}): Caller => ({
 });
 const object = (kind: AccessKind, name = 'shop_web', labels = {}) => ({ kind, name, labels });
 
-/** For viewer, operator, admin: `r` reads, `u` uses, `c` changes. */
+/** Allowed actions for viewers, operators and admins, where `r` is read, `u` is use and `c` is change. */
 const TABLE: readonly [AccessKind, string, string, string][] = [
   ['service', 'r', 'ruc', 'ruc'],
   ['task', 'r', 'ruc', 'ruc'],

@@ -1,4 +1,4 @@
-// The docker client is the measure: what it sends for a stack file is what ours must make of it.
+// Checks that Shoal's loader produces the same requests for a stack file as the docker CLI sends.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -106,7 +106,7 @@ function byName(bodies: readonly Named[]): object {
   return Object.fromEntries(bodies.map((body) => [body.Name, withoutEmpty(body)]));
 }
 
-/** Without what says nothing, what the managers fill in, and ids. */
+/** Removes empty values, ids, and defaults that the managers fill in. */
 function withoutEmpty(value: unknown): unknown {
   if (Array.isArray(value)) return value.map((each) => withoutEmpty(each) ?? {});
   if (typeof value !== 'object' || value === null) return value || undefined;

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { sanitized, sanitizedAddonEnv } from '../../support/c-programs.ts';
 
-/** Prints how much of the heap is in memory before and after, and how often it was collected. */
+/** Prints the resident heap size before and after a collection, and the number of major collections. */
 const SCRIPT = `
 const addon = { exports: {} };
 process.dlopen(addon, process.argv[1]);

@@ -1,4 +1,4 @@
-// The page that lists the labels, held against what reads them.
+// Checks the documentation page of the autoscale labels against the parser.
 
 import { readFileSync } from 'node:fs';
 import test from 'ava';

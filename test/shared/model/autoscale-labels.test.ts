@@ -17,7 +17,7 @@ const cpu = (value: { utilization?: number; average?: number }) => ({
 const ofKind = ($case: string, value: object, name = '') =>
   ({ metrics: [{ name, kind: { $case, value } }] }) as Fields;
 
-/** Labels without the prefix and max -> what they say beside max 9. */
+/** Valid labels without their prefix, and the fields that they set. Each case also gets a max of 9. */
 const RIGHT: readonly (readonly [Record<string, string>, Fields])[] = [
   [{}, {}],
   [{ enable: 'true' }, {}],
@@ -208,7 +208,7 @@ for (const [labels, said] of RIGHT) {
   });
 }
 
-/** Labels without the prefix -> what is said about them. */
+/** Invalid labels without their prefix, and the expected error. */
 const WRONG: readonly (readonly [Record<string, string>, RegExp])[] = [
   [{ enable: 'true' }, /^autoscale\.max is missing: give the most replicas there may be, like 20$/],
   [{ max: 'many' }, /^autoscale\.max "many" is not right: expected a whole number, like 3$/],

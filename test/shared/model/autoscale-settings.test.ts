@@ -12,7 +12,7 @@ test('a spec in words reads back as the same spec', (t) => {
       const settings = settingsOf(spec);
       const result = parseSettings(settings);
       if (!result.ok) return t.fail(JSON.stringify([settings, result]));
-      // Words are in one order, and number what has no name.
+      // The settings have a canonical order and number their unnamed entries.
       const again = settingsOf(result.spec);
       t.deepEqual(again, settings);
       t.deepEqual(

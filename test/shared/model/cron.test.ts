@@ -12,7 +12,7 @@ function zoned(text: string, timezone: string) {
   return { cron, timezone };
 }
 
-/** cron, zone, after, the next times; all in UTC. */
+/** Each row has a schedule, a time zone, a start time and the expected next times. All times are in UTC. */
 const ROWS: readonly [string, string, string, ...string[]][] = [
   ['*/5 2-4 * * 1-5', '', '2026-11-20T04:50', '2026-11-20T04:55', '2026-11-23T02:00'],
   ['0 3 * * *', '', '2026-11-20T03:00', '2026-11-21T03:00'],
@@ -34,7 +34,7 @@ const ROWS: readonly [string, string, string, ...string[]][] = [
   ['*/5 2 * * *', 'Europe/Berlin', '2026-03-29T00:00', '2026-03-29T01:00', '2026-03-30T00:00'],
   ['0 2,3 * * *', 'Europe/Berlin', '2026-03-29T00:00', '2026-03-29T01:00', '2026-03-30T00:00'],
   ['30 2 * * *', 'Europe/Berlin', '2026-10-24T12:00', '2026-10-25T00:30', '2026-10-26T01:30'],
-  // Each hour is each hour, however it is called.
+  // An hourly schedule runs once per elapsed hour, regardless of clock changes.
   ['30 * * * *', 'Europe/Berlin', '2026-03-29T00:00', '2026-03-29T00:30', '2026-03-29T01:30'],
   ['30 * * * *', 'Europe/Berlin', '2026-10-25T00:00', '2026-10-25T00:30', '2026-10-25T01:30'],
   // Havana's clocks go forward at midnight, and back from 1:00 to midnight.
@@ -52,7 +52,7 @@ for (const [cron, timezone, after, ...expected] of ROWS) {
   });
 }
 
-/** Days around changes of the clocks, and one without. */
+/** Test windows around daylight saving changes, and some without a change. */
 const WINDOWS: readonly [zone: string, from: string][] = [
   ['', '2028-02-27'],
   ['Europe/Berlin', '2026-03-28'],
@@ -61,13 +61,13 @@ const WINDOWS: readonly [zone: string, from: string][] = [
   ['America/New_York', '2026-10-31'],
   ['America/Havana', '2026-03-07'],
   ['America/Havana', '2026-10-31'],
-  ['Australia/Lord_Howe', '2026-10-03'], // by half an hour
+  ['Australia/Lord_Howe', '2026-10-03'], // The clocks change by half an hour.
   ['Australia/Lord_Howe', '2026-04-04'],
   ['Asia/Kathmandu', '2026-12-30'],
 ];
 const WINDOW_MINUTES = 3 * 1440;
 
-/** What clocks show at each minute of a window, as if it were UTC; read by nothing that is tested here. */
+/** Returns the local time at each minute of a window, as if it were UTC. It is independent of the code under test. */
 function localTimes(timeZone: string, fromMs: number): number[] {
   const format = new Intl.DateTimeFormat('sv-SE', {
     timeZone: timeZone || 'UTC',
@@ -79,7 +79,7 @@ function localTimes(timeZone: string, fromMs: number): number[] {
   );
 }
 
-/** All times of the schedule in the window, found minute by minute. */
+/** Reference implementation that finds all scheduled times in the window by checking every minute. */
 function plainSearch({ cron }: ReturnType<typeof zoned>, local: readonly number[]): number[] {
   const matches = (atMs: number) => {
     const date = new Date(atMs);
@@ -96,7 +96,7 @@ function plainSearch({ cron }: ReturnType<typeof zoned>, local: readonly number[
       if (matches(atMs)) found.push(minute);
       return;
     }
-    // Also what was skipped just now; nothing that clocks showed before.
+    // Include local times that a clock change just skipped, and exclude local times that are being repeated.
     let isDue = false;
     for (let one = latestMs + MINUTE_MS; one <= atMs; one += MINUTE_MS) isDue ||= matches(one);
     if (isDue) found.push(minute);
@@ -117,7 +117,7 @@ function randomCron(random: SeededRandom): string {
   };
   const day = random.next() < 0.6 ? '*' : field(1, 31);
   const weekday = random.next() < 0.6 ? '*' : field(0, 7);
-  // Near the hours when clocks change.
+  // Favor the hours in which clocks change.
   const hour = random.next() < 0.5 ? field(0, 4) : field(0, 23);
   return `${field(0, 59)} ${hour} ${day} * ${weekday}`;
 }

@@ -62,11 +62,14 @@ function identityOf(
     ...validity
   } = options;
   const identity = issueIdentity(issuer, nodeId, role, clusterId, validity);
-  // What it trusts may differ from what vouches for it.
+  // The trusted roots can differ from the certificate's issuer.
   return { ...identity, rootsPem: roots ?? issuer.certificatePem };
 }
 
-/** The rules of the managers are their own (manager/rpc/authorisation.ts); this is what they judge by. */
+/**
+ * A minimal authorization check on the caller's certificate. The managers' real rules are in
+ * manager/rpc/authorisation.ts.
+ */
 function admit(caller: Caller | undefined, ...roles: readonly CertificateRole[]): void {
   if (caller === undefined) throw new ShoalError('unauthenticated', 'no certificate');
   if (caller.clusterId !== CLUSTER || !roles.includes(caller.role)) {
@@ -185,7 +188,7 @@ test.serial('the certificate of a connection is read once, for all its calls', a
   const { getPeerCertificate } = TLSSocket.prototype;
   t.teardown(() => Object.assign(TLSSocket.prototype, { getPeerCertificate }));
   function counted(this: TLSSocket) {
-    // Clients look at what they connect to as well.
+    // Count only the server side, because clients also read the peer's certificate.
     if (this.localPort === t.context.port) readers.push(this);
     return getPeerCertificate.call(this);
   }
@@ -209,7 +212,7 @@ test("a worker's certificate is refused where a manager's is wanted", async (t) 
 });
 
 test("another cluster's certificate of the same root is refused", async (t) => {
-  // Cannot happen unless roots are shared; the check must not rest on that.
+  // This can only happen if clusters share a root, but the check must not rely on roots being unique.
   const identity = identityOf('manager', { clusterId: 'cluster2' });
   const asIfOurs = { ...identity, holder: { ...identity.holder, clusterId: CLUSTER } };
   const channel = connect(t.context, asIfOurs);

@@ -3,7 +3,7 @@ import test from 'ava';
 import { ECOSYSTEMS } from '../../../shared/scan/ecosystems.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-/** Versions from the oldest to the newest; those with `=` between them are the same. */
+/** Versions from oldest to newest. Versions joined by `=` are equal. */
 const ORDERS: Readonly<Record<string, readonly string[]>> = {
   Debian: [
     '1.0~~ 1.0~~a 1.0~rc1 1.0 = 1.0-0 = 0:1.0 1.0-1~bpo1 1.0-1 1.0-1+b1 1.0-1+deb12u1 1.0-1.1 1.0-10 1.0a 1.0+dfsg 1.0.1 1.2 1.10 = 1.010 1:0.1',
@@ -94,7 +94,7 @@ test('dpkg says the same of Debian versions (seed 1)', (t) => {
     return `${random.next() < 0.2 ? '1:' : ''}1${text}`;
   };
   const pairs = Array.from({ length: 100 }, () => [one(), one()] as const);
-  // One shell for all: it answers a line for each pair.
+  // Use one shell for all pairs. It prints one line per pair.
   const script = `while read -r a b; do
     if dpkg --compare-versions "$a" lt "$b"; then echo -1; elif dpkg --compare-versions "$a" eq "$b"; then echo 0; else echo 1; fi
   done`;

@@ -9,7 +9,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const folder = mkdtempSync(join(tmpdir(), 'shoal-osv-'));
 test.after.always(() => rmSync(folder, { recursive: true }));
 
-/** A zip as others write it; `long`: with the records for more than 65,535 files. */
+/** Creates a standard zip file. `long` adds the ZIP64 records that are needed for more than 65,535 files. */
 function zipOf(files: Readonly<Record<string, string>>, long = false): Buffer {
   const bodies: Buffer[] = [];
   const list: Buffer[] = [];

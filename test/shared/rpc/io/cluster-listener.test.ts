@@ -16,7 +16,7 @@ const whoAmI = textMethod('/test.Who/AmI');
 
 const ca = createRootCa();
 
-/** Trusts `ca`, whoever signed it. */
+/** Returns an identity that trusts `ca`, regardless of its own issuer. */
 function identityOf(
   nodeId: string,
   role: CertificateRole,

@@ -31,7 +31,7 @@ type Context = {
   listener: Server;
   client: LinkClient;
   sockets: Socket[];
-  /** Signals of calls of `hang`; each new one resolves `hanging`. */
+  /** Abort signals of the calls to `hang`. Each new call resolves `hanging`. */
   hung: AbortSignal[];
   hanging: PromiseWithResolvers<void>;
 };
@@ -218,7 +218,7 @@ test('requests that nobody reads are bounded', async (t) => {
   const answers = call.responses[Symbol.asyncIterator]();
   await answers.next();
   for (let i = 0; i < 1_100; i++) await call.send('x');
-  t.regex(await client.unary(echo, 'x'), /^x /); // all that was sent before it has arrived
+  t.regex(await client.unary(echo, 'x'), /^x /); // The response proves that all earlier messages have arrived.
   hanging.resolve();
   let read = 0;
   const error = await t.throwsAsync(async () => {
@@ -235,7 +235,7 @@ test('an abort cancels the call on the server', async (t) => {
   await hanging.promise;
   stop.abort(new Error('enough'));
   t.true(isShoalError(await t.throwsAsync(call), 'cancelled'));
-  t.regex(await client.unary(echo, 'x'), /^x /); // the cancellation went before it
+  t.regex(await client.unary(echo, 'x'), /^x /); // The response proves that the cancellation has arrived.
   t.true(hung[0]?.aborted);
   await t.throwsAsync(client.unary(echo, 'x', { signal: stop.signal }), { message: /enough/ });
 });
