@@ -1,7 +1,6 @@
-// Goal: the leader's loops know no more after many days than after some, whatever came and went meanwhile.
-// Method: each day of a cluster, shortened, has a new service that fails, is updated and removed, and a host that
-// leaves for good while another one joins. Once the store's history is full, the ids in this process's memory are
-// counted: those of what is gone must be gone as well, in whatever map, list or key they were.
+// Checks that the leader's loops do not leak memory. On each simulated day, a service is created, fails, is updated and
+// is removed, and one node is replaced by a new one. Once the store's history is full, the test counts the ids in the
+// process's heap. Ids of removed objects must not remain anywhere.
 
 import { text } from 'node:stream/consumers';
 import { getHeapSnapshot } from 'node:v8';
@@ -44,7 +43,7 @@ test('a leader does not grow from day to day', async (t) => {
     await writer.write([removeAction('node', gone)]);
     await writer.write([removeAction('service', id)]);
     await cluster.run(300);
-    consensus.entries.length = 0; // the test's own copy
+    consensus.entries.length = 0; // Clear the fake's copy of the log, which would retain the ids.
   };
   for (let number = 1; number <= FIRST_DAYS; number++) await day(number);
   const before = await idsInMemory();

@@ -17,7 +17,7 @@ const clusterWith = (fill: number) =>
     unlockKey: Buffer.from(keyOf(fill) ?? new Uint8Array(0)),
   });
 
-/** One host: the log as the manager keeps it, the TLS key as the agent does, both as they are on the disk. */
+/** One host's on-disk state, consisting of the manager's log and the agent's TLS key. */
 class Host {
   readonly disk = new SimDisk();
   readonly clock = new ManualClock();
@@ -66,21 +66,21 @@ class Host {
     applyDirect(this.#store, [updateAction('cluster', { ...cluster, unlockKey })]);
   }
 
-  /** Does one of the things that are under way; which, the caller says. False when there is nothing. */
+  /** Completes the pending operation that `choice` selects. Returns false if none is pending. */
   doOne(choice: number): boolean {
     const [work] = this.#due.splice(choice % Math.max(1, this.#due.length), 1);
     work?.();
     return work !== undefined;
   }
 
-  /** Time for the log as well: what it only does for a while, or later, it does. */
+  /** Advances the clock and lets the log perform its background work. */
   async pass(ms: number): Promise<void> {
     for (let i = 0; i < ms / 100; i++) this.#log.idle();
     await this.clock.advance(ms);
     await settle();
   }
 
-  /** After a crash now: what opens the TLS key is all that the log is given. */
+  /** Reports whether, after a crash now, the key that unlocks the TLS key also opens the log. */
   isRecoverable(): boolean {
     return LogKeys.open(this.disk.kill(), keyOf(this.tls ?? 0));
   }
@@ -169,7 +169,7 @@ test('wherever a crash comes while the lock is turned on and off, the log opens 
     for (let step = 0; step < 40; step++) {
       const what = next(4);
       if (what === 0) {
-        // A new key each time, as the cluster makes one.
+        // Like the cluster, never reuse a key.
         wanted = wanted === 0 || next(2) === 0 ? step + 1 : 0;
         host.want(wanted);
       } else if (what === 1) await host.pass(next(4) === 0 ? 60_000 : 100);

@@ -1,4 +1,4 @@
-// State that released versions wrote opens whole.
+// Checks that state written by released versions loads completely.
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

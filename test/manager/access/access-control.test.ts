@@ -16,7 +16,7 @@ import { NodeRole, type UserSpec } from '../../../shared/gen/shoal/v1/objects.ts
 import { configFixture, nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
-/** Without the cost of the real ones. */
+/** Fake hash functions, which avoid the cost of the real ones. */
 const secrets: Secrets = {
   hashPassword: async (password) => `hash of ${password}`,
   isPassword: async (password, hash) => hash === `hash of ${password}`,
@@ -103,7 +103,10 @@ test('a token ends in its time, and with its user', async (t) => {
   t.is(the.store.count('credential'), 0);
 });
 
-/** Role and limits of user and token, and what the token may then: role, number of limits, hosts. */
+/**
+ * Each row has a user spec and a token spec, then the token's expected role, number of limits and permission to use
+ * hosts.
+ */
 const LESS: readonly [Partial<UserSpec>, object, string, number, boolean][] = [
   [{ role: 'admin' }, {}, 'admin', 0, true],
   [{ role: 'admin' }, { role: 'viewer' }, 'viewer', 0, false],
@@ -352,7 +355,7 @@ test('users need managers that know them', async (t) => {
   await the.add('ann');
 });
 
-/** Requests for users that are refused, with a word of the reason. */
+/** Invalid user specs and passwords, with the expected error. */
 const WRONG: readonly [Partial<UserSpec>, string, RegExp][] = [
   [{ name: '' }, '', /invalid name/],
   [{ name: 'a b' }, '', /invalid name/],

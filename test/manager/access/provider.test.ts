@@ -1,4 +1,4 @@
-// Sign-in by OpenID Connect, with a certified provider on loopback.
+// Tests OpenID Connect sign-in against a certified provider on loopback.
 import test, { type ExecutionContext } from 'ava';
 import { oidcClient } from '../../../manager/access/io/oidc-client.ts';
 import { PROVIDER_LABEL, ProviderSignIn, parseProvider } from '../../../manager/access/provider.ts';
@@ -36,7 +36,7 @@ test('whoever has proved an identity to the provider is the user with its name, 
     t.true(isShoalError(error, 'unauthenticated'), error.message);
     t.regex(error.message, words);
   };
-  // Another browser's sign-in, which a page could send its visitor to.
+  // A malicious page could send its visitor to the callback URL of another browser's sign-in.
   await refuse({ url: back, state: (await signIn.begin(REDIRECT_URL)).state }, /did not confirm/);
   await refuse({ url: back, state: 'x' }, /not begun here/);
   t.is((await signIn.finish({ url: back, state })).name, 'ann@example.org');
@@ -122,7 +122,7 @@ test('without a provider there is no page to go to', async (t) => {
   });
 });
 
-/** Settings that are refused, with a word of the reason. */
+/** Invalid provider settings, with the expected error. */
 const WRONG: readonly [string, RegExp][] = [
   ['', /not valid JSON/],
   ['[]', /JSON object/],

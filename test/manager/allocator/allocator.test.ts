@@ -82,7 +82,7 @@ test('on a network with IPv6 services and tasks have addresses of both families'
   });
   const service = onNetwork(dual);
   const networks = [{ target: dual.id, driverOptions: { address6: 'fd00:9::77' } }];
-  // Only a container without a service may ask for an address.
+  // Only a standalone container can request a specific address.
   const any = { ...taskOf(service), spec: taskSpecFixture({ networks }) };
   const task = { ...taskOf(service), serviceId: '', spec: taskSpecFixture({ networks }) };
   const allocated = await allocating({ network: [dual], service: [service], task: [any, task] });
@@ -248,7 +248,7 @@ test('dnsrr services have no virtual address, local networks no attachment', asy
 });
 
 test('a task without an address says in which subnet, and gets one when another task ends', async (t) => {
-  const net = small(); // 6 addresses: gateway, VIP, four tasks
+  const net = small(); // The 6 addresses fit the gateway, the VIP and four tasks.
   const made = onNetwork(net);
   const tasks = [1, 2, 3, 4, 5].map((slot) => taskOf(made, { slot }));
   const { stop, rest, task, addressesOf, writer, consensus } = await allocating({
@@ -384,7 +384,7 @@ test('addresses of a write whose outcome is unknown are not given to others befo
     network: [net],
     service: [made],
   });
-  // The first write after the start is the VIP's; the one held back is the first task's.
+  // The first write allocates the VIP. The delayed write is the one for the first task.
   let held: Parameters<typeof fixture.writer.write>[0] | undefined;
   let hold = false;
   const writer = {
@@ -407,7 +407,7 @@ test('addresses of a write whose outcome is unknown are not given to others befo
   await fixture.writer.write([createAction('task', one)]);
   await settle();
   t.truthy(held);
-  // The first task goes before the loop writes again: its address, the last one, seems to be free.
+  // Remove the first task before the loop writes again, so that its address, the last in the pool, appears to be free.
   await fixture.writer.write([removeAction('task', one.id), createAction('task', two)]);
   const refusals: (string | undefined)[] = [];
   fixture.store.onCommit(() => refusals.push(loop.task(two.id).status?.err));

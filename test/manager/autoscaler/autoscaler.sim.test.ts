@@ -1,6 +1,6 @@
-// Goal: a service follows its load through all that a cluster does to it: writes that fail or come late, leaders that
-// change, tasks that take their time. Method: the leader's real loops over the in-memory store, fake hosts, and a load
-// that the running tasks share; each run is made by one seed.
+// Checks that a service scales with its load despite failed or delayed writes, leader changes and slow tasks. The real
+// leader loops run over the in-memory store with fake hosts, and the running tasks share the load. A seed determines
+// each run.
 import test from 'ava';
 import { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 import { decide } from '../../../manager/autoscaler/decide.ts';
@@ -36,7 +36,9 @@ async function clusterOf(seed: number, startMs: number) {
     const mode = cluster.service(id).spec?.mode;
     return mode?.$case === 'replicated' ? (mode.value.replicas ?? 1) : -1;
   };
-  /** A second in which the running tasks share so many cores and requests; some samples get lost. */
+  /**
+   * Simulates one second in which the running tasks share the load. `lost` is the fraction of samples that are dropped.
+   */
   const second = async (id: string, load: { cores?: number; requests?: number; lost?: number }) => {
     await cluster.run(SECOND_MS);
     const running = cluster.serving(id);
@@ -76,7 +78,7 @@ for (let seed = 1; seed <= 8; seed++) {
         untilLeader = 15 + Math.floor(20 * it.random.next());
       }
     };
-    // 0.35 cores a task are the target: six tasks, and some that were asked for while these were on their way.
+    // A target of 0.35 cores per task needs six tasks. A few more can be requested while those are starting.
     await play(60, 2.1);
     const reached = it.replicas(id);
     t.true(reached >= 6 && reached <= 8, String(reached));
@@ -95,7 +97,7 @@ for (let seed = 1; seed <= 8; seed++) {
     t.is(it.replicas(id), 10);
     t.true(Math.min(...counts) >= 6);
     counts.clear();
-    // A new leader takes nothing away before it has looked for as long as any leader.
+    // A new leader does not scale down before a full stabilization window has passed.
     await it.changeLeader();
     for (let i = 0; i < 85; i++) await it.second(id, { cores: 0.1 });
     t.deepEqual([...counts], [10]);
@@ -130,7 +132,7 @@ for (let seed = 1; seed <= 4; seed++) {
     it.report({ nodes: [{ nodeId: 'any', ageMs: 0, samples: knock }] });
     await it.cluster.until(() => it.cluster.serving(id).length === 1);
     t.is(it.replicas(id), 1);
-    // Nobody comes after: it goes again, once the cooldown is over.
+    // Without further connections, the service scales back to zero after the cooldown.
     for (let i = 0; i < 50; i++) await it.second(id, {});
     t.is(it.replicas(id), 1);
     for (let i = 0; i < 30; i++) await it.second(id, {});

@@ -15,8 +15,8 @@ import {
 } from './support/ask.ts';
 
 /**
- * Facts of HPA v2's behaviours (stabilization windows, rate policies, limits) and of Knative's panic
- * window. The metric is a list with one task for each entry, so that `asked` is what it proposes.
+ * Settings for the tests of HPA v2 behaviors (stabilization windows, rate policies and limits) and Knative's panic
+ * window. The metric is a list with a target of one entry per task, so it proposes exactly `asked` replicas.
  */
 type Behavior = Readonly<{
   up?: readonly ScalingPolicy[];
@@ -81,7 +81,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     go(4, 40, { min: 6, max: 4 }),
     { to: 6, reason: 'below-min' },
   ],
-  // ---- rates upwards
+  // ---- scale-up rates
   ['up 4 in a period', go(10, 100, { up: UP4 }), { to: 14, says: /the rate of change is limited/ }],
   [
     'up 4 in a period, 3 of them gone',
@@ -167,7 +167,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     go(10, 100, { up: [shareIn(0, 60)] }),
     { to: 10, reason: 'rate-limited' },
   ],
-  // ---- rates downwards
+  // ---- scale-down rates
   ['down 4 in a period', go(20, 1, { down: UP4 }), { to: 16 }],
   [
     'down 4 in a period, 3 of them gone',

@@ -1,6 +1,4 @@
-/**
- * What holds for every decision and every run of decisions, whatever the load, the spec and the leaders do.
- */
+/** Property tests for single decisions and sequences of decisions, with random loads, specs and leader changes. */
 import test from 'ava';
 import { decide } from '../../../manager/autoscaler/decide.ts';
 import { EMPTY_MEMORY, resumeMemory } from '../../../manager/autoscaler/memory.ts';
@@ -214,7 +212,7 @@ test('one more metric that fails never makes a count smaller, and never stops a 
   );
 });
 
-/** Decides once a second with a load that is spread over the tasks, each ready at once. */
+/** Makes one decision per second, with the load spread evenly over tasks that are ready immediately. */
 class Run {
   nowMs = NOW;
   replicas: number;
@@ -269,7 +267,7 @@ test('a constant load reaches a count within five minutes and stays at it', (t) 
       const reached = it.replicas;
       for (let i = 0; i < 300; i++) it.second(cores);
       t.deepEqual(new Set(it.counts.slice(300)), new Set([reached]));
-      // Enough for the load but for the tolerance, and not one more than it needs but for the tolerance.
+      // Within the tolerance, the count is enough for the load and no higher than necessary.
       t.true(cores / reached <= 0.7 * 1.1 + 0.001 || reached === 40);
       t.true(reached === 1 || cores / (reached - 1) >= 0.7 * 0.9 - 0.001);
       const directions = it.counts.map((count, i) => Math.sign(count - (it.counts[i - 1] ?? from)));
@@ -307,7 +305,7 @@ test('nothing is lowered or raised against what was recommended in a window, wha
       (events, from) => {
         const it = new Run(tuned, from);
         const written = new WrittenMemory();
-        // What leaders before recommended is known of decreases only.
+        // A new leader inherits earlier recommendations only for scaling down.
         let ledSinceMs = 0;
         const recommended: { atMs: number; replicas: number }[] = [];
         for (const each of events) {
@@ -368,7 +366,8 @@ test('a window that runs while leaders come and go ends as with one, and what th
         }
         const lowered = it.counts.findIndex((count) => count <= 9);
         t.is(it.counts.indexOf(9), lowered, 'what was recommended meanwhile is not forgotten');
-        // The last of the load, the window, a ceiling that was not yet written, the gap to the next leader.
+        // The bound adds up the end of the load, the window, the delay in storing the ceiling, and the gap between
+        // leaders.
         t.true(lowered > 60 + windowMs / 1000 - 2 && lowered <= 60 + 90 + 30 + 70, String(lowered));
         t.true(written.writes <= 4 + (2 * it.counts.length) / 30, String(written.writes));
       },

@@ -12,8 +12,8 @@ import {
 } from './support/ask.ts';
 
 /**
- * Facts of Kubernetes' HPA v2 (replica calculator): what one metric alone, then several, ask for.
- * No window, no rate and no fast window come into it.
+ * Cases from the replica calculator of Kubernetes HPA v2, first for one metric and then for several. Stabilization,
+ * rate policies and the fast window are disabled.
  */
 const ROWS: readonly [string, Ask, Answer][] = [
   // ---- utilization, all tasks measured
@@ -225,7 +225,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'within-tolerance' },
   ],
   ['NaN is no sample', up(0.5, 2, [Number.NaN, Number.NaN]), { to: 2, reason: 'no-samples' }],
-  // ---- means per task
+  // ---- averages per task
   ['a mean of 20 of 15 a task', by(15, 3, [20, 10, 30]), { to: 4 }],
   ['a mean of 12 of 20 a task', by(20, 5, fill(5, 12)), { to: 3 }],
   [
@@ -305,7 +305,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     },
     { to: 2 },
   ],
-  // ---- values outside
+  // ---- external metrics
   ['8,600 of 2,150 each', out(2150, 3, 8600), { to: 4 }],
   ['8,600 of 3,000 each', out(3000, 5, 8600), { to: 3 }],
   [

@@ -2,13 +2,13 @@ import test from 'ava';
 import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale.ts';
 import { type Answer, type Ask, ask, broken, cpu, list, NOW, requests, S } from './support/ask.ts';
 
-/** Facts of KEDA's way to none and back, and what keeps a decision from being written. */
+/** Tests scaling to and from zero as in KEDA, and the conditions that hold back a decision. */
 const zero = { min: 0, max: 10, metrics: [list(5)], cooldownToZeroNs: 300 * S };
 const activeAgo = (seconds: number) => ({ activeAtMs: NOW - seconds * 1000 });
 const starting = ['starting', 'starting'] as const;
 
 const ROWS: readonly [string, Ask, Answer][] = [
-  // ---- back from none
+  // ---- scaling up from zero
   [
     'at none an empty queue is idle',
     { spec: zero, replicas: 0, metrics: [0] },
@@ -113,7 +113,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { spec: { ...zero, min: 2 }, replicas: 0, metrics: [50], input: { setReplicas: 3 } },
     { to: 0, reason: 'disabled-at-zero' },
   ],
-  // ---- down to none
+  // ---- scaling down to zero
   [
     'active: one task stays',
     { spec: zero, replicas: 1, metrics: [1], memory: activeAgo(1) },
@@ -416,7 +416,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { spec: { mode: '', metrics: [list(5)] }, replicas: 8, metrics: [10] },
     { to: 2, reason: 'below-target' },
   ],
-  // ---- schedules: it is a Saturday, 14:00 UTC
+  // ---- schedules (the current time is Saturday, 14:00 UTC)
   [
     'a schedule in force raises the least',
     {

@@ -1,4 +1,5 @@
-// What is written of recommendations for the next leader: what it vouches for, and how often.
+// Tests the recommendations that are stored for the next leader, including what they guarantee and how often they are
+// written.
 import test from 'ava';
 import { handedOn, worthHandingOn } from '../../../manager/autoscaler/handed-on.ts';
 import { memory, NOW, rec } from './support/ask.ts';

@@ -4,7 +4,7 @@ import { replay } from '../../../manager/autoscaler/replay.ts';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { askAndKeep, cpu, requests } from './support/ask.ts';
 
-/** As logs have it that were written before questions were in rows. */
+/** Decision inputs in the older log format, from before they were stored in rows. */
 const BY_TASK = {
   spec: {
     mode: 'active',

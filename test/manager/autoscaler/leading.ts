@@ -1,5 +1,5 @@
-// The autoscaler over the in-memory store under a clock that the test moves: agents and outside sources say what
-// the test lets them say.
+// Runs the autoscaler over the in-memory store with a manual clock. The test supplies the samples and the external
+// readings.
 import type { ExecutionContext } from 'ava';
 import { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 import { decide as realDecide } from '../../../manager/autoscaler/decide.ts';
@@ -25,13 +25,13 @@ const INGRESS = networkFixture({
   spec: { name: 'ingress', driver: 'overlay', ingress: true },
 });
 
-/** Of a service that publishes a port on every host. */
+/** The endpoint of a service that publishes an ingress port. */
 export const PUBLISHED = {
   virtualIps: [{ networkId: INGRESS.id, address: '10.0.0.9/24' }],
   ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 30_000, publishMode: 'ingress' }],
 };
 
-/** cpu at 70 % of half a core, between 1 and 10; nothing is taken away for two minutes. */
+/** Returns a service with 1 to 10 replicas, a CPU target of 70 % of half a core, and a two-minute scale-down window. */
 export function scaledService(
   fields: Parameters<typeof serviceFixture>[0] & {
     autoscale?: Partial<MessageInitShape<typeof AutoscaleSpec>>;
@@ -75,7 +75,7 @@ export class Outside {
   }
 }
 
-/** A leader over what is in the store. `fixture`: of a leader before it. */
+/** Starts a leader's autoscaler. Pass `fixture` to take over the store of a previous leader. */
 export async function lead(
   t: Pick<ExecutionContext, 'teardown'>,
   services: readonly Service[],
@@ -128,7 +128,7 @@ export async function lead(
       return mode?.$case === 'replicated' ? (mode.value.replicas ?? 1) : -1;
     },
     stored: (id: string): Autoscaling | undefined => store.get('autoscaling', id),
-    /** One sample of each task, of the second that ends now. */
+    /** Reports one sample for each task, covering the last second. */
     sample(of: Iterable<Task>, values: Partial<TaskSample>): void {
       const byNode = new Map<string, TaskSample[]>();
       for (const task of of) {

@@ -17,7 +17,7 @@ test('load above the target raises the count, and a record says why', async (t) 
     it.sample(tasks, { cpuCores: 0.7 });
     await it.clock.advance(1_000);
   }
-  // 1.4 of 0.5 cores is twice 70 %: four tasks carry it at the target.
+  // Each of the two tasks uses 140 % of its 0.5 cores, which is twice the 70 % target, so four tasks are needed.
   t.is(it.replicas(service.id), 4);
   const stored = it.stored(service.id);
   t.is(stored?.setReplicas, 4);
@@ -378,7 +378,7 @@ test('what a decision is made from is in the store, the samples and the sources'
   const value = { stable: 7, fast: 7 };
   it.outside.readings.set(`${service.id}/jobs`, { kind: 'value', value });
   it.sample([ready, placed], { memoryBytes: 500, cpuCores: 1 });
-  // Another node's task, and one that nobody knows.
+  // Samples from the wrong node and for an unknown task must be ignored.
   it.sample(
     [
       { ...ready, nodeId: 'n9' },
@@ -438,7 +438,7 @@ test('what was measured of a task before it became ready is not about its load',
     }),
   ]);
   await it.clock.advance(500);
-  it.sample([task], { cpuCores: 3 }); // began half a second before
+  it.sample([task], { cpuCores: 3 }); // This sample's window began half a second before the status change.
   await it.clock.advance(600);
   t.is(cpuNow(), undefined);
   it.sample([task], { cpuCores: 0.1 });
@@ -455,7 +455,7 @@ test('what was kept goes with the service', async (t) => {
   await first.clock.advance(100);
   t.is(first.stored(gone.id), undefined);
 
-  // One that a leader could not remove any more.
+  // Leave behind an autoscaling object that the previous leader did not get to remove.
   await first.end();
   await first.writer.write([
     {
@@ -499,7 +499,7 @@ for (const [how, switchOff] of [
     t.is(after?.setReplicas, undefined);
     t.deepEqual(after?.memory?.events, []);
 
-    // Once only: neither another change of the service nor another leader says it again.
+    // The record is written only once, even after another service update or a leader change.
     await it.change(service.id, (spec) => withReplicas(spec, 3));
     await it.end();
     const next = await lead(t, [], [], { fixture: it.fixture });
@@ -531,7 +531,7 @@ test('scaling that is switched on again begins anew, with the log there was', as
   await it.change(service.id, (spec) => withReplicas(spec, 11));
   await it.change(service.id, (spec) => ({ ...spec, autoscale: service.spec?.autoscale }));
   await it.clock.advance(1_000);
-  // 11 were set while it was off: nobody's hand holds them now.
+  // The count of 11 was set while autoscaling was off, so it is not held as a manual override.
   t.is(it.replicas(service.id), 10);
   t.deepEqual(
     it.stored(service.id)?.records.map(({ reason }) => reason),

@@ -7,7 +7,7 @@ import fc from '../../support/properties.ts';
 import { memory, NOW, plain, rec, S, tasksIn } from './support/ask.ts';
 
 const WINDOW_MS = 120_000;
-/** What entries of one slot may be moved by. */
+/** Length of one time slot, which is the most that merging can shift an entry. */
 const SLOT_MS = Math.ceil(WINDOW_MS / 39);
 
 function rulesOf(upSeconds: number, downSeconds: number) {
@@ -19,7 +19,7 @@ function rulesOf(upSeconds: number, downSeconds: number) {
   );
 }
 
-/** Long runs up and down, so that the lists grow beyond what is kept one by one. */
+/** Long rising and falling sequences, so that the lists exceed the size at which entries are merged. */
 const walk = fc
   .array(fc.tuple(fc.integer({ min: 1, max: 90 }), fc.integer({ min: -2, max: 2 })), {
     minLength: 1,
@@ -42,7 +42,7 @@ test('what is remembered holds as long as all recommendations would, and at most
       for (const [second, replicas] of counts.entries()) {
         const added = { atMs: NOW + second * 1000, replicas };
         all.push(added);
-        // The first is no gap in what was recommended.
+        // Recall first, so that the initial entry is not treated as a gap in the recommendations.
         const known = recall(memory({ recommendations: kept }), rules, replicas, added.atMs);
         kept = remember(known.recommendations, added, rules);
         const within = (entries: readonly Recommendation[], forMs: number) =>

@@ -41,7 +41,7 @@ test('of a sample that reaches out of a window the part inside counts', (t) => {
     { endMs: 10_000, windowMs: 10_000, cpuCores: 1 },
     { endMs: 11_000, windowMs: 1_000, cpuCores: 4 },
   );
-  // One second of each is in the two seconds that end now.
+  // The last two seconds contain one second of each sample.
   t.is(ring.windowed('cpu', 11_000, WINDOWS, EVER).fast, 2.5);
 });
 
@@ -84,7 +84,7 @@ test('a sample that came late, twice or with nonsense is no news', (t) => {
   t.is(ring.windowed('cpu', 7_000, WINDOWS, EVER).stable, 1);
 });
 
-/** Means are told to so much. */
+/** The precision of reported averages. */
 const MILLIONTH = 1e-6;
 
 test('means are within what was measured, and those of a constant load are the load', (t) => {

@@ -71,7 +71,7 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
   t.is(metric('shoal_backup_failed'), 1);
 
   await mkdir(target);
-  await clock.advance(600_000); // it is tried again
+  await clock.advance(600_000); // The failed backup is retried.
   await soon(() => told.length === 2, 90_000);
   t.regex(told[1] ?? '', /shoal\.cluster\.backup shoal-.*T010000Z\.backup/);
   t.is(metric('shoal_backup_failed'), 0);
@@ -89,7 +89,7 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
   await file.close();
   t.is(header.clusterId, store.cluster()?.id ?? '');
 
-  // Asked for by hand; and one that is not set up any more cannot be.
+  // A backup can be requested manually, but not after the target has been removed.
   await clock.advance(1_000);
   await set({ ...schedule, requests: 1 });
   await soon(() => told.length === 5, 90_000);

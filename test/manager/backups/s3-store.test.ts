@@ -21,7 +21,7 @@ const KEYS = {
   sessionToken: '',
 };
 
-/** Of AWS's documentation: "Examples: Signature Calculations", GET Bucket (List Objects). */
+/** The example GET Bucket (List Objects) from "Examples: Signature Calculations" in the AWS documentation. */
 test('signed() gives the signature of the example of AWS', (t) => {
   const request = {
     service: 's3',
@@ -40,7 +40,7 @@ test('signed() gives the signature of the example of AWS', (t) => {
   );
 });
 
-/** A store with one bucket, which lists one name a page and takes signed requests only. */
+/** Starts a fake S3 server with one bucket. It lists one key per page and accepts only signed requests. */
 async function s3Server(t: ExecutionContext) {
   const objects = new Map<string, Buffer>();
   const hostedRequests: string[] = [];

@@ -218,7 +218,7 @@ test('a token of the host pool makes one worker, also when its host asks again, 
   await the.writer.write([updateAction('cluster', { ...stored, hostPool })]);
   const join = () =>
     the.ca.issue({ token: the.token(secret), csrPem: createKeyAndCsr().csrPem, availability: 0 });
-  // The first answer was lost.
+  // The host joins twice, as it would if the first response was lost.
   await Promise.all([join(), join()]);
   t.is(the.store.count('node'), 2);
   const nodeId = the.store.cluster()?.hostPool?.hosts[0]?.nodeId ?? '';

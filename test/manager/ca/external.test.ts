@@ -1,4 +1,4 @@
-// A cluster whose root's key is on a server with CFSSL's API; the server is this test's, on loopback.
+// Tests a cluster whose root key is held by an external CA. The test runs a CFSSL API server on loopback.
 
 import { once } from 'node:events';
 import { createServer } from 'node:https';
@@ -43,7 +43,7 @@ const by = (root: KeyAndCertificate) => ({
   validityMs: WEEK_MS,
 });
 
-/** `faults`, by the path of the URL: what it signs in place of what was asked. */
+/** Starts the CA server. `faults` maps a URL path to fields that the server signs instead of the requested ones. */
 async function serve(t: ExecutionContext, clientRootPem: string) {
   const faults = new Map<string, Partial<SignRequest> | 'down'>();
   const { keyPem, csrPem } = createKeyAndCsr();

@@ -1,4 +1,4 @@
-// A node that was off while its certificate expired or its root was dropped.
+// Tests the recovery of a node that was offline while its certificate expired or its root was rotated out.
 import test from 'ava';
 import { CertificateAuthority } from '../../../manager/ca/authority.ts';
 import { localSigner } from '../../../manager/ca/io/signer.ts';
@@ -42,7 +42,7 @@ async function setUp() {
       role: 'worker',
       clusterId: some.clusterId ?? cluster.id,
       validityMs: DAY_MS,
-      nowMs: nowMs - 40 * DAY_MS, // expired for 39 days
+      nowMs: nowMs - 40 * DAY_MS, // Expired 39 days ago.
     });
   const certificatePem = issue(old);
   await fixture.writer.write([
@@ -90,7 +90,7 @@ test('a node counts by the key it said it uses when the answer with a newer one 
   const tls = { issuerDigest: '', rootDigests: [], keyDigest: digest };
   const description = { ...stored.description, tls };
   await writer.write([updateAction('node', { ...stored, description })]);
-  await ca.renew(node.id, createKeyAndCsr().csrPem); // never arrives
+  await ca.renew(node.id, createKeyAndCsr().csrPem); // The node never receives this certificate.
   await t.notThrowsAsync(ca.recover(request()));
 });
 

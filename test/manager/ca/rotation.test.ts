@@ -32,7 +32,7 @@ function rotated(root: RootCa): RootCa {
   return beginRotation(root, next, crossSigned);
 }
 
-/** A node certificate as the authority gives it, with what follows it in a handshake. */
+/** Issues a node certificate like the CA does, including the chain that is sent in a handshake. */
 function issue(root: RootCa) {
   const { keyPem, csrPem } = createKeyAndCsr();
   const ca: KeyAndCertificate = signingRoot(root);
@@ -48,7 +48,7 @@ function issue(root: RootCa) {
   return { key: keyPem, cert: leaf + chainPem(root, nowMs) };
 }
 
-/** Whether mutual TLS 1.3 comes about; the error of the side that refused otherwise. */
+/** Performs a mutual TLS 1.3 handshake. Returns "ok", or the error of the side that rejected it. */
 async function handshake(
   server: { key: string; cert: string; ca: string },
   client: { key: string; cert: string; ca: string },
@@ -85,7 +85,7 @@ test('before, during and after a rotation nodes of both roots talk to each other
   const done = { ...issue(during), ca: trustedRootsPem(after) };
   for (const [a, b] of [
     [old, told],
-    [old, renewed], // by the cross-signed certificate
+    [old, renewed], // This works through the cross-signed certificate.
     [told, renewed],
     [renewed, renewed],
     [renewed, done],
@@ -102,7 +102,8 @@ test('a node that slept through two rotations still believes a manager, and not 
   const first = RootCa.fromPartial(createRootCa());
   const third = finishRotation(rotated(finishRotation(rotated(first), nowMs)), nowMs);
   const sleeper = { ...issue(first), ca: trustedRootsPem(first) };
-  // The manager does not ask for a certificate here: the sleeper proves itself in the call.
+  // In production, the manager does not verify a client certificate here, because the node authenticates within the
+  // call.
   const manager = { ...issue(third), ca: trustedRootsPem(third) + first.certificatePem };
   t.is(await handshake(manager, sleeper), 'ok');
   const stranger = { ...issue(rotated(RootCa.fromPartial(createRootCa()))), ca: manager.ca };

@@ -17,7 +17,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const never = new AbortController().signal;
 const container = (digit: string) => digit.repeat(64);
 
-/** Control, allocator and orchestrator of a leader, with two nodes and a network of six addresses. */
+/** Starts control, the allocator and the orchestrator, with two nodes and a network of six addresses. */
 async function leader() {
   const shared = networkFixture({
     spec: {
@@ -87,7 +87,7 @@ test('a container gets an address and its names; asked again, the same', async (
     answer.addresses,
   );
   t.deepEqual(held(), ['10.5.0.2/29']);
-  // Renamed: another name at the same address.
+  // A renamed container keeps its address.
   await attach(nodes[0], { id: ID, containerName: 'two' });
   t.is(endpointOf(store.get('task', ID) as Task, shared.id, true)?.name, 'two');
   t.deepEqual(held(), ['10.5.0.2/29']);
@@ -117,7 +117,7 @@ test('refusals say why, in the words of Docker, and leave nothing behind', async
   t.deepEqual((await attach(nodes[0], { id: ID, address: '10.5.0.5' })).addresses, ['10.5.0.5/29']);
   const other = { containerId: container('b'), address: '10.5.0.5' };
   await t.throwsAsync(attach(nodes[1], other), { message: 'Address already in use' });
-  // Another node neither takes it over nor away.
+  // Another node can neither take over nor remove the attachment.
   await t.throwsAsync(attach(nodes[1], { id: ID }), { code: 'permission-denied' });
   await detach(nodes[1], ID);
   t.deepEqual(held(), ['10.5.0.5/29']);
@@ -144,7 +144,7 @@ test('a network stays while a container is on it; attachments go with their host
   await writer.write([removeAction('node', nodes[1].id)]);
   await clock.advance(1000);
   t.deepEqual(held(), ['10.5.0.2/29']);
-  // One that is down may come back with its containers, for a day.
+  // A node that is down keeps its attachments for a day, because it can return with its containers.
   const node = store.get('node', nodes[0].id) as Node;
   const status = { state: NodeState.DOWN, message: '', address: '' };
   await writer.write([updateAction('node', { ...node, status })]);
@@ -158,8 +158,8 @@ test('a network stays while a container is on it; attachments go with their host
 });
 
 /**
- * Goal: no address is given twice or lost, whatever containers of two hosts ask for in which order.
- * Method: random attaches and detaches against a plain list of who has what.
+ * Checks that no address is assigned twice or leaked. Containers on two nodes attach and detach at random, and the
+ * result is compared with a simple model.
  */
 for (let seed = 1; seed <= 5; seed++) {
   test(`addresses are given once and come back, seed ${seed}`, async (t) => {

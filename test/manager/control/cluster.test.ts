@@ -183,7 +183,7 @@ test('watch() without kinds tells all but the cluster object', async (t) => {
     [Symbol.asyncIterator]();
   await updateCluster({ version: store.cluster()?.meta?.version ?? 0, rotateWorkerToken: true });
   await writer.write([createAction('node', nodeFixture())]);
-  await reader.next(); // where it begins
+  await reader.next(); // Skip the initial chunk, which only has the index.
   const { value } = await reader.next();
   t.is(value?.events[0]?.object?.kind?.$case, 'node');
 });

@@ -35,7 +35,7 @@ test('what is kept stays within its room, and large objects are not kept', (t) =
   entryOf(b);
   entryOf(b);
   t.is(made(), 2);
-  entryOf(a); // had to go for b
+  entryOf(a); // Caching b evicted a.
   t.is(made(), 3);
   const large = configOf('c', 100_000);
   entryOf(large);

@@ -69,7 +69,7 @@ const nameOf = (object: StoreObject | undefined): string => {
 };
 const isDenied = (error: unknown) => isShoalError(error, 'permission-denied');
 
-/** What an operator of `shop_` may not put into a service, and a word of the reason. */
+/** Service settings that an operator with the scope `shop_` is denied, with the expected error. */
 const REACHING: readonly [string, object, object, RegExp][] = [
   [
     'a folder of the host',

@@ -86,8 +86,8 @@ test('up-to-date tasks are those of the present spec, or of one that asks for th
   const task = [
     made('t1', 3, 'web:2'),
     made('t2', 2, 'web:1'),
-    made('t3', 2, 'web:2'), // differs by the constraint only: kept where its node meets it
-    made('t4', 4, 'web:2'), // made by a leader that knows more than this replica
+    made('t3', 2, 'web:2'), // Only the constraint differs, so the task is up to date if its node satisfies it.
+    made('t4', 4, 'web:2'), // Created by a leader that is ahead of this replica.
     taskFixture({ id: 't5', serviceId: 'gone' }),
   ];
   const { list } = await controlFixture({ service: [service], task });

@@ -162,7 +162,7 @@ test('a network is created as an overlay, for the allocator to fill in', async (
     ipam: [{ subnet: '10.9.0.0/24', gateway: '10.9.0.1', range: '10.9.0.128/25' }],
     driverOptions: {
       'com.docker.network.driver.mtu': '1400',
-      // Of other drivers, and what is so anyway.
+      // Options of other drivers, and options that restate the default, are accepted.
       'com.docker.network.bridge.name': 'br0',
       parent: 'eth0',
       encrypted: 'false',

@@ -149,7 +149,7 @@ test('nodes are shown with who leads and who is reachable', async (t) => {
     [false, true],
     [false, false],
   ]);
-  // A follower hears the leader only; of the others it knows what their agents' sessions say.
+  // A follower has Raft contact only with the leader. For other managers, it uses the status of their nodes.
   const heard = members(['1', 'm1', true], ['2', 'm2', true], ['3', 'm3', false]);
   consensus.setStatus({ isLeader: false, members: heard });
   t.deepEqual((await shown())[2], [false, true]);
@@ -175,7 +175,7 @@ test('an update of a node is out of sequence only after a change of its spec', a
   await t.throwsAsync(label(version() + 1, 'b'), { message: 'update out of sequence' });
   t.like(stored(), { spec: { labels: { zone: 'a' } }, description: { hostname: 'two' } });
 
-  // The host's write is under way when the operator's is made.
+  // The operator's update is made while the node's own write is in flight.
   await Promise.all([describe('three'), label(version(), 'c')]);
   t.like(stored(), { spec: { labels: { zone: 'c' } }, description: { hostname: 'three' } });
 });

@@ -33,7 +33,7 @@ const runs = (service: Service, slot: number, nodeId: string): Task =>
     specVersion: service.specVersion,
   });
 
-/** `web` with a task on h1 and one on h2. */
+/** Sets up the service `web` with one task on h1 and one on h2. */
 async function twoTasks(spec: Parameters<typeof serviceFixture>[0] = {}) {
   const replicas = { mode: { $case: 'replicated' as const, value: { replicas: 2 } } };
   const service = serviceFixture({

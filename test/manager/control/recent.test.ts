@@ -70,7 +70,7 @@ test('of decisions those that changed a count are kept, and nothing of the log b
   for (let index = 2; index <= 300; index++) store.tell(index, [decided(2)], 10);
   store.tell(301, [decided(4)], 10);
   const before = decided(5);
-  store.tell(302, [{ ...before, previous: before.object } as Change], 10); // only what is remembered
+  store.tell(302, [{ ...before, previous: before.object } as Change], 10); // Only the autoscaler's memory changes.
   const [service, scaled, ...others] = recent.since(0).map(({ change }) => change);
   t.is(service?.table, 'service');
   t.true(scaled?.table === 'autoscaling' && scaled.previous === undefined);

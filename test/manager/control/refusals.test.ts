@@ -1,13 +1,13 @@
 /**
- * Goal: a refusal is as true as a read. Method: a replica that is behind until it is asked to catch up, as a
- * leader's is while a follower has shown its clients what was committed.
+ * Checks that a rejected write reflects state as current as a read does. The replica lags until a read barrier, as a
+ * leader's can after a follower has already shown a commit to its clients.
  */
 import test from 'ava';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { controlFixture } from '../../support/control.ts';
 
-/** A config, and a change of it that is applied only by the next read barrier. */
+/** Creates a config, and an update of it that is applied only at the next read barrier. */
 async function behind() {
   const fixture = await controlFixture();
   const { consensus, createFile, store, writer } = fixture;

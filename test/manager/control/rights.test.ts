@@ -13,7 +13,7 @@ test('each method of the services that act for users has a rule', (t) => {
   t.deepEqual(Object.keys(RIGHTS).sort(), PATHS.sort());
 });
 
-/** For viewer, operator and admin; methods that are judged by their object are open to all here. */
+/** The roles that can call each method. Methods that are authorized per object pass this check for every role. */
 const ALLOWED: Readonly<Record<string, string>> = {
   'Control/GetUnlockKey': 'admin',
   'Control/FollowUnlockKey': '',

@@ -23,7 +23,7 @@ const scaled = (present: number, declared: number): Before => ({
   declared,
 });
 
-/** [what happens, the service before, what is declared, labels declared, count then, declared count then] */
+/** Columns: title, stored service, declared count, declared labels, expected count, expected `declaredReplicas`. */
 const TABLE: [string, Before | undefined, number, Record<string, string>, number, number?][] = [
   ['a service that is not scaled is created as declared', undefined, 5, {}, 5],
   ['a create begins with the declared count', undefined, 5, FROM_2_TO_10, 5, 5],

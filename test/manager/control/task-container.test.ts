@@ -89,7 +89,7 @@ test('actions are written down, also refused ones, and reads are not', async (t)
   await find(id, 'exec');
   const refused = await t.throwsAsync(() => find(id, 'attach', VIEWER));
   t.true(isShoalError(refused, 'permission-denied'));
-  // A caller without the right to use hosts does not learn what there is either.
+  // A caller without the permission to use hosts cannot find out whether a container exists.
   t.true(
     isShoalError(await t.throwsAsync(() => find('b'.repeat(12), '', VIEWER)), 'permission-denied'),
   );

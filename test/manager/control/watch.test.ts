@@ -1,4 +1,4 @@
-// Where a watch may be resumed: what the indexes of its chunks promise.
+// Tests that a watch can be resumed from the index of any chunk.
 
 import test from 'ava';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
@@ -35,7 +35,7 @@ test('a watch that was lost before anything happened resumes where it began', as
 
 test('what is resumed after any chunk of a large entry brings all that came after that chunk', async (t) => {
   const fixture = await controlFixture();
-  const data = Buffer.alloc(400 * 1024); // two do not fit into a chunk
+  const data = Buffer.alloc(400 * 1024); // Two of these do not fit in one chunk.
   const next = watch(fixture, { kinds: ['config'] });
   await next();
   const large = ['one', 'two', 'three'].map((name) => configFixture({ spec: { name, data } }));
@@ -71,7 +71,7 @@ test('a watch is told how far it is while only other kinds change, before the hi
       .map(({ id }) => store.get('task', id))
       .filter((task) => task !== undefined);
     await writer.write(stored.map((task) => updateAction('task', { ...task, slot: round + 1 })));
-    if (round % 6 === 5) last = await next(); // 300 changes
+    if (round % 6 === 5) last = await next(); // Six rounds produce 300 changes.
   }
   t.deepEqual(last.events, []);
   await fixture.createFile('config', 'new');

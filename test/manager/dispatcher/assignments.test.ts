@@ -1,6 +1,5 @@
-// Goal: what a node is told by changes is what a complete recomputation would tell it, whatever the
-// store does. Method: random transactions on a small store; after each of them a mirror per node is
-// brought up to date by touched keys only, and compared with the items of an index built anew.
+// Checks that incremental assignments always equal a full recomputation. After each random transaction on a small
+// store, a mirror for each node is updated from only the touched keys and compared with a newly built index.
 import test from 'ava';
 import { AssignmentIndex } from '../../../manager/dispatcher/assignments.ts';
 import { keyOf } from '../../../manager/model/items.ts';
@@ -33,7 +32,7 @@ const NODES = ['n1', 'n2', 'n3'];
 const NETWORKS = ['a', 'b', 'ingress'];
 const SERVICES = ['s1', 's2'];
 
-/** Measured in other ways, and not at all. */
+/** Autoscaling settings that need different kinds of sampling, or none. */
 const AUTOSCALE = [
   { max: 3 },
   { max: 3, min: 0, metrics: [{ kind: { $case: 'requests' as const, value: { perReplica: 5 } } }] },
@@ -43,7 +42,7 @@ const AUTOSCALE = [
 
 type Mirror = Map<string, AssignmentItem>;
 
-/** Status and version of a task are sent as they are, but a change of them alone is not told. */
+/** Removes a task's status and version, because a change of only those is not sent to the node. */
 function comparable(item: AssignmentItem | undefined): unknown {
   if (item?.item?.$case !== 'task') return item;
   return { ...item.item.value, status: undefined, meta: undefined };
@@ -122,7 +121,7 @@ function actionOf(store: Store, step: Step) {
     case 'task': {
       const { put: want } = step;
       const present = store.get('task', want.id);
-      // The store holds tasks to moving forward and staying on their node.
+      // The store requires that task states only advance and that tasks stay on their node.
       const state = Math.max(want.state, present?.status?.state ?? 0) as TaskState;
       const desiredState = Math.max(want.desired, present?.desiredState ?? 0) as TaskState;
       const task = taskFixture({
@@ -205,7 +204,7 @@ test('what a node is told by changes is what a complete set would say', (t) => {
         for (const step of round) {
           const action = actionOf(store, step);
           const value = action?.action?.value as { kind?: { value?: { id: string } }; id?: string };
-          // One change per object and transaction, as the store wants it.
+          // The store allows one change per object in a transaction.
           if (action !== undefined) byObject.set(value.kind?.value?.id ?? value.id ?? '', action);
         }
         applyDirect(
@@ -226,7 +225,7 @@ test('what a node is told by changes is what a complete set would say', (t) => {
             t.deepEqual(comparable(mirror.get(key)), comparable(item), key);
             const bytes = index.encodedChange(nodeId, key) ?? new Uint8Array();
             const item2 = AssignmentChange.decode(bytes).item;
-            // What was encoded for another session, or before, must not be what was.
+            // A cached encoding must not be stale.
             t.true(sameValue(comparable(item2), comparable(item)), `${key} is encoded as it is`);
           }
           t.deepEqual(new Map([...whole(index, nodeId)].sort()), new Map([...fresh].sort()));

@@ -8,7 +8,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 const PERIOD_MS = 1_000;
 const PEER = '10.0.0.1:4000';
 
-/** An agent whose last word is `silentMs` ago; looked after each half second. */
+/** Sets up a silent agent whose session is checked every half second. */
 function setUp(peer: string | undefined) {
   const clock = new ManualClock();
   const time = ownTime(clock);

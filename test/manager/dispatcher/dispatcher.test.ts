@@ -26,7 +26,7 @@ import { storeFixture } from '../../support/store.ts';
 type Said = NonNullable<AgentMessage['message']>;
 type Heard = NonNullable<ManagerMessage['message']>;
 
-/** An agent's end of a stream: takes what comes, unless told not to read. */
+/** The agent's side of a stream. It reads all messages while `isReading` is true. */
 class FakeAgent {
   readonly heard: Heard[] = [];
   end: 'open' | 'ended' | ShoalError = 'open';
@@ -68,7 +68,7 @@ class FakeAgent {
     this.#read();
   }
 
-  /** What came since the last call, as words. */
+  /** Returns a summary of each message received since the last call. */
   take(): string[] {
     return this.heard.splice(0).map((message) => {
       if (message.$case === 'ack') return `ack ${message.value.sequence}`;
@@ -525,14 +525,14 @@ const backEnd = (id: string, nodeId: string) =>
     networks: [{ networkId: 'net', addresses: ['10.0.1.5/24'] }],
   });
 
-/** The task as the store has it, told to stop. */
+/** Returns an action that asks a stored task to stop. */
 function stopping(view: ReadView, id: string, desiredState: TaskState = TaskState.SHUTDOWN) {
   const task = view.get('task', id);
   if (task === undefined) throw new Error(`no task ${id}`);
   return updateAction('task', { ...task, desiredState });
 }
 
-/** What the agent was told of the task in the last message that named it. */
+/** Summarizes the task's state in the last message to the agent that included it. */
 function lastOf(agent: FakeAgent, taskId: string): string | undefined {
   for (const message of agent.heard.toReversed()) {
     if (message.$case !== 'assignments') continue;
@@ -590,7 +590,7 @@ test('tasks that stop together are asked about once, and other managers’ tasks
   await writer.write([stopping(store, 't3')]);
   await clock.advance(20);
   t.is(asked.length, 1);
-  // The node of the third one changes sides: now this manager asks.
+  // The third task's node connects to this manager, which must now ask the leader.
   const other = await connect('n2');
   await clock.advance(20);
   t.is(lastOf(other, 't3'), `${TaskState.SHUTDOWN} draining`);

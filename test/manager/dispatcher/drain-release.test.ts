@@ -21,7 +21,7 @@ const task = (id: string, desiredState: TaskState, state: TaskState, healthy = t
     networks: [{ networkId: 'a', addresses: ['10.0.1.2/24'] }],
   });
 
-/** A manager that starts with these tasks in its store; its leader answers when it is told to. */
+/** Simulates a manager that restarts with these tasks in its store. The test controls when the leader responds. */
 async function restarted() {
   const { store } = await storeFixture({
     node: [nodeFixture({ id: 'n', status: { state: NodeState.READY } })],
@@ -38,7 +38,7 @@ async function restarted() {
   const released: string[] = [];
   const leader = Promise.withResolvers<AwaitAppliedResponse>();
   const release = new DrainRelease({
-    hasSession: () => false, // no agent is back yet
+    hasSession: () => false, // No agent has reconnected yet.
     changed: (_nodeId, taskId) => released.push(taskId),
     nameOf: (nodeId) => nodeId,
     awaitApplied: async (request) => {

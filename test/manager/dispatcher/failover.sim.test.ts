@@ -1,6 +1,6 @@
-// Goal: when the host of a manager dies without a word, the agents it served are with another manager
-// before the leader gives them up, and the host itself is given up in time.
-// Method: the hosts of `hosts.ts`. At a moment from the seed the first manager's dies. A run repeats from its seed.
+// Checks that when a manager's host dies silently, its agents reconnect to another manager before the leader marks them
+// as down, and that the dead host is detected in time. Uses `hosts.ts`. The seed determines when the first manager's
+// host dies.
 import test from 'ava';
 import { NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../shared/random.ts';
@@ -31,7 +31,7 @@ for (let seed = 1; seed <= 25; seed++) {
       [{ nodeId: 'm1', state: NodeState.DOWN }],
     );
     const tookMs = (after[0]?.atMs ?? 0) - killedMs;
-    // Three periods after its last heartbeat that left with a digest: up to a period and half a second before.
+    // The host is down three periods after its last reported heartbeat, which can precede its death by up to 1.5 s.
     t.true(tookMs >= 1_450 && tookMs <= 3_100, `it took ${tookMs} ms`);
   });
 }

@@ -27,7 +27,7 @@ type SlowLink = Readonly<{ nodeId: string; delayMs: (random: Random) => number }
 /** TCP and TLS send this many messages before the first byte of a session arrives. */
 const HANDSHAKE_MESSAGES = 5;
 
-/** A pipe with latency that keeps the order; a host that died neither sends nor gets. */
+/** An ordered pipe with latency. A dead host neither sends nor receives. */
 class Pipe<T> {
   readonly #items: T[] = [];
   readonly #clock: ManualClock;
@@ -86,8 +86,9 @@ class Pipe<T> {
 }
 
 /**
- * Two managers, of which m2 leads, and workers: dispatchers, the leader's liveness and real agent sessions on one
- * virtual clock, with links whose latency comes from the seed. Each host has one thread, which can be stalled.
+ * Simulates two managers (m2 is the leader) and several workers on one virtual clock, using the real dispatchers,
+ * leader liveness and agent sessions. The seed determines the link latencies. Each host has one thread, which can be
+ * stalled.
  */
 export async function openHosts(
   seed: number,
@@ -179,7 +180,7 @@ export async function openHosts(
         messages: down,
         cancel: () => {
           down.close();
-          // A manager that died does not learn of it, and to the dead nothing matters.
+          // The cancellation has no effect if either host is dead.
           if (!isAlive()) return;
           void runs(target).then(() => {
             cut.abort();
@@ -217,7 +218,7 @@ export async function openHosts(
     return session;
   });
 
-  /** Each state a node came to be in, with the time. */
+  /** Every node state transition, with its time. */
   const history: { nodeId: string; state: NodeState; atMs: number }[] = [];
   store.onCommit(({ changes }) => {
     for (const change of changes) {
@@ -232,13 +233,13 @@ export async function openHosts(
     clock,
     random,
     history,
-    /** Its thread does not run for so long. */
+    /** Blocks the host's thread for the given duration. */
     stall: (nodeId: string, durationMs: number) => threadOf(nodeId).stall(durationMs),
-    /** Everything on the host stops: what is on its way to or from it is lost, and nobody is told. */
+    /** Kills the host silently. Messages in flight to or from it are lost. */
     kill: (nodeId: string) => dead.add(nodeId),
     close: async () => {
       stop.abort();
-      await clock.advance(10_000); // a stall may be under way
+      await clock.advance(10_000); // Let any stall in progress finish.
       await Promise.all([...loops, ...sessions.map((session) => session.close())]);
     },
   };

@@ -10,7 +10,7 @@ import { applyDirect } from '../../support/store.ts';
 const DIGEST = `sha256:${'ab'.repeat(32)}`;
 const IMAGE = `web:1@${DIGEST}`;
 
-/** Nodes n1 to n5 at 10.0.0.1 to .5; n1 is a manager, n4 is of an earlier version, n5 is down. */
+/** Creates nodes n1 to n5 at 10.0.0.1 to 10.0.0.5. n1 is a manager, n4 runs an older version, and n5 is down. */
 function storeWith(...tasks: Task[]): Store {
   const store = new Store();
   const nodes = [1, 2, 3, 4, 5].map((number) => {

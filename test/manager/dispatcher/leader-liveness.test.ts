@@ -147,7 +147,7 @@ test('a node that is made later gets its time from then on', async (t) => {
   t.is(the.store.get('node', 'late')?.status?.state, NodeState.DOWN);
 });
 
-/** Waits for the nodes to be at the store's index; `outcome` says how it went as soon as it is known. */
+/** Starts waiting for the nodes to apply the store's index. `outcome` is set when the wait ends. */
 function awaitAll(the: Awaited<ReturnType<typeof setUp>>, ids: readonly string[], ahead = 0) {
   const seen: { outcome: string | undefined } = { outcome: undefined };
   const signal = new AbortController().signal;
@@ -203,7 +203,7 @@ test('nobody waits for a node that is down, or goes down meanwhile', async (t) =
   t.is(next.outcome, 'all');
 });
 
-/** Reports of two nodes that live, the second of which is behind. */
+/** Keeps reporting two live nodes for `ms`, with n2 lagging behind. */
 async function stillAlive(the: Awaited<ReturnType<typeof setUp>>, ms: number, fault = '') {
   for (let at = 0; at < ms; at += 100) {
     the.liveness.report(digest({ n1: 0 }, the.store.index));

@@ -33,7 +33,7 @@ function digest(managerId: string, silent: Record<string, number>, departed: str
   });
 }
 
-/** What is decided at `atMs`, as "node STATE" words. */
+/** Returns the changes that are decided at `atMs`, as "node STATE" strings. */
 function verdict(liveness: Liveness, store: Store, atMs: number): string[] {
   const names = new Map(Object.entries(NodeState).map(([name, value]) => [value, name]));
   return liveness
@@ -46,7 +46,7 @@ type Row = Readonly<{
   title: string;
   state: NodeState;
   events: readonly Event[];
-  /** Time, and what is decided then. */
+  /** Pairs of a time and the changes expected at that time. */
   expect: readonly (readonly [number, readonly string[]])[];
 }>;
 

@@ -9,7 +9,7 @@ import {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import fc from '../../support/properties.ts';
 
-/** A set of items that tests change; each item is a host whose MTU is its version. */
+/** An item source that tests can modify. Each item is a host whose MTU field holds its version. */
 class Items implements ItemSource {
   readonly versions = new Map<string, number>();
   index = 1;
@@ -35,7 +35,7 @@ function host(key: string, overlayMtu: number): AssignmentItem {
   return { item: { $case: 'host', value } };
 }
 
-/** What an agent makes of the messages; throws on a gap. */
+/** Applies messages as an agent would. Throws on a gap in the sequence. */
 class Reader {
   readonly versions = new Map<string, number>();
   revision = 0;

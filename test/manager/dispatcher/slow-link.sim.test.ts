@@ -1,7 +1,8 @@
-// Goal: a healthy host behind a slow, lossy link is never declared down, and a dead one still is. The link does not delay the
-// failover of other hosts.
-// Method: the hosts of `hosts.ts`. One of them has a round trip of 80 ms, and its messages suffer TCP's retransmission back-off.
-// A message is lost up to three times in a row, which happens about once a day at 1 % loss. A run repeats from its seed.
+// Checks that a healthy host behind a slow, lossy link is never marked as down, that a dead one still is, and that the
+// link does not delay the failover of other hosts.
+//
+// Uses `hosts.ts`. One host has a round trip of 80 ms, and its messages are delayed by TCP's retransmission backoff. A
+// message is lost up to three times in a row, which happens about once a day at 1 % loss. A seed determines each run.
 import test from 'ava';
 import { NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Random } from '../../../shared/random.ts';

@@ -1,8 +1,9 @@
-// Goal: no live host is declared down because a thread did not run, neither the leader's nor its own; a host that
-// dies is found all the same, soon after the leader runs again.
-// Method: the hosts of `hosts.ts`, whose threads stall again and again: that of the leader for up to 8 s, those of the
-// others for up to 1.5 s, so that with a period between two heartbeats a host is silent for less than three. Then one
-// host dies, and the leader stalls once more. Durations and moments come from the seed, and a run repeats from it.
+// Checks that no live host is marked as down because its own thread or the leader's was stalled, and that a dead host
+// is still detected soon after the leader resumes.
+//
+// Uses `hosts.ts`. The leader repeatedly stalls for up to 8 s. Other hosts stall for up to 1.5 s, which keeps their
+// silence under three heartbeat periods. Then one host dies, and the leader stalls once more. A seed determines each
+// run.
 import test from 'ava';
 import { NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../shared/random.ts';
@@ -12,9 +13,11 @@ const LEADER = 'm2';
 const WORKERS = ['w1', 'w2', 'w3', 'w4'];
 const LEADER_STALL_MS = 8_000;
 const STALL_MS = 1_500;
-/** Between two stalls of one host: it sends a heartbeat. */
+/** Time between two stalls of a host, which is enough to send a heartbeat. */
 const REST_MS = 1_000;
-/** Twice the usual three seconds for a host that was late before; a period, and late digests, where a manager died. */
+/**
+ * Allows twice the usual 3 s for a host that was late before, plus one period and the digest delay if a manager died.
+ */
 const FOUND_WITHIN_MS = 8_500;
 
 for (let seed = 1; seed <= 40; seed++) {

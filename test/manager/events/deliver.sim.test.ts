@@ -1,5 +1,5 @@
-// Goal: each event reaches each sink at least once and in order, whatever fails. Two replicas lead in turns over one log;
-// sinks refuse, lose acknowledgements and hang; leaders end at any moment. All chance comes from the seed.
+// Checks that every event reaches every sink at least once and in order. Two replicas of one log take turns as the
+// leader, and can stop at any time. Sinks reject events, lose acknowledgements and hang. A seed determines each run.
 
 import test from 'ava';
 import { type CloudEvent, eventsOf } from '../../../manager/events/cloud-event.ts';
@@ -108,7 +108,7 @@ class World {
   }
 }
 
-/** Ids in the order in which they came first. */
+/** Returns the event ids in the order of their first delivery. */
 function firsts(events: readonly CloudEvent[] | undefined): string[] {
   return [...new Set((events ?? []).map(({ id }) => id))];
 }

@@ -1,4 +1,4 @@
-// Sinks against real servers of Redis and NATS, and against an HTTP server of the test.
+// Tests the sinks against real Redis and NATS servers and a local HTTP server.
 
 import { createHmac } from 'node:crypto';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
@@ -118,7 +118,7 @@ test('a Redis stream gets events in order and stays short; a server that was awa
     return event.data.Actor.Attributes.name;
   });
   t.deepEqual(names, ['a', 'b', 'c']);
-  // Redis cuts whole nodes of 100 entries.
+  // Redis trims a stream in whole nodes of 100 entries.
   await sink.send(eventsFor(...Array.from({ length: 250 }, (_, i) => `s${i}`)), never);
   t.true((await redis.xlen('shoal:events')) < 250);
 });

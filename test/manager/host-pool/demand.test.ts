@@ -9,7 +9,7 @@ import {
 } from '../../support/objects.ts';
 
 const GIB = 1024 ** 3;
-/** 4 CPUs and 8 GiB. */
+/** A node with 4 CPUs and 8 GiB. */
 const SAMPLE = nodeFixture().description;
 const reserving = (gib: number, more = {}) =>
   taskSpecFixture({ resources: { reservations: { memoryBytes: gib * GIB } }, ...more });

@@ -1,7 +1,6 @@
-// Goal: hosts come when tasks have no room and go when they are idle, never more than allowed, whatever the program does
-// and whoever leads.
-// Method: the leader's real loops over the in-memory store, a cloud that keeps, loses or delays machines by one seed, and a
-// clock that the test moves.
+// Checks that hosts are added for pending tasks and removed when idle, within the limit, despite program failures and
+// leader changes. The real leader loops run over the in-memory store with a manual clock. A seeded fake cloud creates,
+// loses or delays machines.
 
 import test, { type ExecutionContext } from 'ava';
 import type { HostProgram } from '../../../manager/host-pool/program.ts';
@@ -33,10 +32,10 @@ const SETTINGS = {
 };
 
 type Machine = { joinAtMs: number; secret: string; hasJoined: boolean };
-/** `isRefused`: no machine is made, as it may be although the program fails. */
+/** The outcome of one program call. A call can fail and still create the machine, unless `isRefused` is set. */
 type Fate = Readonly<{ error?: string; isRefused?: boolean; joinMs?: number }>;
 
-/** What the program makes: a machine for each name, which joins by its token some time later, or never. */
+/** A fake host program. It creates one machine per name, which joins with its token after a delay, or never. */
 class Cloud implements HostProgram {
   readonly machines = new Map<string, Machine>();
   readonly made = new Set<string>();
@@ -53,7 +52,7 @@ class Cloud implements HostProgram {
       this.removed.push(input.name);
       return undefined;
     }
-    // One that was made although the program failed, or was killed, is not made again.
+    // A machine that a failed or killed call already created is not created again.
     if (!this.machines.has(input.name) && !isRefused) {
       const secret = input.token.split('-').at(-1);
       const joinAtMs = (this.cluster?.nowMs ?? 0) + joinMs;
@@ -63,7 +62,7 @@ class Cloud implements HostProgram {
     return error;
   }
 
-  /** As the certificate authority lets a host in. */
+  /** Joins the machines that are due, as the certificate authority would. */
   async join(): Promise<void> {
     const { store, writer } = this.cluster?.fixture ?? {};
     const nowMs = this.cluster?.nowMs ?? 0;
@@ -110,7 +109,7 @@ async function start(
     ]);
   };
   await set(options.settings ?? {});
-  /** Of 4 GiB each: one node runs two. */
+  /** Creates a service whose tasks reserve 4 GiB each, so that a node fits two. */
   const service = (replicas: number) =>
     cluster.create(
       serviceFixture({
@@ -234,7 +233,7 @@ test('tasks move to hosts that have room, to free one, where the operator wants 
   const pool = new Set(stored().hostPool?.hosts.map(({ nodeId }) => nodeId));
   await scale(id, 3);
   await run(25);
-  // One on each of the three nodes: none is idle.
+  // Each of the three nodes runs one task, so none is idle.
   t.is(cluster.serving(id).filter(({ nodeId }) => pool.has(nodeId)).length, 2);
   t.is(cloud.machines.size, 2);
   await set({ pack: true });
@@ -299,7 +298,7 @@ for (let seed = 1; seed <= 12; seed++) {
       cluster.lead();
     }
     cloud.fate = () => ({});
-    // Machines that never join are given up first.
+    // Wait until the machines that never join have been abandoned.
     await run(60);
     await scale(id, 5);
     await run(60);

@@ -59,7 +59,7 @@ test('a program that does not end is ended with its children', async (t) => {
   t.is(await ended, 'the manager leads no more');
 });
 
-/** A process that has ended and was not waited for has no command line any more. */
+/** Called for a process without a command line, which is a zombie and counts as gone. */
 function gone(): never {
   throw new Error('gone');
 }

@@ -18,7 +18,7 @@ import { settle } from '../../support/manual-clock.ts';
 import { nodeFixture, serviceFixture, taskFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
-/** Sessions of one manager: who has one, and what was sent down. */
+/** Fake sessions of one manager. Tracks the connected nodes and the changes sent to them. */
 class Sessions {
   readonly open = new Set<string>();
   readonly sent: { nodeId: string; change: LogSubscriptionChange }[] = [];
@@ -41,7 +41,7 @@ class Sessions {
     for (const listener of this.#listeners) listener(nodeId, isOpen);
   }
 
-  /** Words for what was sent, oldest first; forgets it. */
+  /** Returns and clears a summary of each change sent, oldest first. */
   take(): string[] {
     return this.sent.splice(0).map(({ nodeId, change }) => {
       const what = change.close ? 'close' : [...change.taskIds].sort().join('+');
@@ -71,7 +71,7 @@ async function setUp(tasks: readonly Task[], sessions: readonly string[]) {
   for (const nodeId of sessions) links.open.add(nodeId);
   const asked: { address: string; subscription: LogSubscription }[] = [];
   const peer = {
-    /** No lines, unless a test says otherwise; for a follower it never ends. */
+    /** By default, yields no lines, and stays open if the subscription follows. */
     answer: async function* (
       isFollowing: boolean,
       signal: AbortSignal,
@@ -106,7 +106,10 @@ function line(taskId: string, text: string): LogMessage {
   return LogMessage.fromPartial({ taskId, stream: 1, at: 'now', data: Buffer.from(text) });
 }
 
-/** Reads in the background, so that tests see what has come so far. `end`: why it ended, when not plainly. */
+/**
+ * Reads in the background, so that a test can inspect the lines received so far. `end` has the error if the stream
+ * fails.
+ */
 function reading(batches: AsyncIterable<LogBatch>) {
   const lines: string[] = [];
   const read = async () => {
@@ -226,7 +229,7 @@ test('a node that cannot go on where its stream broke off is reported', async (t
   const { end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   for (let i = 0; i < 100; i++) {
     await settle();
-    // An agent of before resumption sends nothing the second time.
+    // An older agent that cannot resume sends nothing the second time.
     const messages = i === 0 ? [line('t1', 'a')] : [];
     await the.broker.publish(
       'n1',
@@ -313,7 +316,7 @@ test('while following, tasks that start later are asked for, and a stream that b
     'n2 t3 tail 0',
   ]);
 
-  // A node that comes from another manager may have sent lines there.
+  // A node that arrives from another manager may already have sent lines through it.
   the.sessions.change('n2', false);
   the.sessions.change('n2', true);
   await settle();

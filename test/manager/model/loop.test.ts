@@ -15,7 +15,7 @@ import { storeFixture } from '../../support/store.ts';
 
 const unit = (): Unit => [createAction('config', configFixture())];
 
-/** A body that writes what `next` says. */
+/** Runs a leader loop whose rounds come from `next`. */
 async function looping(next: () => Round) {
   const fixture = await storeFixture();
   const failures: (ErrorCode | undefined)[] = [];

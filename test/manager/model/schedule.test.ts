@@ -5,7 +5,9 @@ import { isTimeZone } from '../../../shared/model/time-zone.ts';
 
 const HOUR_NS = 3600 * 1_000_000_000;
 
-/** cron, zone, hours in force, now, since when (empty: not in force). All by the clock of the zone's law. */
+/**
+ * Columns: cron expression, time zone, duration in hours, current time, and the expected start (empty if not active).
+ */
 const ROWS: readonly [string, string, number, string, string][] = [
   ['0 8 * * *', '', 10, '2026-11-21T08:00:00Z', '2026-11-21T08:00:00Z'],
   ['0 8 * * *', '', 10, '2026-11-21T07:59:59Z', ''],
@@ -25,8 +27,8 @@ const ROWS: readonly [string, string, number, string, string][] = [
   ['0 0 1 * *', '', 72, '2026-12-03T23:00:00Z', '2026-12-01T00:00:00Z'],
   ['0 0 29 2 *', '', 24, '2026-03-01T00:00:00Z', ''],
   ['0 0 29 2 *', '', 24, '2028-02-29T12:00:00Z', '2028-02-29T00:00:00Z'],
-  ['0 0 13 * 5', '', 24, '2026-11-20T12:00:00Z', '2026-11-20T00:00:00Z'], // a Friday
-  ['0 0 13 * 5', '', 24, '2026-10-13T12:00:00Z', '2026-10-13T00:00:00Z'], // a 13th
+  ['0 0 13 * 5', '', 24, '2026-11-20T12:00:00Z', '2026-11-20T00:00:00Z'], // Matches as a Friday.
+  ['0 0 13 * 5', '', 24, '2026-10-13T12:00:00Z', '2026-10-13T00:00:00Z'], // Matches as the 13th.
   ['0 0 13 * 5', '', 24, '2026-10-14T12:00:00Z', ''],
   ['0 8 * * *', 'Europe/Paris', 1, '2026-11-21T07:30:00Z', '2026-11-21T07:00:00Z'],
   ['0 8 * * *', 'Europe/Paris', 1, '2026-07-21T06:30:00Z', '2026-07-21T06:00:00Z'],

@@ -1,9 +1,9 @@
-// Goal: whatever happens to services, hosts, tasks and leaders, the cluster converges afterwards: as
-// many tasks as replicas run, each slot once, all of the present version, on hosts that may have
-// them, with addresses of their own; nothing is left of what was removed.
-// Method: random operations from a seed over the real loops with fake hosts and a manual clock, then
-// peace for a while. Held at every step: observed and desired state of a task only grow (the store
-// refuses everything else), and no two live tasks share an address.
+// Checks that the cluster converges after random changes of services, hosts, tasks and leaders. In the end, each slot
+// runs exactly one up-to-date task on an eligible node with its own address, and nothing remains of removed objects.
+//
+// The real loops run with fake hosts and a manual clock. Seeded random operations are followed by a quiet period. At
+// every step, the observed and desired states of a task only advance (the store enforces this), and no two live tasks
+// share an address.
 
 import test from 'ava';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
@@ -32,7 +32,7 @@ function addressesInUse(cluster: SimulatedCluster): string[] {
 for (let seed = 1; seed <= 12; seed++) {
   test(`everything converges after random events, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
-    // Every second seed also has writes that fail, or whose outcome nobody learns.
+    // With even seeds, some writes also fail or have an unknown outcome.
     const faults = seed % 2 === 0 ? new SeededRandom(1000 + seed) : undefined;
     const pick = <T>(list: readonly T[]): T => list[randomInt(random, 0, list.length)] as T;
     const cluster = await SimulatedCluster.start({ nodes: NODES, seed, ...(faults && { faults }) });
@@ -111,7 +111,7 @@ for (let seed = 1; seed <= 12; seed++) {
           NodeAvailability.DRAIN,
           NodeAvailability.PAUSE,
         ]);
-        // Half of the drained nodes are left at once, the others by the rules of updates.
+        // Half of the drains have an immediate deadline. The others follow the services' update rules.
         const withinMs = pick([0, randomInt(random, 500, 20_000)]);
         await setAvailability(cluster, pick(cluster.nodes), availability, withinMs);
       },
@@ -135,7 +135,7 @@ for (let seed = 1; seed <= 12; seed++) {
     for (let count = 0; count < 4; count++) await operations.create?.();
     for (let count = 0; count < OPERATIONS; count++) {
       await pick(Object.values(operations))().catch((error: unknown) => {
-        // The test lost a race against a loop, as an operator may: nothing was done.
+        // Like an operator, the test can lose a race against a loop. The operation then has no effect.
         if (!/out of sequence/.test(String(error))) throw error;
       });
       await cluster.run(randomInt(random, 0, 200));
@@ -144,14 +144,14 @@ for (let seed = 1; seed <= 12; seed++) {
     failureRate = 0;
     for (const id of down) await cluster.up(id);
     for (const node of cluster.nodes) await setAvailability(cluster, node, NodeAvailability.ACTIVE);
-    await cluster.run(90_000); // longer than the longest pause before a restart
+    await cluster.run(90_000); // Longer than the maximum restart delay.
     const paused = [...services].filter((id) => {
       return cluster.service(id).updateStatus?.state === 'rollback_paused';
     });
     for (const id of paused) {
       await cluster.update(id, (spec) => ({ ...spec, task: taskSpecFixture({}) }));
     }
-    if (paused.length > 0) await cluster.run(60_000); // an operator has looked after it
+    if (paused.length > 0) await cluster.run(60_000); // Wait for the updates above.
     for (const id of services) {
       const { spec, updateStatus } = cluster.service(id);
       const count = spec?.mode?.$case === 'replicated' ? (spec.mode.value.replicas ?? 1) : NODES;

@@ -1,6 +1,6 @@
-// Goal: a job with a schedule runs at its times, each once, whatever becomes of leaders and clocks.
-// Method: the leader's loops over the in-memory store with a manual clock; for leaders that change, the loop of
-// schedules alone, two of them at a time, over days.
+// Checks that a scheduled job runs exactly once at each scheduled time, despite leader changes and clock skew. The
+// leader loops run over the in-memory store with a manual clock. The failover tests run only the cron loop, with two
+// overlapping leaders.
 
 import test from 'ava';
 import { runCron } from '../../../manager/orchestrator/cron-runner.ts';
@@ -49,7 +49,7 @@ test('a job runs at its times and not when it is created; its history is bounded
     ],
   );
   t.deepEqual(cluster.service(id).cron, { followedUntilMs: START_MS + MINUTE_MS, openRuns: [] });
-  // What is over is not taken up again by an update that asks for more.
+  // An update that asks for more completions does not reopen a finished run.
   const service = cluster.service(id);
   const mode = {
     $case: 'replicatedJob' as const,
@@ -80,7 +80,8 @@ for (const [concurrency, most] of Object.entries(MOST_AT_ONCE)) {
     };
     await cluster.run(5.9 * MINUTE_MS);
     t.is(atOnce, most);
-    // Begun at 1, 3 and 5 minutes; each stopped by the next one; each minute.
+    // With forbid, runs start at minutes 1, 3 and 5. With replace, each is stopped by the next. With allow, one starts
+    // every minute.
     const expected = { forbid: [1, 2], replace: [], allow: [1, 2, 3, 4] }[concurrency];
     t.deepEqual([...completed], expected);
     t.is(cluster.service(id).specVersion - 1, concurrency === 'forbid' ? 3 : 5);
@@ -105,7 +106,7 @@ test('a run that fails for good is over, and kept as long as keep-failed says', 
   await cluster.stopLeading();
 });
 
-/** The manual clock as a host sees it whose own one is off. */
+/** A view of the manual clock with a per-host offset. */
 class HostClock implements Clock {
   offByMs = 0;
   readonly #clock: ManualClock;
@@ -125,7 +126,10 @@ class HostClock implements Clock {
 
 const INTERVAL_MS = 10 * MINUTE_MS;
 
-/** A day with leaders that come and go. Returns the times that were run for, and when somebody led. */
+/**
+ * Simulates a day with changing leaders. Returns the scheduled times that ran, and the periods in which there was a
+ * leader.
+ */
 async function day(seed: number, mostOffMs: number) {
   const random = new SeededRandom(seed);
   const upTo = (most: number) => Math.floor(random.next() * most);
@@ -161,7 +165,7 @@ async function day(seed: number, mostOffMs: number) {
     await clock.advance(upTo(25 * MINUTE_MS));
     const first = lead();
     await clock.advance(upTo(60 * MINUTE_MS));
-    // The next one leads before the first has noticed.
+    // The next leader starts before the first has noticed that it lost leadership.
     const second = lead();
     await clock.advance(upTo(30 * MINUTE_MS));
     first.host.offByMs = upTo(2 * mostOffMs) - mostOffMs;
@@ -185,7 +189,7 @@ for (let seed = 1; seed <= 20; seed++) {
     const isLed = (atMs: number) => led.some(([from, until]) => from <= atMs && atMs < until);
     const expected: number[] = [];
     for (let atMs = START_MS + INTERVAL_MS; atMs < endMs; atMs += INTERVAL_MS) {
-      // Of times that nobody led at, the last one before the next leader is made up.
+      // Of the times that were missed without a leader, the next leader runs only the last.
       const nextLed = led.map(([from]) => from).filter((from) => from >= atMs);
       const isLast = Math.min(...nextLed) < atMs + INTERVAL_MS;
       if (isLed(atMs) || isLast) expected.push(atMs);

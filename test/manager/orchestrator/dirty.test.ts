@@ -13,7 +13,7 @@ const port = (publishMode: string, publishedPort = 80) => ({
   publishMode,
 });
 
-/** Whether a task of the service as it was is dirty after the service became what `to` says. */
+/** Reports whether a task created from the spec `from` needs replacing after the service changes to `to`. */
 function dirtyAfter(
   from: Spec,
   to: Spec,

@@ -1,5 +1,5 @@
-// Goal: a node under disk pressure keeps its tasks and receives no new ones.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock.
+// Checks that a node under disk pressure keeps its tasks and receives no new ones. The real loops run over the
+// in-memory store with fake hosts and a manual clock.
 
 import test from 'ava';
 import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';

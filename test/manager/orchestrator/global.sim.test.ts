@@ -1,5 +1,5 @@
-// Goal: global services have one task on each node that may have one.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock.
+// Checks that a global service has one task on each eligible node. The real loops run over the in-memory store with
+// fake hosts and a manual clock.
 
 import test from 'ava';
 import { createAction, removeAction } from '../../../manager/store/tables.ts';

@@ -1,5 +1,5 @@
-// Goal: a job's slots each complete once, never more at a time than allowed, whatever becomes of tasks and hosts.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock.
+// Checks that each slot of a job completes once, within the concurrency limit, despite task and host failures. The real
+// loops run over the in-memory store with fake hosts and a manual clock.
 
 import test from 'ava';
 import { countTasks } from '../../../manager/control/list.ts';

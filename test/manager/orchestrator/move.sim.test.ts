@@ -1,6 +1,6 @@
-// Goal: tasks leave a drained node, or move by request, by the rules of their service's updates, and no node keeps them
-// beyond its time.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock; invariants at each step.
+// Checks that drains and requested moves follow the service's update rules, and that no task stays past the drain
+// deadline. The real loops run over the in-memory store with fake hosts and a manual clock, and invariants are checked
+// at each step.
 
 import test, { type ExecutionContext } from 'ava';
 import { updateAction } from '../../../manager/store/tables.ts';

@@ -1,5 +1,5 @@
-// A service that asks for it never has two tasks in one slot running, whatever becomes of hosts and leaders. A silent host is
-// taken to run its tasks until its agent stops them; what must hold at each step is that nothing else runs meanwhile.
+// Checks that a stop-after service never runs two tasks in one slot, despite partitions and leader changes. A silent
+// host is assumed to run its tasks until its agent stops them, and no replacement may run before that.
 import test from 'ava';
 import { taskStatusAction } from '../../../manager/store/tables.ts';
 import {
@@ -18,7 +18,7 @@ const GRACE_MS = 10_000;
 const single = (partition: string): Service =>
   serviceFixture({ spec: { name: 'db', labels: { 'shoal.partition': partition } } });
 
-/** Hosts whose managers are lost, and since when; their agents stop tasks at the last moment. */
+/** Tracks the partitioned hosts. Their agents stop tasks at the last permitted moment. */
 class Silence {
   readonly #since = new Map<string, number>();
   readonly cluster: SimulatedCluster;

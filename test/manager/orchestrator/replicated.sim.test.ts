@@ -1,5 +1,5 @@
-// Goal: services converge and stay converged under a leader that is fed by fake hosts.
-// Method: the real allocator, orchestrator and scheduler over the in-memory store, a manual clock.
+// Checks that replicated services converge and stay converged. The real allocator, orchestrator and scheduler run over
+// the in-memory store with fake hosts and a manual clock.
 
 import test from 'ava';
 import { NodeAvailability, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -28,8 +28,8 @@ test('creating and removing 100 tasks takes a handful of entries', async (t) => 
   const { entries } = cluster.fixture.consensus;
   const id = await cluster.create(serviceFixture({ spec: replicas(100) }));
   const before = entries.length;
-  await cluster.fixture.clock.advance(100); // without hosts: the leader's own writes only
-  t.is(entries.length - before, 3); // created, allocated, assigned
+  await cluster.fixture.clock.advance(100); // The hosts do not run here, so only the leader writes.
+  t.is(entries.length - before, 3); // One entry each for creating, allocating and assigning the tasks.
   await cluster.until(() => cluster.serving(id).length === 100);
   const { writer } = cluster.fixture;
   await writer.write([{ action: { $case: 'remove', value: { kind: 'service', id, version: 0 } } }]);

@@ -8,7 +8,9 @@ import { serviceFixture, taskOf, taskSpecFixture } from '../../support/objects.t
 
 const SECOND = 1_000_000_000;
 
-/** A slot whose tasks ended so, oldest first, one each ten seconds; returns the last of them too. */
+/**
+ * Builds a slot's history, with one task every ten seconds that ended in each given state. Also returns the last task.
+ */
 function history(restart: Partial<RestartPolicy>, states: readonly TaskState[]) {
   const service = serviceFixture({ spec: { task: taskSpecFixture({ restart }) } });
   const tasks = states.map((state, i) =>

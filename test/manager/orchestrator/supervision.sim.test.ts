@@ -1,6 +1,5 @@
-// Goal: what ends, and what loses its host, is replaced as its policy says: when, how often, where;
-// and a new leader takes the same decisions.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock.
+// Checks that tasks that exit or lose their node are replaced according to the restart policy, and that a new leader
+// makes the same decisions. The real loops run over the in-memory store with fake hosts and a manual clock.
 
 import test, { type ExecutionContext } from 'ava';
 import {
@@ -237,7 +236,7 @@ test('a leader whose clock is behind does not wait for the time of another one',
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 5 * SECOND }));
   await cluster.until(() => cluster.serving(id).length === 1);
   const failing = cluster.serving(id)[0] as Task;
-  // As a leader wrote it whose clock is an hour ahead.
+  // Simulate a write by a leader whose clock is an hour ahead.
   const future = cluster.nowMs + 3600_000;
   const { store } = cluster.fixture;
   await cluster.stopLeading();

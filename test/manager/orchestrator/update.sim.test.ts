@@ -1,7 +1,5 @@
-// Goal: rolling updates keep to their policy (how many at once, order, what happens on failure) and
-// go on under another leader.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock; invariants are
-// checked after each 10 ms.
+// Checks that rolling updates follow their parallelism, order and failure action, and continue under a new leader. The
+// real loops run over the in-memory store with fake hosts and a manual clock. Invariants are checked every 10 ms.
 
 import test, { type ExecutionContext } from 'ava';
 import { updateAction } from '../../../manager/store/tables.ts';
@@ -155,7 +153,8 @@ test('a failing update pauses with the other tasks untouched, and a new one goes
   t.is(cluster.serving(id).filter((task) => imageOf(task) === 'web:3').length, 4);
 });
 
-// A version whose tasks all end, so long after they came up (0: before), costs the slots of one step.
+// A bad version affects only one batch of slots. Its tasks fail `afterMs` after starting, or before starting if that is
+// 0.
 for (const order of ['stop-first', 'start-first']) {
   for (const failureAction of ['pause', 'rollback']) {
     for (const [parallelism, afterMs] of [
@@ -210,7 +209,7 @@ test('an update that may fail does not wait for the monitor period', async (t) =
 for (const [failureAction, end] of [
   ['pause', 'rollback_paused'],
   ['continue', 'rollback_completed'],
-  ['rollback', 'rollback_paused'], // never rolled back itself
+  ['rollback', 'rollback_paused'], // A failed rollback is never rolled back.
 ] as const) {
   test(`a rollback goes by values of its own, failure action ${failureAction}`, async (t) => {
     const rollback = updateConfig({ parallelism: 3, failureAction, monitorNs: 200_000_000 });
@@ -542,7 +541,7 @@ test('a canary updates its tasks, waits, and the others follow when it is promot
   t.regex(cluster.service(id).updateStatus?.message ?? '', /^2 of 6 tasks are updated: use "shoal/);
   await cluster.stopLeading();
   cluster.lead();
-  // More tasks are more of the old version.
+  // Scaling up during the canary phase adds tasks of the old version.
   const service = cluster.service(id);
   const spec = { ...(service.spec as ServiceSpec), ...replicas(8) };
   await cluster.fixture.writer.write([updateAction('service', { ...service, spec })]);

@@ -1,4 +1,4 @@
-// The successor of a task goes where the local volumes of its slot are.
+// Checks that a replacement task is placed on the node that has its slot's local volumes.
 import test from 'ava';
 import { stepVolumeMove } from '../../../manager/control/volume-move.ts';
 import {
@@ -19,7 +19,7 @@ const spec = (forceUpdate: number, driverOptions = {}) =>
       image: 'db:1',
       mounts: [{ type: 'volume', source: 'data', target: '/data', volume: { driverOptions } }],
     },
-    // No node has room for two.
+    // No node fits two of these tasks.
     resources: { reservations: { memoryBytes: 5 * GIB } },
   });
 
@@ -126,7 +126,7 @@ test('tasks wait while their volume is copied, and go on at its new place', asyn
   await cluster.run(5000);
   t.deepEqual(where(), [`${slot} ${to.slice(-1)}`]);
 
-  // Nobody says that the next copy goes on.
+  // The next hold is never renewed, so it expires.
   await act('hold', to, from);
   await cluster.run(50_000);
   t.deepEqual(where(), []);

@@ -15,7 +15,7 @@ function leading(leaderFromIndex = 1) {
       stateMachine: { apply: () => undefined, restore: () => undefined, snapshot: () => [] },
       clock: new ManualClock(),
       pulse: noPulse,
-      defer: () => undefined, // nothing leaves in this turn
+      defer: () => undefined, // Never flush, so that proposals stay queued.
       fatal: (error) => {
         throw error;
       },
@@ -35,7 +35,7 @@ function leading(leaderFromIndex = 1) {
   client.take([{ kind: 'status', status }]);
   const applies = (index: number) =>
     client.take([{ kind: 'entries', first: index, ...pack([new Uint8Array(1)]), done: [] }]);
-  /** How it was refused at once; undefined when it was not. */
+  /** Returns the error code if the proposal is rejected immediately, and otherwise undefined. */
   const refusal = async (bytes: number): Promise<string | undefined> => {
     const outcome = client.propose(new Uint8Array(bytes)).then(
       () => undefined,

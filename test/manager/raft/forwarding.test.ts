@@ -1,4 +1,7 @@
-/** Proposals of members that do not lead: each ends in one of three ways, and only the certain is said. */
+/**
+ * Tests proposals that followers forward. Each ends as committed, refused or unknown, and the first two only if that is
+ * certain.
+ */
 import test from 'ava';
 import {
   ForwardedProposals,
@@ -113,7 +116,7 @@ test('a change of leader makes unknown what had no answer, and nothing else', (t
   b.run().forEach((message) => {
     a.core.step(message);
   });
-  for (const message of a.run()) b.core.step(message); // its place is known, and so is its entry
+  for (const message of a.run()) b.core.step(message); // b receives both the proposal's index and its entry.
   b.run();
   const silent = forward(b, 'silent');
   b.run();
@@ -132,7 +135,7 @@ test('an entry that another leader replaced was refused, for certain', (t) => {
   });
   group.isolate('a');
   for (const message of a.run()) if (message.type === 'propose-reply') b.core.step(message);
-  group.pass(40); // b and c elect one of them; the entry is in neither's log
+  group.pass(40); // b or c is elected. Neither has the entry.
   const leader = [b, group.get('c')].find(({ status }) => status.role === 'leader');
   leader?.propose('y');
   group.pass(2);
@@ -157,7 +160,7 @@ test('a request that comes twice is appended once, whatever the first copy was t
   const [late] = b.run().filter(isProposal);
   if (late === undefined) throw new Error('nothing was sent');
   a.core.step(late);
-  group.pass(15); // the transfer is given up; now the second copy arrives
+  group.pass(15); // The transfer times out, and then the duplicate arrives.
   a.core.step(late);
   group.pass(2);
   t.deepEqual(b.appliedTexts(), ['x']);
@@ -184,7 +187,7 @@ test('a retry under the same session and sequence counts once, across a change o
   b.core.forwardProposal([encodeSessionCommand({ kind: 'open' })]);
   group.pass(2);
   b.core.forwardProposal([command(1)]);
-  group.settle(({ type }) => type === 'propose-reply'); // committed, and nobody tells b
+  group.settle(({ type }) => type === 'propose-reply'); // The proposal commits, but the reply to b is lost.
   a.core.transferLeadership(raftId('c'));
   group.pass(2);
   t.like(b.forwarded.at(-1), { outcome: 'unknown' });

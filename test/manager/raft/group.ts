@@ -35,7 +35,7 @@ export const OPTIONS: Omit<RaftOptions, 'id'> = {
   readMode: 'quorum',
 };
 
-/** `a` as a full-length id. */
+/** Pads a short name such as `a` to a full-length id. */
 export function raftId(name: string): RaftId {
   return name.padStart(25, '0') as RaftId;
 }
@@ -48,7 +48,7 @@ export function entry(index: number, term: number, text = `${term}.${index}`): E
   return { index, term, type: 'normal', data: bytes(text) };
 }
 
-/** A log by the terms of its entries; the first has index 1. */
+/** Returns entries with the given terms, starting at index 1. */
 export function logOf(...terms: readonly number[]): Entry[] {
   return terms.map((term, i) => entry(i + 1, term));
 }
@@ -69,7 +69,7 @@ export type MemberStart = Partial<{
   snapshot: SnapshotMeta;
 }>;
 
-/** One core whose `Ready`s are carried out at once and in order, keeping what came out of them. */
+/** A Raft core whose `Ready`s are processed immediately and in order. Records their results. */
 export class Member {
   readonly id: RaftId;
   readonly #options: Partial<RaftOptions>;
@@ -110,7 +110,7 @@ export class Member {
     return this.core.status();
   }
 
-  /** Carries out everything there is to do; gives the messages in the order they left. */
+  /** Processes all pending `Ready`s, and returns the messages in the order in which they were sent. */
   run(): Message[] {
     const sent: Message[] = [];
     while (this.core.hasReady()) sent.push(...this.carryOut(this.core.ready()));
@@ -146,7 +146,7 @@ export class Member {
     this.toApply = [];
   }
 
-  /** A snapshot of its own at `index`, and the log gone up to `trailing` entries before it. */
+  /** Takes a snapshot at `index` and compacts the log, keeping `trailing` entries before it. */
   compact(index: number, trailing = 0): SnapshotMeta {
     const meta = { index, term: this.log.term(index) ?? 0, confState: this.status.confState };
     this.log.setSnapshot(meta);
@@ -154,14 +154,14 @@ export class Member {
     return meta;
   }
 
-  /** What it knows, as the leader, of another member's log. */
+  /** Returns this leader's replication progress for another member. */
   progress(name: string): ProgressView {
     const found = this.status.progress.find(({ id }) => id === raftId(name));
     if (found === undefined) throw new Error(`the leader knows no ${name}`);
     return found;
   }
 
-  /** Its configuration in short: `abc`, `abc|d` with a learner, `bcd&abc` while joint. */
+  /** Formats the configuration as `abc`, as `abc|d` with a learner, or as `bcd&abc` while it is joint. */
   conf(): string {
     const { voters, learners, votersOutgoing, learnersNext, autoLeave } = this.status.confState;
     const names = (ids: readonly RaftId[]) => ids.map(nameOf).join('');
@@ -175,7 +175,7 @@ export class Member {
     return this.core.propose(texts.map(bytes));
   }
 
-  /** Terms of the whole log, durable part. */
+  /** Returns the terms of the durable entries. */
   terms(): number[] {
     const first = this.log.firstIndex();
     return Array.from(
@@ -190,7 +190,7 @@ export class Member {
     return texts.filter((text) => text !== '');
   }
 
-  /** As after a crash of the process: a new core from what is on disk. */
+  /** Simulates a process crash by creating a new core from the durable state. */
   restarted(): Member {
     const snapshot = this.log.snapshot();
     return new Member(nameOf(this.id), {
@@ -204,22 +204,22 @@ export class Member {
 
 export type Filter = (message: Message) => boolean;
 
-/** Members by name and the messages between them; nothing moves unless told. */
+/** A group of named members and the messages between them. Nothing happens until the test calls a method. */
 export class Group {
   readonly members = new Map<RaftId, Member>();
   readonly cut = new Set<string>();
-  /** All that was ever sent. */
+  /** Every message that has been sent. */
   readonly sent: Message[] = [];
   #waiting: Message[] = [];
 
-  /** Voters `a`, `b`, ... of a new cluster. */
+  /** Creates a new cluster with the voters `a`, `b`, and so on. */
   static of(voters: number, options: Partial<RaftOptions> = {}): Group {
     const names = Array.from({ length: voters }, (_, i) => String.fromCharCode(97 + i));
     const { snapshot, hardState } = bootstrapState(names.map(raftId));
     return new Group(names.map((name) => new Member(name, { options, snapshot, hardState })));
   }
 
-  /** Voters with given logs, in terms by index from 1; nothing is committed yet. */
+  /** Creates voters with the given logs, which are lists of terms starting at index 1. Nothing is committed yet. */
   static withLogs(
     logs: Readonly<Record<string, readonly number[]>>,
     options: Partial<RaftOptions> = {},
@@ -248,7 +248,7 @@ export class Group {
     return member;
   }
 
-  /** Carries out what is due everywhere; gives the messages that now wait. */
+  /** Runs every member, and returns the messages that are waiting for delivery. */
   run(): readonly Message[] {
     for (const member of this.members.values()) {
       const sent = member.run();
@@ -258,7 +258,7 @@ export class Group {
     return this.#waiting;
   }
 
-  /** Delivers what waits, but for what `drop` matches or a cut link loses. */
+  /** Delivers the waiting messages, except those that match `drop` or cross a cut link. */
   deliver(drop: Filter = () => false): void {
     const batch = this.#waiting;
     this.#waiting = [];
@@ -268,7 +268,7 @@ export class Group {
     }
   }
 
-  /** Runs and delivers until nothing moves any more. */
+  /** Runs members and delivers messages until there are none left. */
   settle(drop?: Filter): void {
     for (let round = 0; round < 1_000; round++) {
       if (this.run().length === 0) return;
@@ -281,7 +281,7 @@ export class Group {
     for (let i = 0; i < times; i++) this.get(name).core.tick();
   }
 
-  /** All tick together, and everything is delivered after each tick. */
+  /** Ticks all members together, and settles after each tick. */
   pass(ticks: number, drop?: Filter): void {
     for (let i = 0; i < ticks; i++) {
       for (const member of this.members.values()) member.core.tick();
@@ -297,12 +297,12 @@ export class Group {
     return member;
   }
 
-  /** As after a crash of the process: what was not on disk is gone. */
+  /** Simulates a process crash, which loses all state that is not on disk. */
   restart(name: string): Member {
     return this.add(this.get(name).restarted());
   }
 
-  /** Whoever leads, in the newest term. */
+  /** Returns the leader with the highest term. */
   leader(): Member {
     const leaders = [...this.members.values()].filter(({ status }) => status.role === 'leader');
     const [first] = leaders.sort((x, y) => y.status.term - x.status.term);
@@ -310,7 +310,7 @@ export class Group {
     return first;
   }
 
-  /** The two sides hear nothing of each other. */
+  /** Cuts all links between two sets of members, each given as a string of names. */
   split(one: string, other: string): void {
     for (const from of one) {
       for (const to of other) {

@@ -1,4 +1,4 @@
-/** Arithmetic of joint configurations, against what the definition says and over random walks. */
+/** Tests joint configurations against their definition and with random sequences of changes. */
 import test from 'ava';
 import {
   changeConf,
@@ -152,7 +152,7 @@ test('entering and leaving ends where the changes made one after another would',
         const learners = others.filter((id) => !voters.includes(id));
         const before: ConfState = { ...EMPTY_CONF, voters, learners };
         const entered = changeConf(before, made);
-        // The plain meaning, by sets.
+        // Compute the expected result with plain sets.
         const wantVoters = new Set(voters);
         const wantLearners = new Set(learners);
         for (const { kind, id } of made.changes) {
@@ -181,7 +181,7 @@ test('entering and leaving ends where the changes made one after another would',
   );
 });
 
-/** All subsets of a small set, as quorums are sets that decide alone. */
+/** Yields all subsets of a small set, as candidate quorums. */
 function* subsets(all: readonly RaftId[]): Generator<Set<RaftId>> {
   for (let bits = 0; bits < 2 ** all.length; bits++) {
     yield new Set(all.filter((_, i) => (bits >> i) & 1));

@@ -1,6 +1,6 @@
 /**
- * Bugs that other implementations of Raft have had, each as a test of what must hold instead. The
- * origin is named where it is public. Those of logs on disk are beside the log, in io/.
+ * Regression tests for bugs that other Raft implementations have had. Each names its source if that is public. Tests
+ * for bugs in on-disk logs are in io/.
  */
 import test from 'ava';
 import { EMPTY_CONF } from '../../../manager/raft/core/conf-change.ts';
@@ -21,7 +21,7 @@ function led(voters = 3, options: Partial<RaftOptions> = {}) {
   return { group, a };
 }
 
-/** Ticks `names` in turn until one of them leads; the others' time stands still. */
+/** Ticks only the members in `names`, in turn, until one of them is the leader. */
 function electAmong(group: Group, names: string): Member {
   for (let i = 0; i < 200; i++) {
     for (const name of names) {
@@ -191,7 +191,7 @@ test('a voter whose answer was lost gives the same candidate its vote again, and
   group.settle(({ type }) => type === 'vote-reply');
   t.is(a.status.role, 'candidate');
   const asked = group.sent.filter((m) => m.type === 'vote' && m.to === raftId('b')).at(-1);
-  group.get('b').core.step({ ...(asked as Message), from: raftId('c') }); // of the same term
+  group.get('b').core.step({ ...(asked as Message), from: raftId('c') }); // A request in the same term from another candidate.
   t.like(group.get('b').run(), [{ type: 'vote-reply', granted: false }]);
   group.get('b').core.step(asked as Message);
   const [again] = group.get('b').run();
@@ -228,10 +228,10 @@ test('a candidate that is sent a snapshot of its own term follows its sender and
 // etcd 20418, redisraft 19
 test('a leader that stood still across an election serves no stale read when it goes on', (t) => {
   const { group, a } = led();
-  group.isolate('a'); // it stands still: no tick, no message
-  a.core.readIndex(1); // this one came before
+  group.isolate('a'); // The leader is paused, so it gets no ticks or messages.
+  a.core.readIndex(1); // This read arrived before the pause.
   const beats = a.run().filter(({ type }) => type === 'heartbeat');
-  // The answers to its heartbeats are on their way; meanwhile another leads and commits.
+  // While the heartbeat responses are in flight, another leader is elected and commits.
   const answers = beats.flatMap((beat) => {
     const member = group.get(nameOf(beat.to));
     member.core.step(beat);
@@ -240,7 +240,7 @@ test('a leader that stood still across an election serves no stale read when it 
   const b = electAmong(group, 'bc');
   b.propose('newer');
   group.settle();
-  // It goes on. A client asks again, under the same context, before the old answers are read.
+  // The old leader resumes. A client retries with the same context before the old responses are processed.
   a.core.readIndex(1);
   a.run();
   for (const answer of answers) a.core.step(answer);
@@ -262,7 +262,7 @@ test('a leased leader whose process stood still asks a quorum before it answers 
   a.core.readIndex(1);
   a.run();
   t.is(a.readStates.length, 1, 'by its lease');
-  a.core.stalled(); // no tick tells how long
+  a.core.stalled(); // The ticks do not show how long the pause lasted.
   a.core.readIndex(2);
   const sent = a.run();
   t.is(a.readStates.length, 1);
@@ -296,7 +296,7 @@ test('a restarted member answers no read from what it happens to have', (t) => {
 test('what was applied anywhere is in the log of every later leader', (t) => {
   const { group, a } = led(5);
   group.split('a', 'de');
-  a.propose('seen'); // a, b and c have it; a alone knows that it is committed
+  a.propose('seen'); // a, b and c get the entry, but only a learns that it is committed.
   group.run();
   group.deliver();
   group.run();
@@ -310,19 +310,19 @@ test('what was applied anywhere is in the log of every later leader', (t) => {
   t.deepEqual(leader.appliedTexts(), ['seen']);
 });
 
-// RethinkDB 2.1.5: a member that comes back empty under an identity that others still count
+// RethinkDB 2.1.5: a member returns without its data under an id that the others still count.
 test('a host that is removed and added again has a new id, and its old one counts for nothing', (t) => {
   const { group, a } = led();
   group.isolate('c');
   a.core.proposeConfChange(change('remove', 'c'));
   group.pass(3);
-  const d = group.add(new Member('d', {})); // the same host
+  const d = group.add(new Member('d', {})); // The same host, with a new id.
   a.core.proposeConfChange(change('add-learner', 'd'));
   group.pass(5);
   a.core.proposeConfChange(change('add-voter', 'd'));
   group.pass(3);
   t.is(a.conf(), 'abd');
-  // A partition: the old identity, which never heard of its removal, with b; the leader with d.
+  // Partition the old id, which never learned of its removal, together with b. The leader stays with d.
   group.mend();
   group.split('ad', 'bc');
   const old = group.get('c');
@@ -339,7 +339,7 @@ test('a host that is removed and added again has a new id, and its old one count
   t.deepEqual(d.appliedTexts(), ['x']);
 });
 
-// Ongaro's report of 2015 on single-server changes: the three interleavings of two leaders.
+// The three interleavings of two leaders from Ongaro's 2015 report on single-server changes.
 for (const [what, founders, first, second] of [
   ['add and add', 4, change('add-voter', 'x'), change('add-voter', 'y')],
   ['add and remove', 4, change('add-voter', 'x'), change('remove', 'a')],
@@ -350,7 +350,7 @@ for (const [what, founders, first, second] of [
     for (const name of 'xy') group.add(new Member(name, {}));
     const a = group.elect('a');
     group.pass(2);
-    // The first leader appends its change, and is cut off with it.
+    // The first leader appends its change and is isolated before replicating it.
     group.isolate('a');
     t.is(a.core.proposeConfChange(first).kind, 'accepted');
     a.run();
@@ -359,7 +359,7 @@ for (const [what, founders, first, second] of [
     t.is(b.core.proposeConfChange(second).kind, 'accepted', 'after its no-op is committed');
     group.settle();
     const after = b.conf();
-    // Now the first leader comes back with its change, and tries to win with whom it counts on.
+    // The first leader returns and tries to win an election with the voters of its own configuration.
     group.mend();
     group.split(nameOf(b.id), `a${rest.replace(nameOf(b.id), '')}xy`);
     for (let i = 0; i < 80; i++) {
@@ -390,7 +390,7 @@ for (const [what, founders, first, second] of [
   });
 }
 
-// etcd 14633: every append of a full window lost, and the log compacted before anybody noticed
+// etcd 14633: a full window of appends is lost, and the log is compacted before the loss is detected.
 test('a window lost whole and compacted away does not leave its member behind', (t) => {
   const { group, a } = led(3, { maxInflightBytes: 150, maxMessageBytes: 1 });
   const c = group.get('c');
@@ -455,7 +455,7 @@ test('of several changes of role in one turn the last one is always told', (t) =
     commit: 1,
     commitTerm: 1,
   });
-  // Leader of term 2, and in the same turn deposed by one of term 3.
+  // The member becomes the leader of term 2 and is deposed by a leader of term 3 before the next Ready.
   const beat = { type: 'heartbeat', from: raftId('c'), to: a.id, term: 3, commit: 0 } as const;
   a.core.step({ ...beat, readSeq: 0 });
   drain();

@@ -1,7 +1,7 @@
 import type { RaftId } from '../../../manager/raft/core/types.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 
-/** Members named by a letter each. */
+/** Test members, each named by one letter. */
 export const id = (letter: string) => letter.repeat(25) as RaftId;
 
 export const member = (letter: string): RaftMember => ({

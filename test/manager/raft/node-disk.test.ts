@@ -1,4 +1,4 @@
-/** One node and its disk: snapshots, the log behind them, keys, and no room. */
+/** Tests how one node uses its disk for snapshots, compaction and keys, and how it handles a full disk. */
 import test from 'ava';
 import { DEFAULT_TIMING } from '../../../manager/raft/node/node-start.ts';
 import { pack } from '../../../manager/raft/node/protocol.ts';
@@ -134,7 +134,7 @@ test('a leader without room stands still, says that it does not lead, and goes o
   const applied = () => world.of('entries').at(-1)?.done;
   const data = pack([Uint8Array.of(1)]);
   world.node.take([{ kind: 'propose', firstId: 7, ...data }]);
-  world.disk.full = true; // between the proposal and its write
+  world.disk.full = true; // The disk fills up between the proposal and its write.
   world.run();
   t.is(last()?.role, 'follower');
   t.deepEqual(applied(), [1, 3], 'nothing is committed');

@@ -24,7 +24,7 @@ import { silentLog } from '../../../shared/log.ts';
 import { noPulse } from '../../support/pulse.ts';
 import { id, member } from './letters.ts';
 
-/** One node between a disk, links and a client that only write down what happens to them, in order. */
+/** Fake storage for testing one node. Like the fake links and client, it records its calls in order. */
 export class Disk implements NodeStorage {
   readonly #events: string[];
   readonly notes = new Map<string, Uint8Array>();
@@ -34,10 +34,10 @@ export class Disk implements NodeStorage {
   broken = false;
   full = false;
   snapshotsFail = false;
-  /** Of snapshots, what comes after their first byte. */
+  /** If true, reading a snapshot fails after its first byte. */
   damaged = false;
   replaceDue = false;
-  /** Has room again, says its owner, and has none for what is written. */
+  /** If true, writes fail although the disk does not report being full. */
   hidesFull = false;
   constructor(events: string[]) {
     this.#events = events;
@@ -220,7 +220,10 @@ export class World {
 
 export const alone = () => new World({ kind: 'bootstrap', member: member('a'), state: [] });
 
-/** A member of a group of three that was told so by a snapshot; `b` leads. */
+/**
+ * Returns a node `a` that is joining a group with `b` and `c`. It learns the membership from a snapshot sent by the
+ * leader `b`.
+ */
 export function follower(): World {
   const world = new World({
     kind: 'join',

@@ -12,7 +12,7 @@ function led(options: Partial<RaftOptions> = {}) {
 
 const LEASE: Partial<RaftOptions> = { readMode: 'lease' };
 
-/** With leases nobody may stand right after the start. */
+/** Elects a leader in lease mode. No member can campaign right after startup, so this waits first. */
 function ledByLease() {
   const group = Group.of(3, LEASE);
   group.pass(10);
@@ -53,7 +53,7 @@ test('an answer to an earlier heartbeat confirms no later read', (t) => {
     term: 2,
     readSeq: old?.type === 'heartbeat' ? old.readSeq : -1,
   };
-  // The process stands still; the reader tries again under the same context.
+  // The process was paused, and the reader retries with the same context.
   a.core.readIndex(1);
   a.run();
   a.core.step(reply);
@@ -142,7 +142,7 @@ test('reads beyond the limit are dropped, at the leader and at a follower', (t) 
   for (const member of [a, group.get('b')]) {
     for (let i = 1; i <= 3; i++) {
       member.core.readIndex(i);
-      member.run(); // those of an earlier round count as well
+      member.run(); // Reads of earlier rounds also count against the limit.
     }
     t.deepEqual(member.droppedReads, [{ context: 3, reason: 'too-many' }]);
   }

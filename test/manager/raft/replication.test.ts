@@ -4,7 +4,7 @@ import { bytes, entry, Group, raftId } from './group.ts';
 
 const BARE = { preVote: false, checkQuorum: false };
 
-/** A leader `a` of three whose members all replicate, with nothing on its way. */
+/** Returns a group of three with the leader `a`, in which all followers are replicating and no message is in flight. */
 function steady(options: Partial<RaftOptions> = {}) {
   const group = Group.of(3, options);
   const a = group.elect('a');
@@ -70,7 +70,7 @@ test('proposals elsewhere than at the leader are dropped', (t) => {
   t.deepEqual(group.get('b').propose('x'), { kind: 'dropped', reason: 'not-leader' });
 });
 
-// Figure 7: the logs that a leader of term 8 can find.
+// The follower logs that a leader of term 8 can find, from figure 7 of the Raft paper.
 const FIGURE_7 = {
   leader: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
   others: {
@@ -86,7 +86,7 @@ for (const [what, log] of Object.entries(FIGURE_7.others)) {
   test(`figure 7: a follower that ${what} ends with the leader's log`, (t) => {
     const group = Group.withLogs({ a: FIGURE_7.leader, b: log, c: FIGURE_7.leader }, BARE);
     const a = group.get('a');
-    // Terms up to 7 are taken: a leads term 8, elected by c.
+    // Terms up to 7 are already used, so c elects a in term 8.
     group.isolate('b');
     while (a.status.term < 8) {
       a.core.campaign();
@@ -113,14 +113,14 @@ test('a rejection skips a whole term at a time', (t) => {
 });
 
 test('figure 8: entries of an older term are not committed by counting copies', (t) => {
-  // (c) of the figure: a leads term 4 with an entry of term 2 that a majority holds.
+  // Step (c) of the figure, in which a leads term 4 and a majority has its entry from term 2.
   const group = Group.withLogs({ a: [1, 2], b: [1, 2], c: [1, 2], d: [1], e: [1, 3] }, BARE);
   const a = group.get('a');
   group.isolate('e');
   while (a.status.role !== 'leader' || a.status.term < 4) {
     a.core.campaign();
     group.run();
-    // Votes go through, appends with entries of the new term do not.
+    // Deliver the votes, but drop the appends of the new term.
     group.settle((m) => (m.type === 'vote' && m.term < 4) || m.type === 'append');
   }
   const [append] = a.core.hasReady() ? [] : appendsTo('b', group.sent).slice(-1);
@@ -223,7 +223,7 @@ test('a window that was lost whole is noticed by the next heartbeat', (t) => {
   const { group, a } = steady({ maxInflightMessages: 4, maxMessageBytes: 1 });
   a.propose('1', '2', '3', '4', '5', '6');
   group.run();
-  group.deliver(({ to }) => to === raftId('b')); // the whole window of b, and nothing else
+  group.deliver(({ to }) => to === raftId('b')); // Drop the whole window of b, and nothing else.
   group.settle();
   t.is(a.status.progress.find(({ id }) => id === raftId('b'))?.inflight, 4);
   const before = group.sent.length;

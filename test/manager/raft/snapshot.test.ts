@@ -3,7 +3,10 @@ import { EMPTY_CONF } from '../../../manager/raft/core/conf-change.ts';
 import type { Message, SnapshotMeta } from '../../../manager/raft/core/types.ts';
 import { change, Group, logOf, Member, raftId } from './group.ts';
 
-/** A leader `a` of three with ten entries, compacted up to its snapshot at 8; `c` has nothing of it. */
+/**
+ * Returns a group of three whose leader `a` has ten entries, compacted up to a snapshot at 8. `c` has none of the new
+ * entries.
+ */
 function compacted() {
   const group = Group.of(3);
   const a = group.elect('a');
@@ -91,7 +94,7 @@ test('a snapshot reported as arrived is followed by the log, even if its answer 
 
 test('a snapshot older than the one being sent also lets replication go on', (t) => {
   const { group, a, c } = compacted();
-  takeSnapshot(a, 10, 4); // the log reaches back to 9 still, being compacted before
+  takeSnapshot(a, 10, 4); // The log still starts at 9, because of the earlier compaction.
   group.pass(1, isSnapshot);
   t.is(progressOf(a, 'c')?.next, 11);
   const { confState } = a.status;

@@ -77,7 +77,7 @@ test('a transfer that replaces another has a whole election timeout of its own',
   a.core.transferLeadership(raftId('c'));
   for (const name of ['b', 'c']) {
     const reply = { from: raftId(name), to: a.id, term: a.status.term, readSeq: 0 };
-    a.core.step({ type: 'heartbeat-reply', ...reply }); // or the check of the quorum ends it
+    a.core.step({ type: 'heartbeat-reply', ...reply }); // Without this, the quorum check would depose the leader.
   }
   group.tick('a', 9);
   t.is(a.status.transferringTo, raftId('c'));

@@ -1,5 +1,6 @@
-// Goal: tasks move only to make their service more even, the scheduler puts them where that is, and nothing moves back.
-// Method: seeded clusters with zones, tasks anywhere, nodes without room; each move is carried out as a scheduler's round.
+// Checks that every move spreads a service more evenly, that the scheduler places the task accordingly, and that no
+// task moves back. Seeded clusters have zones, arbitrarily placed tasks and full nodes. Each move runs as one scheduler
+// round.
 import test from 'ava';
 import { movesFor } from '../../../manager/rebalancer/judge.ts';
 import { Mirror } from '../../../manager/scheduler/mirror.ts';
@@ -14,7 +15,7 @@ const GIB = 1024 ** 3;
 
 type Cluster = Readonly<{
   zones: readonly string[];
-  /** Tasks on each node. */
+  /** Number of tasks on each node. */
   on: readonly number[];
   paused?: readonly number[];
   spreadOver?: readonly string[];
@@ -121,7 +122,7 @@ for (const [what, cluster, budget, expected, reason] of [
   });
 }
 
-/** Of the values of the label, then of the nodes: each move makes the first one that it changes smaller. */
+/** Returns the sums of squared task counts by zone and by node. Every move must reduce this pair lexicographically. */
 function squares(counts: readonly number[], zones: readonly string[]): [number, number] {
   const byZone = new Map<string, number>();
   for (const [i, count] of counts.entries()) {

@@ -9,7 +9,7 @@ const HOUR_MS = 3_600_000;
 
 type Case = Readonly<{ state?: NodeState; failedAgoMs?: number; movedInMs?: number }>;
 
-/** Two tasks run on `full`, none on `free`. */
+/** Evaluates a service with two tasks on the node `full` and none on the node `free`. */
 async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Case) {
   const service = serviceFixture({
     spec: { mode: { $case: 'replicated', value: { replicas: 2 } } },

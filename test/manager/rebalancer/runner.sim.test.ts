@@ -1,6 +1,6 @@
-// Goal: tasks of services that ask for it spread over nodes that came back, once all is quiet, within their budget, and
-// then stay where they are.
-// Method: the real loops over the in-memory store with fake hosts and a manual clock; faults from a seed.
+// Checks that services with rebalancing enabled spread onto recovered nodes once the cluster is quiet, within their
+// budget, and then stay in place. The real loops run over the in-memory store with fake hosts, a manual clock and
+// seeded faults.
 import test, { type ExecutionContext } from 'ava';
 import { runRebalancer } from '../../../manager/rebalancer/runner.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
@@ -89,7 +89,7 @@ test('no more tasks move within an hour than the budget', async (t) => {
   await cluster.run(200_000);
   t.is(counts()[0], 2);
   t.is(cluster.service(id).rebalanced.length, 1);
-  // The hour is over for the next leader.
+  // The budget's hour has passed when the next leader starts.
   const [batch = { atMs: 0, tasks: 0 }] = cluster.service(id).rebalanced;
   await cluster.stopLeading();
   await cluster.fixture.clock.advance(3_600_000 - 200_000);
@@ -119,7 +119,7 @@ test('no task moves toward a node whose failures only the scheduler remembers', 
   cluster.behaviour = (task) =>
     doomed.includes(task.id) ? { end: { state: TaskState.FAILED, afterMs: 1 } } : {};
   await cluster.run(1_000);
-  // As the history limit does.
+  // Remove the failed tasks, as the history limit would.
   await cluster.fixture.writer.write(doomed.map((task) => removeAction('task', task)));
   await cluster.run(12_000);
   t.is(counts()[0], 0);

@@ -82,10 +82,10 @@ async function startManager(t: Pick<ExecutionContext, 'teardown'>) {
 
 const CALLERS: readonly Readonly<{
   who: string;
-  /** What the caller counts as in the table. */
+  /** The caller's kind in the access table. */
   as: CallerKind;
   certificate?: Certificate;
-  /** Of the refusal by whoever is none of `as`. */
+  /** The expected error code for methods that this kind of caller cannot call. */
   code: 'unauthenticated' | 'permission-denied';
 }>[] = [
   { who: 'no certificate', as: 'none', code: 'unauthenticated' },
@@ -128,7 +128,7 @@ const CALLERS: readonly Readonly<{
   { who: 'the local socket', as: 'local', code: 'permission-denied' },
 ];
 
-/** What the guard says, and nobody else. */
+/** Matches the error messages that only the guard produces. */
 const GUARD_WORDS =
   /needs a client certificate|is of cluster|was removed|only managers may call|by its local socket|not for the local socket|not for everybody/;
 const CODES: Readonly<Record<number, string>> = { 7: 'permission-denied', 16: 'unauthenticated' };
@@ -140,7 +140,7 @@ const METHODS = [
   PeerService,
 ].flatMap((service) => Object.values(service) as MethodDefinition<unknown, unknown>[]);
 
-/** The code of the guard's refusal; `reached` when the call came as far as its handler. */
+/** Returns the error code if the guard rejects the call, or `reached` if the call reaches its handler. */
 function outcome(
   channel: Channel,
   method: MethodDefinition<unknown, unknown>,
@@ -149,7 +149,7 @@ function outcome(
   const { path, requestStream, responseStream, requestSerialize, responseDeserialize } = method;
   const options = { deadline: Date.now() + withinMs };
   const args = [path, requestSerialize, responseDeserialize] as const;
-  // Every message of the schema can be decoded from nothing.
+  // Every protobuf message can be decoded from an empty buffer.
   const empty = method.requestDeserialize(Buffer.alloc(0));
   return new Promise((resolve) => {
     const done = (error: ServiceError | null | undefined) => {
@@ -191,17 +191,17 @@ for (const { who, as, certificate, code } of CALLERS) {
     t.is(METHODS.length, Object.keys(ACCESS).length);
     for (const method of METHODS) {
       const isAllowed = ACCESS[method.path as MethodPath].includes(as);
-      // A handler that was reached may have nothing to say for ever.
+      // A handler that was reached may never respond, so use a short deadline.
       const got = await outcome(channel, method, isAllowed ? 1_000 : 20_000);
       t.is(got, isAllowed ? 'reached' : code, method.path);
     }
   });
 }
 
-/** The methods that links carry: what takes one request. */
+/** The methods that a link supports, which are those without a request stream. */
 const LINK_METHODS = METHODS.filter(({ requestStream }) => !requestStream);
 
-/** A link's connection by any certificate, or none: the real client would not even ask without a right one. */
+/** Opens a link with any certificate or none. The real client does not connect without a valid one. */
 function linkTo(address: string, certificate: Certificate | undefined): LinkClient {
   const { host, port } = parseTarget(address);
   const own = certificate && identityOf(certificate).current();
@@ -232,7 +232,7 @@ async function linkOutcome(
     } else await link.unary(method, empty, { deadlineMs });
   } catch (error) {
     if (isShoalError(error) && GUARD_WORDS.test(error.message)) return error.code;
-    // Neither may count as having come as far as a handler.
+    // These two errors must not count as reaching a handler.
     if (isShoalError(error, 'unimplemented') || /No connection established/.test(messageOf(error)))
       return messageOf(error);
   }
@@ -257,7 +257,7 @@ for (const { who, as, certificate, code } of CALLERS) {
 }
 
 for (const { who, as, certificate } of CALLERS) {
-  if (certificate === undefined) continue; // it always has one
+  if (certificate === undefined) continue; // A manager's link always has a certificate.
   test(`a manager’s own link by ${who} carries calls only for a manager`, async (t) => {
     const { address } = await startManager(t);
     const link = clusterLink(address, identityOf(certificate));
@@ -437,12 +437,12 @@ for (const [how, revoke] of [
     t.teardown(() => channel.close());
     const request = WatchRequest.fromPartial({ kinds: ['node'], sinceMs: 1 });
     const stream = serverStream(channel, ControlService.watch, request);
-    let past = 1; // changes before the present begins
+    let past = 1; // Number of past events in the last chunk.
     while (past > 0) past = (await stream.next()).value?.events.length ?? 0;
     const next = stream.next();
     await writer.write(revoke(store));
     const said = await refusal(t, async () => {
-      // The change itself may still be told.
+      // The revoking change itself can still be delivered.
       if (!(await next).done) await stream.next();
     });
     t.regex(said, how === 'removed' ? /^permission-denied: .*removed/ : /only managers may call/);

@@ -1,5 +1,5 @@
-// Every method against every kind of caller, from a table written out here by hand: what a worker may
-// do must not change because a line moved in the code.
+// Tests every method against every kind of caller. The expected table is maintained separately from the code, so that a
+// worker's permissions cannot change by accident.
 import test from 'ava';
 import {
   ACCESS,

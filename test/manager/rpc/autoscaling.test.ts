@@ -1,5 +1,5 @@
-// What hosts measure, from an agent's session and from another manager, over real mutual TLS to the leader and back to who
-// asks. The store is real, consensus is a group of one in memory.
+// Tests the path of samples from an agent's session or another manager to the leader, and back to a client, over real
+// mutual TLS. The store is real, and consensus is a single in-memory member.
 import test from 'ava';
 import { managerLink } from '../../../agent/session/io/manager-link.ts';
 import { ManagerDirectory } from '../../../agent/session/managers.ts';

@@ -47,7 +47,7 @@ const identityOf = (nodeId: string, role: 'manager' | 'worker') =>
 const startManager = (t: ExecutionContext) =>
   startAnyManager(t, { root, clusterId: CLUSTER, nodeId: MANAGER, leads: true });
 
-/** An agent whose handler keeps what it is told; `until` waits for a fact to be true. */
+/** Starts an agent session whose handler records everything that it receives. */
 function startAgent(t: ExecutionContext, nodeId: string, address: string) {
   const tasks = new Set<string>();
   const secrets = new Set<string>();
@@ -88,7 +88,7 @@ function startAgent(t: ExecutionContext, nodeId: string, address: string) {
   return { session, identity, tasks, secrets, logs, connections, revision: () => revision };
 }
 
-/** Waits as long as the machine needs; ava's own limit ends a test that never gets there. */
+/** Polls until the condition is true. There is no timeout other than AVA's own. */
 async function until(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await new Promise((resolve) => setTimeout(resolve, 5));
 }

@@ -1,4 +1,4 @@
-// Calls in the name of users, from the agent's clients to a manager on real sockets.
+// Tests calls on behalf of users, from the agent's clients to a manager over real sockets.
 import test, { type ExecutionContext } from 'ava';
 import { ManagerAccess } from '../../../agent/access/io/manager-access.ts';
 import { managerControl } from '../../../agent/engine/io/control-client.ts';
@@ -88,7 +88,7 @@ test('a stream ends when the rights that it was opened with are gone', async (t)
   const stop = new AbortController();
   const watch = the.control.by(viewer).watch(['service'], 'now', stop.signal);
   const reader = watch[Symbol.asyncIterator]();
-  await reader.next(); // it is open
+  await reader.next(); // Wait until the watch is open.
   const next = reader.next();
   await the.people.removeUser('vic');
   t.true(has('unauthenticated')(await t.throwsAsync(() => next)));

@@ -1,6 +1,6 @@
-// Tasks of higher priority take the room of others, and nodes that shrink are relieved: the whole control plane on a
-// simulated clock. What has to hold at each step: no service below what its updates promise, no node over-booked once it
-// is quiet, and no task of high priority waiting while one of low priority has its room.
+// Tests preemption and the handling of nodes that shrink, with the whole control plane on a simulated clock. No service
+// may drop below its update limits. Once the cluster is quiet, no node may be overcommitted, and no high-priority task
+// may wait for capacity that a low-priority task holds.
 import test from 'ava';
 import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/task-state.ts';
@@ -10,7 +10,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 
 const GIB = 1024 ** 3;
 
-/** Nodes have 8 GiB. */
+/** Returns a service whose tasks reserve `gib` each. Nodes have 8 GiB. */
 function service(
   name: string,
   replicas: number,
@@ -165,7 +165,7 @@ for (let seed = 1; seed <= 40; seed++) {
     for (const { id } of services) {
       for (const task of waiting(cluster, id)) t.regex(task.status?.err ?? '', /no suitable node/);
     }
-    // Quiet: nobody displaces anybody for ever.
+    // The store must stop changing, which shows that there is no preemption loop.
     const before = cluster.fixture.store.index;
     await cluster.run(20_000);
     t.is(cluster.fixture.store.index, before);

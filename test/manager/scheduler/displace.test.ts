@@ -18,7 +18,7 @@ const sized = (gib: number) =>
     spec: { task: taskSpecFixture({ resources: { reservations: { memoryBytes: gib * GIB } } }) },
   });
 
-/** Nodes with so much memory, each with tasks of these sizes; every task is of a service of its own. */
+/** Builds nodes with the given memory and task sizes. Each task belongs to a different service. */
 function cluster(nodes: readonly Readonly<{ gib: number; tasks: readonly number[] }>[]) {
   const found: Node[] = [];
   const usage = new Map<string, MutableUsage>();
@@ -43,7 +43,7 @@ function cluster(nodes: readonly Readonly<{ gib: number; tasks: readonly number[
   return { view, tasks };
 }
 
-/** The fewest numbers that sum up to `needed`; infinity: all are not enough. */
+/** Returns the minimum number of sizes that add up to at least `needed`, or Infinity if all of them are not enough. */
 function fewestFor(needed: number, sizes: readonly number[]): number {
   let [count, sum] = [0, 0];
   for (const size of [...sizes].sort((a, b) => b - a)) {
@@ -110,7 +110,7 @@ test('relieve() stops as few as the node has too many, and no more than services
   t.deepEqual(stopped(0), []);
 });
 
-/** One node with a task of each service, all of lower priority than `urgent`. */
+/** Builds one node that runs a task of each service. All have a lower priority than `urgent`. */
 function oneNode(resources: object, services: readonly Service[], urgent?: Service) {
   const node = nodeFixture({ id: 'n0', description: { hostname: 'n0', resources } });
   const status = { state: TaskState.RUNNING, healthy: true };

@@ -21,7 +21,7 @@ const labelled = (name: string, rules: Readonly<Record<string, string>> = {}): S
 const on = (service: Service, nodeId: string): Task =>
   taskOf(service, { nodeId, status: { state: TaskState.RUNNING } });
 
-/** Where `count` new tasks of the last service go; those that wait give their reason. */
+/** Schedules `count` new tasks of the last service. Returns each task's node, or the reason why it is pending. */
 async function place(services: readonly Service[], running: readonly Task[], count: number) {
   const { store } = await storeFixture({ node: nodes, service: services, task: running });
   const cluster = new Mirror();

@@ -15,7 +15,7 @@ import fc from '../../support/properties.ts';
 
 const GIB = 1024 ** 3;
 
-/** A cluster as the scheduler sees it; `running` tasks are on the node that they name. */
+/** Builds the scheduler's view of a cluster. Each `running` task counts on its `nodeId`. */
 function cluster(
   nodes: readonly Node[],
   running: readonly Task[] = [],
@@ -36,7 +36,7 @@ const nodes = (count: number, fields: Parameters<typeof nodeFixture>[0] = {}) =>
 const labelled = (id: string, labels: Record<string, string>) =>
   nodeFixture({ id, spec: { role: 0, availability: NodeAvailability.ACTIVE, labels } });
 
-/** `count` tasks of one service. */
+/** Returns a group of `count` tasks of one service. */
 function group(
   count: number,
   task: Parameters<typeof taskSpecFixture>[0] = {},
@@ -193,7 +193,7 @@ for (const [title, list, tasks, err] of refusals) {
   });
 }
 
-/** Tasks that reserve so many of the kind `gpu`, and what each got of them, by its node. */
+/** Returns a group of `count` tasks that each reserve `units` of the generic resource `gpu`. */
 const gpus = (count: number, units: number, fields = {}) =>
   group(
     count,

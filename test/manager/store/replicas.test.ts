@@ -1,6 +1,6 @@
-// Goal: whatever transactions come, all replicas hold the same, the indexes say the same as a search
-// through everything would, and a reader that follows the changes ends with the same tables.
-// Method: random transactions over few ids and names, so that conflicts are common; many are refused.
+// Checks that for any transactions, all replicas are equal, the indexes agree with a full scan, and a reader that
+// follows the changes ends with the same tables. The random transactions use few ids and names, so many conflict and
+// are rejected.
 import test from 'ava';
 import { type Outcome, Store } from '../../../manager/store/store.ts';
 import {
@@ -34,7 +34,7 @@ const id = fc.integer({ min: 0, max: 5 }).map((n) => `id${n}`);
 const name = fc.constantFrom('a', 'b', 'c');
 const state = fc.constantFrom(...FIRST_STATES);
 const tableWithNames = fc.constantFrom('service', 'network', 'secret');
-/** Which version an update names: the stored one, or another. */
+/** Whether an update uses the stored version (true) or a wrong one. */
 const freshness = fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, fc.constant(false));
 
 type Step = (store: Store) => StoreAction;
@@ -116,7 +116,7 @@ const history = fc.array(fc.array(step, { minLength: 1, maxLength: 3 }), {
   size: 'max',
 });
 
-/** Everything a store holds, in one comparable value. */
+/** Returns the entire contents of a store as one comparable value. */
 const contents = (store: Store) =>
   TABLE_NAMES.map((table) =>
     [...store.all(table)]
@@ -137,7 +137,7 @@ test('replicas, snapshots, indexes and followers of the changes all agree', (t) 
       follower.onOutcome((_, outcome) => outcomes[1]?.push(outcome));
       const mirror = new Map<string, unknown>();
       leader.onCommit((batch) => follow(mirror, batch));
-      // Hears nothing of the middle of the history, then gets a snapshot in place of it.
+      // This replica misses the middle of the history and then catches up from a snapshot.
       const cutOff = new Store();
       const itsMirror = new Map<string, unknown>();
       cutOff.onCommit((batch) => follow(itsMirror, batch));

@@ -349,7 +349,7 @@ test('a restored snapshot reaches watchers and listeners as one difference', asy
   applyDirect(leader, [
     updateAction('service', { ...changed, meta: { version: 1, createdAtMs: 0, updatedAtMs: 0 } }),
   ]);
-  // The removed object's name goes to the new one: removals must come first in the difference.
+  // The new object reuses the removed one's name, so the diff must list removals first.
   applyDirect(leader, [createAction('service', { ...added, spec: removed.spec })]);
   const told: ChangeBatch[] = [];
   follower.onCommit((batch) => told.push(batch));
@@ -416,7 +416,7 @@ test('a snapshot counts for its log index, also when the last entries were none 
   const store = new Store();
   applyDirect(store, [createAction('service', named('web'))]);
   const copy = new Store();
-  copy.restore(7, [...store.snapshot()]); // 2 to 7: changes of members, say
+  copy.restore(7, [...store.snapshot()]); // Entries 2 to 7 could be membership changes, for example.
   t.is(copy.index, 7);
   t.deepEqual([...copy.all('service')], [...store.all('service')]);
 });

@@ -11,7 +11,7 @@ class FakeConnection implements Connection {
   }
 }
 
-/** Counts what it opens. */
+/** Returns an `open` function that records the connections that it creates. */
 function opener() {
   const opened: FakeConnection[] = [];
   const open = async () => {

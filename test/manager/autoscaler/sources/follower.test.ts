@@ -7,7 +7,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
-/** A source that does what the test says, and notes when it was asked. */
+/** A source whose response the test controls. It records the time of each read. */
 class FakeSource implements Source {
   readonly kind = 'queue';
   readonly where = 'fake:1';
@@ -58,7 +58,7 @@ function setUp(seed = 1) {
     random: new SeededRandom(seed),
     log: silentLog,
   });
-  /** Follows these, and hands out the sources that this opened. */
+  /** Follows the metrics, and returns the sources that this call opened. */
   const follow = (...wanted: OutsideMetric[]) => {
     const before = sources.length;
     follower.follow(wanted);

@@ -1,5 +1,5 @@
-// Against a small HTTP server of the test. Debian has a Prometheus, but only a page that speaks the documented JSON of
-// its instant queries is used here: what it answers is the test's to say.
+// Tests the HTTP and Prometheus sources against a local HTTP server. The server returns the documented JSON of
+// Prometheus instant queries. A real Prometheus is not used, so that the test controls the responses.
 import { readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
@@ -18,7 +18,7 @@ import { FakeStore, failure, read } from './support/sources.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
-/** A page whose answer the test sets; counts its connections. */
+/** An HTTP server whose response the test controls. It counts its connections. */
 class Page {
   readonly store = new FakeStore();
   readonly connections = new Connections<HttpConnection>();
@@ -47,7 +47,7 @@ class Page {
     return this;
   }
 
-  /** As a process that is killed: nothing is answered any more. */
+  /** Simulates a killed process by closing the listener and resetting all connections. */
   kill(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#server.close(() => resolve());

@@ -1,4 +1,4 @@
-// Against Debian's nats-server.
+// Tests the NATS source against Debian's nats-server.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ function seedOf(pair: KeyPair): string {
   return new TextDecoder().decode(pair.getSeed());
 }
 
-/** A JWT of NATS: what `subject` is, signed by `issuer`. */
+/** Returns a NATS JWT with claims about `subject`, signed by `issuer`. */
 function signed(issuer: KeyPair, subject: string, nats: object): string {
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
   const claims = {
@@ -36,7 +36,7 @@ function signed(issuer: KeyPair, subject: string, nats: object): string {
   return `${text}.${Buffer.from(issuer.sign(Buffer.from(text))).toString('base64url')}`;
 }
 
-/** Options of a server with this in its file of settings. */
+/** Writes a configuration file and returns the server arguments that load it. */
 function configured(t: Pick<ExecutionContext, 'teardown'>, text: string): string[] {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-source-'));
   t.teardown(() => rmSync(dir, { recursive: true }));
@@ -45,7 +45,7 @@ function configured(t: Pick<ExecutionContext, 'teardown'>, text: string): string
   return ['-c', path];
 }
 
-/** Of a server that answers: one that is slow shall fail no test. */
+/** Timeout for a server that is expected to respond. It is long so that a slow server does not fail a test. */
 const PATIENCE_MS = 30_000;
 
 class Bench {
@@ -71,7 +71,7 @@ class Bench {
     return natsSource(NatsMetric.fromPartial(named), access, this.connections, withinMs);
   }
 
-  /** The test's own hand. */
+  /** Runs `work` with a separate client that belongs to the test. */
   async with<T>(work: (client: Client) => Promise<T>): Promise<T> {
     const client = await connect({ servers: this.url });
     try {
@@ -81,7 +81,7 @@ class Bench {
     }
   }
 
-  /** A stream of `count` messages, and its consumer. */
+  /** Creates a stream with `count` messages and a consumer. */
   async fill(count: number): Promise<void> {
     await this.with(async (client) => {
       const manager = await jetstreamManager(client, { checkAPI: false });
@@ -210,7 +210,7 @@ for (const [title, greet, message] of [
     const sockets = new Set<Socket>();
     const server = createServer((socket) => {
       sockets.add(socket);
-      socket.on('error', () => undefined); // the other side hangs up on some
+      socket.on('error', () => undefined); // The client resets some connections.
       socket.once('close', () => sockets.delete(socket));
       socket.resume();
       greet(socket);

@@ -1,4 +1,4 @@
-// All of it together, in real time: store, loops, clients and Debian's servers.
+// Tests the store, the loops and the clients together in real time, against Debian's Redis and NATS servers.
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -19,7 +19,7 @@ const metric = (key: string, kind: Kind): OutsideMetric => ({
   metric: AutoscaleMetric.fromPartial({ kind }),
 });
 
-/** Everything that is logged, as text. */
+/** Collects all log output as strings. */
 class Lines implements Log {
   readonly all: string[] = [];
   readonly #add = (message: string, fields?: LogFields) => {
@@ -50,7 +50,7 @@ test('sources of a store: one dies and comes back, a secret is rotated, and the 
   ]);
   t.teardown(() => Promise.all([redis.remove(), nats.remove()]).then(() => undefined));
   const client = new Redis({ host: '127.0.0.1', port: redis.port, password: 'hunter2' });
-  client.on('error', () => undefined); // the server is killed
+  client.on('error', () => undefined); // The test kills the server.
   t.teardown(() => client.disconnect());
   await client.rpush('jobs', 'a', 'b');
 

@@ -1,4 +1,4 @@
-// Answers as the HTTP API of Prometheus documents them (querying/api, instant queries).
+// The responses follow the documentation of the Prometheus HTTP API (querying/api, instant queries).
 import test from 'ava';
 import { queryPath, valueOfAnswer } from '../../../../manager/autoscaler/sources/prometheus.ts';
 

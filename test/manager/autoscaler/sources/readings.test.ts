@@ -22,7 +22,7 @@ test('a queue is what it was at the last reading, in both windows', (t) => {
 
 test('a gauge is its mean over the stable window, and its last reading in the fast one', (t) => {
   const readings = new Readings('gauge');
-  readings.add(1_000, 0); // out of the window by the end
+  readings.add(1_000, 0); // This reading is outside the window at the end of the test.
   readings.add(10, METRIC_WINDOW_MS);
   readings.add(30, METRIC_WINDOW_MS + 2_000);
   t.deepEqual(readings.latest(METRIC_WINDOW_MS + 2_000), {

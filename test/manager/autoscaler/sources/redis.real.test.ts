@@ -1,4 +1,4 @@
-// Against Debian's redis-server.
+// Tests the Redis sources against Debian's redis-server.
 import { readFileSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
@@ -14,12 +14,12 @@ import { freePort } from '../../../support/ports.ts';
 import { soon, TestServer, testCertificate } from './support/servers.ts';
 import { FakeStore, failure, read } from './support/sources.ts';
 
-/** By then a question is with the server; were it not, the tests would see the same. */
+/** Time for a request to reach the server. The tests pass even if it takes longer. */
 const UNDER_WAY_MS = 100;
 
 type ListFields = Parameters<typeof RedisListMetric.fromPartial>[0];
 
-/** Sources of one test, on a server of its own; `client` is the test's own hand. */
+/** The sources of one test, with a dedicated server. The test itself uses `client` to set up data. */
 class Bench {
   readonly server: TestServer;
   readonly client: Redis;
@@ -30,7 +30,7 @@ class Bench {
     this.server = server;
     const options = { host: '127.0.0.1', port: server.port, retryStrategy: () => 50 };
     this.client = new Redis(password === '' ? options : { ...options, password });
-    this.client.on('error', () => undefined); // tests kill the server
+    this.client.on('error', () => undefined); // Some tests kill the server.
   }
 
   static async start(password = ''): Promise<Bench> {
@@ -50,7 +50,7 @@ class Bench {
     return redisSource(metric, this.store.access(), this.connections);
   }
 
-  /** Connections that the server has beside the test's own. */
+  /** Returns the number of the server's connections, excluding the test's own. */
   async clients(): Promise<number> {
     return (
       String(await this.client.client('LIST'))
@@ -149,7 +149,7 @@ test('a server that is killed fails its readings, and is read again when it is b
   await bench.client.rpush('jobs', 'a', 'b');
   const source = bench.list();
   t.is(await read(source), 2);
-  await bench.server.pause(); // so that the question is under way when it dies
+  await bench.server.pause(); // Pause the server so that the request is in flight when it is killed.
   const asked = failure(source);
   await delay(UNDER_WAY_MS);
   await bench.server.kill();
@@ -223,7 +223,7 @@ test('a lag that Redis does not know any more is counted', async (t) => {
   await client.xack('events', 'workers', '1-0', '2-0');
   await client.xdel('events', '7-0');
   const [info] = (await client.call('XINFO', 'GROUPS', 'events')) as unknown[][];
-  // ioredis asks in RESP 3 here, where a group is a map; either way a lag of null is what this is about.
+  // ioredis uses RESP 3 here, in which a group is a map. In either format, this test needs a lag of null.
   t.true(JSON.stringify(info).includes('null'), JSON.stringify(info));
   t.is(await read(bench.stream('events', 'workers')), 2 + 5);
 });
@@ -302,7 +302,7 @@ test('in a cluster the node that has the key is asked, whichever is named', asyn
   });
   const [one, two] = nodes;
   const clients = nodes.map(({ port }) => new Redis({ port, protocol: 2 }));
-  for (const client of clients) client.on('error', () => undefined); // one is killed
+  for (const client of clients) client.on('error', () => undefined); // The test kills one node.
   const [first, second] = clients;
   if (one === undefined || two === undefined || !first || !second)
     throw new Error('two are asked for');
@@ -318,7 +318,7 @@ test('in a cluster the node that has the key is asked, whichever is named', asyn
       String(info).includes('cluster_state:ok'),
     ),
   );
-  // Slot 12182, which the second node has.
+  // The key hashes to slot 12182, which belongs to the second node.
   await second.rpush('foo', 'a', 'b', 'c');
   const store = new FakeStore();
   const connections = new Connections<RedisConnection>();

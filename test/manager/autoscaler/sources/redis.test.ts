@@ -1,4 +1,4 @@
-// Replies as servers of version 5 to 7 give them; servers of version 7.0 are asked for real in sources.real.test.ts.
+// Uses canned replies from Redis 5 to 7. redis.real.test.ts tests against a real Redis 7.0.
 import test from 'ava';
 import {
   backlogOf,
@@ -9,7 +9,7 @@ import {
   type RedisCall,
 } from '../../../../manager/autoscaler/sources/redis.ts';
 
-/** Answers by command; notes what was asked. A command that is not expected fails. */
+/** Returns a fake server that replies by command name and records the requests. An unexpected command throws. */
 function server(replies: Readonly<Record<string, unknown>>): { call: RedisCall; asked: string[] } {
   const asked: string[] = [];
   const call: RedisCall = async (command, ...args) => {

@@ -8,7 +8,9 @@ import { type PortConfig, Service } from '../../../../shared/gen/shoal/v1/object
 
 type Ports = Partial<PortConfig>[];
 
-/** A service is called `STACK_name` when it is of a stack. Ports: published 30000 + target unless said otherwise. */
+/**
+ * Returns a service. In a stack, its name is `STACK_name`. The published port defaults to 30000 plus the target port.
+ */
 function service(name: string, stack: string, ports: Ports): Service {
   return Service.fromPartial({
     id: `id-${name}`,

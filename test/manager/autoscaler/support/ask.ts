@@ -23,7 +23,10 @@ import type {
 export const NOW = Date.UTC(2026, 10, 21, 14);
 export const S = 1_000_000_000;
 
-/** A task in a row: its load, or why it has none. `young` is ready for a second only. */
+/**
+ * A task in a test table, given as its load or the reason why it has none. A `young` task has been ready for one
+ * second.
+ */
 export type TaskRow = number | 'missing' | 'starting' | 'unplaced' | { young: number };
 
 export const cpu = (utilization: number, name = ''): AutoscaleMetric => ({
@@ -57,7 +60,10 @@ export const shareIn = (value: number, seconds: number): ScalingPolicy => ({
   periodNs: seconds * S,
 });
 
-/** HPA's core alone: no window, no rate, no fast window, 30 s of warm-up. */
+/**
+ * Returns a spec with only the basic HPA calculation and a 30 s warm-up. Stabilization, rate limits and the fast window
+ * are off.
+ */
 export function plain(over: Partial<AutoscaleSpec> = {}): AutoscaleSpec {
   return {
     mode: 'active',
@@ -89,9 +95,9 @@ export const event = (secondsAgo: number, change: number): ScaleEvent => ({
 export type Ask = Readonly<{
   spec?: Partial<AutoscaleSpec>;
   replicas: number;
-  /** Of the metrics by task, all of them the same; the fast window sees the same as the stable one. */
+  /** The load of each task, which is the same for all per-task metrics and for both windows. */
   tasks?: readonly TaskRow[];
-  /** Instead of `tasks` for the single metrics, in order; undefined: that of `tasks`. */
+  /** The input of each metric, in order. An undefined element falls back to `tasks`. */
   metrics?: readonly (MetricInput | number | undefined)[];
   fast?: readonly number[];
   memory?: Partial<ScaleMemory>;
@@ -106,7 +112,7 @@ export function ask(row: Ask): Decision {
   return decide(spec, known, input, nowMs);
 }
 
-/** The record of it, as it is kept. */
+/** Makes a decision and returns its record as it would be stored. */
 export function askAndKeep(row: Ask): ScaleRecord {
   return withQuestion(ask(row).record, questionOf(row));
 }
@@ -134,7 +140,7 @@ function questionOf(row: Ask): KeptQuestion & { nowMs: number } {
       ? { kind: 'value', value: { stable: given, fast: given } }
       : given;
   });
-  // A recommendation of a second ago: what is decided is not the first sight of the service.
+  // Add a recommendation from one second ago, so that this is not the first decision for the service.
   const known = memory({ recommendations: [rec(1, row.replicas)], activeAtMs: NOW, ...row.memory });
   const input: DecisionInput = {
     replicas: row.replicas,

@@ -262,7 +262,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'mount /x: volume driver "rexray/dobs:1" comes by "docker plugin install", which is not supported yet: run the plugin on each host, and use the name of its socket',
     'unimplemented',
   ],
-  // ---- options of networks
+  // ---- network options
   [withInterfaces('a', 'a'), 'TaskSpec: network n1: interface name "a" is taken: use another one'],
   [withInterfaces('lo'), 'TaskSpec: network n0: interface name "lo" is taken: use another one'],
   [

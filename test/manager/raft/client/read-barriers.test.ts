@@ -2,7 +2,7 @@ import test from 'ava';
 import { ReadBarriers } from '../../../../manager/raft/client/read-barriers.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
-/** Timers that fire when told to. */
+/** A clock whose timers fire only when the test advances it. */
 class HandClock {
   nowMs = 0;
   timers: { atMs: number; fn: () => void }[] = [];

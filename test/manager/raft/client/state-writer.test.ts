@@ -3,7 +3,7 @@ import { StateWriter } from '../../../../manager/raft/client/state-writer.ts';
 import type { ToNode } from '../../../../manager/raft/node/protocol.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** `pauses`: what the writer asked the clock for. Each chunk takes `chunkMs` to encode. */
+/** `pauses` records the delays that the writer requested. Each chunk takes `chunkMs` to encode. */
 function world({ count = 3, chunkMs = 2, breaksAt = -1 } = {}) {
   const clock = new ManualClock();
   const sent: ToNode['kind'][] = [];

@@ -254,15 +254,15 @@ test('two leaders in one term end the node that sees them', (t) => {
 });
 
 test('votes tell what is committed: a removed member with the longer log blocks nobody', (t) => {
-  // a led, removed itself with b's help, and holds one entry more; b has not heard of the commit.
+  // Leader a removes itself with b's acknowledgement and has one more entry than b. b never learns of the commit.
   const group = Group.of(2, BARE);
   const a = group.elect('a');
   a.core.proposeConfChange(change('remove', 'a'));
   group.run();
-  group.deliver(); // to b
+  group.deliver(); // Deliver the change to b.
   group.run();
   a.core.propose([new Uint8Array(1)]);
-  group.deliver(); // b's acknowledgement: committed, and applied by a alone
+  group.deliver(); // Deliver b's acknowledgement. The change commits, but only a applies it.
   group.cut.add(`${raftId('a')}>${raftId('b')}`);
   group.settle();
   t.is(a.status.role, 'follower');

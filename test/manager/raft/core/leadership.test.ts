@@ -28,7 +28,7 @@ function led(voters: number): { group: Group; a: Member } {
   return { group, a: group.elect('a') };
 }
 
-/** `d` of four is being removed: the leader knows that it is committed, and has not applied it. */
+/** Returns a group of four in which the leader has committed the removal of `d` but has not applied it. */
 function removing(): { group: Group; a: Member } {
   const { group, a } = led(4);
   a.applies = false;
@@ -62,7 +62,7 @@ test('what half of the members confirmed is read the moment that one is removed'
 test('all members are told what is committed, also those whose answers did not count', (t) => {
   const { group, a } = led(3);
   a.propose('x');
-  group.run(); // entries to both are on their way
+  group.run(); // The appends to both followers are in flight.
   a.core.step(stored('b', 3));
   const told = a.run().flatMap((one) => (one.type === 'append' ? [[one.to, one.commit]] : []));
   t.deepEqual(told, [
@@ -127,7 +127,7 @@ test('a transfer asks a member whose acknowledgements were lost where it is, at 
   group.settle(({ type, from }) => type === 'append-reply' && from === raftId('b'));
   t.is(a.progress('b').match, 2);
   a.core.transferLeadership(raftId('b'));
-  group.settle(); // not a tick passes
+  group.settle(); // No tick is needed.
   t.is(group.get('b').status.role, 'leader');
 });
 
@@ -149,7 +149,7 @@ test('appends that overtake each other are sent ahead again after the next heart
     }
     a.core.step(refused(a.progress('c').next - 1));
     a.run();
-    a.core.step(stored('c', 2)); // the logs meet where they did
+    a.core.step(stored('c', 2)); // The logs still match at the same index.
     a.run();
   }
   t.is(a.progress('c').state, 'probe');
@@ -162,7 +162,7 @@ test('appends that overtake each other are sent ahead again after the next heart
 test('entries of earlier terms, which a new leader could not count, are not taken off its count', (t) => {
   const limit = 100;
   const group = Group.withLogs({ a: [1, 2, 2], b: [1, 2, 2] }, { maxUncommittedBytes: limit });
-  const a = group.elect('a'); // hands out the three entries that it found
+  const a = group.elect('a'); // The election commits the three existing entries.
   t.is(a.status.commit, 4);
   t.is(a.propose('x'.repeat(limit)).kind, 'accepted');
   t.is(a.propose('y').kind, 'dropped');

@@ -8,7 +8,7 @@ import { entry, logOf } from '../group.ts';
 
 const ALL = Number.MAX_SAFE_INTEGER;
 
-/** A log whose entries, with these terms from index 1 on, are all durable. */
+/** Returns a log of durable entries with the given terms, starting at index 1. */
 function stored(terms: readonly number[], commit = 0): { log: RaftLog; view: MemoryLog } {
   const view = new MemoryLog({
     snapshot: undefined,
@@ -22,7 +22,7 @@ function terms(log: RaftLog): number[] {
   return (log.slice(log.firstIndex(), log.lastIndex() + 1, ALL) ?? []).map(({ term }) => term);
 }
 
-/** Writes what is unstable, as the owner of a Ready would. */
+/** Persists the unstable entries, as the handler of a Ready would. */
 function persist(log: RaftLog, view: MemoryLog): void {
   const entries = log.unstableEntries();
   const last = entries.at(-1);
@@ -217,7 +217,7 @@ test('a snapshot replaces the whole log and everything on its way to be applied'
   log.snapshotStable(snapshot);
   persist(log, view);
   t.deepEqual(
-    // What was out before is nobody's business any more, and takes no room.
+    // Entries handed out before the snapshot no longer count against the limit.
     log.handOutCommitted(ENTRY_OVERHEAD_BYTES).map(({ index }) => index),
     [11],
   );

@@ -78,7 +78,7 @@ test('a new leader waits for changes that its predecessor left in the log', (t) 
   a.core.proposeConfChange(change('add-learner', 'd'));
   group.run();
   group.deliver();
-  group.run(); // b and c hold the change; nobody knows that it is committed
+  group.run(); // b and c have the change, but no member has learned that it is committed.
   group.isolate('a');
   const b = group.get('b');
   b.applies = false;
@@ -129,7 +129,7 @@ test('a removed member cannot disturb the others', (t) => {
   group.isolate('c');
   a.core.proposeConfChange(change('remove', 'c'));
   group.pass(3);
-  group.mend(); // it never heard of its removal
+  group.mend(); // c never learned of its removal.
   group.pass(60);
   t.is(a.status.role, 'leader');
   t.is(a.status.term, 2);
@@ -144,7 +144,7 @@ test('a member just added is not counted as silent by the next check of the quor
   const isTo = ({ to }: { to: string }) => to === raftId('n');
   group.settle(isTo);
   t.is(a.conf(), 'an');
-  group.tick('a'); // the check
+  group.tick('a'); // This tick triggers the quorum check.
   group.settle(isTo);
   t.is(a.status.role, 'leader');
   group.tick('a', 10);
@@ -181,12 +181,12 @@ test('applying is refused out of order, twice it changes nothing', (t) => {
   t.is(a.core.applyConfChange(made), conf);
 });
 
-// Dissertation, figure 4.5 and the bug report of 2015: two leaders, each with a change of its own.
+// Two leaders each propose their own change. See figure 4.5 of Ongaro's dissertation and his 2015 bug report.
 test('add/add by two leaders that do not know of each other cannot both take effect', (t) => {
   const group = Group.of(4);
   const a = group.elect('a');
   group.pass(2);
-  // a appends "add e", and only it has it; b is elected without it and adds f.
+  // Only a has the entry "add e". b is elected without it and adds f.
   group.isolate('a');
   a.core.proposeConfChange(change('add-voter', 'e'));
   a.run();

@@ -56,7 +56,7 @@ test('what was compacted takes no memory, however few entries it were', async (t
   const known = withLargeEntry(log);
   log.setSnapshot(at(1, 1));
   log.compact(1);
-  // A weak reference that was made in this turn keeps its target until the turn is over.
+  // A WeakRef keeps its target alive until the end of the event loop turn in which it was created.
   await new Promise(setImmediate);
   collect();
   t.is(known.deref(), undefined);

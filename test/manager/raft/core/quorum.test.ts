@@ -20,7 +20,7 @@ const conf: fc.Arbitrary<ConfState> = fc.record({
 });
 const indexes = fc.array(fc.nat(6), { minLength: IDS.length, maxLength: IDS.length });
 
-/** By the definition: the highest index that more than half of the group has reached. */
+/** Computes by brute force the highest index that a majority has reached. */
 function reachedByDefinition(voters: readonly RaftId[], at: (id: RaftId) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   for (let index = 6; index >= 0; index--) {
@@ -56,7 +56,7 @@ test('voteResult() is won or lost only when no missing vote can change it', (t) 
     minLength: IDS.length,
     maxLength: IDS.length,
   });
-  /** All ways in which the missing votes can fall. */
+  /** Yields every possible combination of the missing votes. */
   function* completions(list: readonly (boolean | undefined)[]): Generator<boolean[]> {
     const missing = list.flatMap((vote, i) => (vote === undefined ? [i] : []));
     for (let bits = 0; bits < 2 ** missing.length; bits++) {
@@ -78,7 +78,8 @@ test('voteResult() is won or lost only when no missing vote can change it', (t) 
       const result = voteResult(joint, cast);
       if (result === 'won') t.deepEqual([...outcomes], [true]);
       if (result === 'lost') t.deepEqual([...outcomes], [false]);
-      // With two halves that overlap, one may wait although the other has decided; never for one.
+      // With overlapping joint halves, the result can be pending although the outcome is already fixed. With one half,
+      // it cannot.
       if (result === 'pending' && joint.votersOutgoing.length === 0) t.is(outcomes.size, 2);
     }),
     { numRuns: 200 },

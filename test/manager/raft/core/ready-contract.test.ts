@@ -1,4 +1,4 @@
-/** Each rule stated at `Ready`, broken once on purpose. */
+/** Violates each rule documented on `Ready` once, and checks that the violation is detected. */
 import test from 'ava';
 import { RaftLog } from '../../../../manager/raft/core/log.ts';
 import { MemoryLog } from '../../../../manager/raft/core/memory-log.ts';
@@ -23,7 +23,7 @@ const A = raftId('a');
 const B = raftId('b');
 const START = { term: 2, vote: A, commit: 2 };
 
-/** Four durable entries of term 1 and 2, committed to 2 and applied to 1; `unstable` come after. */
+/** Returns a contract for a log with four durable entries (commit 2, applied 1), followed by the `unstable` entries. */
 function contract(unstable: readonly Entry[] = []): ReadyContract {
   const view = new MemoryLog({
     snapshot: undefined,

@@ -30,7 +30,7 @@ test('a leader that steps down waits a whole timeout before it stands again', (t
   const a = group.get('a');
   a.core.campaign();
   group.run();
-  group.tick('a', 9); // its votes are long on their way
+  group.tick('a', 9); // The votes are delayed.
   group.settle();
   t.is(a.status.role, 'leader');
   a.core.step({ type: 'heartbeat-reply', ...between('c', 'a', 9), readSeq: 0 });
@@ -106,7 +106,7 @@ test('who learns from a vote that a change of members is committed does not go o
   const a = group.elect('a');
   const [b, c] = [group.get('b'), group.get('c')];
   a.core.proposeConfChange(change('add-voter', 'd'));
-  // c gets the entry, and not the news that it is committed.
+  // c receives the entry, but does not learn that it is committed.
   group.settle((message) => message.type === 'append' && message.to === c.id && message.commit > 2);
   t.deepEqual([b.conf(), c.conf()], ['abcd', 'abc']);
   group.isolate('a');
@@ -139,7 +139,7 @@ test('a leader that was elected late keeps its lease from the first moment', (t)
   late.core.campaign();
   group.run();
   const { term } = late.status;
-  group.tick('c', 10); // as long as the lease, and shorter than the timeout that it drew
+  group.tick('c', 10); // As long as the lease, but shorter than c's randomized election timeout.
   t.like(late.status, { role: 'candidate', term });
   group.settle();
   t.is(late.status.role, 'leader');
@@ -156,7 +156,7 @@ test('a transfer ends with the acknowledgement that was missing, not with the ne
   group.settle();
   group.mend();
   a.core.transferLeadership(raftId('b'));
-  group.settle(); // not a tick passes
+  group.settle(); // No tick is needed.
   t.deepEqual(group.roles(), { a: 'follower', b: 'leader', c: 'follower' });
 });
 

@@ -6,7 +6,7 @@ import { raftId } from '../group.ts';
 const A = raftId('a');
 const B = raftId('b');
 const C = raftId('c');
-/** In term 5, heard nobody, voted for nobody, with a log no better than the candidate's. */
+/** A voter in term 5 that has no leader, has not voted, and whose log is not ahead of the candidate's. */
 const VOTER: Voter = {
   term: 5,
   vote: undefined,

@@ -3,7 +3,7 @@ import { isShoalError, NotLeaderError } from '../../../../shared/errors.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 import { type Manager, TestCluster, until, word } from './harness.ts';
 
-/** Members in one process over real sockets, disks and certificates; the network is loopback. */
+/** Runs several members in one process, with real disks, certificates and loopback sockets. */
 const test = anyTest.serial as TestFn<{ cluster: TestCluster }>;
 
 test.afterEach.always(async (t) => {
@@ -109,7 +109,7 @@ test('a member far behind is sent a snapshot, and the log stays short', async (t
   if (late === undefined) return t.fail();
   await late.consensus.close();
   const leader = await cluster.leader();
-  // As long as it counts as in reach, the log is kept for it.
+  // The leader retains the log for a member until it is considered unreachable.
   await until('it is missed', () =>
     leader.consensus
       .status()

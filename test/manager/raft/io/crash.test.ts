@@ -1,7 +1,7 @@
 /**
- * Goal: a killed process loses nothing that was acknowledged. Method: three processes, writers on
- * whoever leads, and SIGKILL to the leader or to a follower again and again; in the end each member
- * has every acknowledged word, once, in one order.
+ * Checks that killing a process loses no acknowledged write. Three processes run while clients write to the leader, and
+ * the leader or a follower is repeatedly killed with SIGKILL. In the end, every member must have each acknowledged word
+ * exactly once, in the same order.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -44,7 +44,7 @@ class Process {
     };
     const child = fork(script, [JSON.stringify(input)], { stdio: ['ignore', 2, 2, 'ipc'] });
     this.#child = child;
-    // What is sent to one that has just been killed: its exit answers all that wait.
+    // Sending to a process that was just killed fails. Its exit settles all pending requests.
     child.on('error', () => undefined);
     return new Promise((resolve, reject) => {
       child.on('message', (answer: Answer) => {

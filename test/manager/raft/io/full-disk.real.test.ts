@@ -1,6 +1,6 @@
 /**
- * Goal: a disk that is full, the leader's and then a follower's, costs no acknowledged write and stops
- * the group no longer than an election. Method: three members, two of them on file systems of 2 MiB.
+ * Checks that a full disk on the leader or a follower loses no acknowledged write, and blocks the group for no longer
+ * than an election. Two of the three members use 2 MiB file systems.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ test.serial('members with a full disk stand aside, and come back when there is r
     await rm(root, { recursive: true });
   });
   const cluster = await TestCluster.create({
-    // Nothing is compacted: what is written stays.
+    // Disable compaction, so that the log keeps growing.
     compaction: { snapshotEveryEntries: 1_000_000, trailingEntries: 1_000_000 },
     starter: (options) => {
       const folder = join(root, `m${mounts.length}`);
@@ -58,7 +58,7 @@ test.serial('members with a full disk stand aside, and come back when there is r
     }
   };
 
-  // The second small disk is full first: one follower less.
+  // Fill the follower's small disk first.
   writeFileSync(join(mounts[1] ?? '', 'ballast'), new Uint8Array(1_400_000));
   await until('the leader has no room either', async () => {
     await write();
@@ -68,7 +68,7 @@ test.serial('members with a full disk stand aside, and come back when there is r
   t.true(next <= 1_000);
   for (const { fatal } of managers) t.is(fatal, undefined);
 
-  // Of three members one is left that could write: with room on one more there is a majority again.
+  // Only one of the three members can write. Freeing space on a second one restores the majority.
   rmSync(join(mounts[1] ?? '', 'ballast'));
   execFileSync('/usr/bin/mount', ['-o', 'remount,size=64m', mounts[1] ?? '']);
   const before = acknowledged.length;

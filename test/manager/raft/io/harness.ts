@@ -19,7 +19,7 @@ import { createRootCa } from '../../../../shared/pki/io/x509.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 import { freePort } from '../../../support/ports.ts';
 
-/** A state machine that remembers everything: the words applied, in order, with their indexes. */
+/** A state machine that records every applied word and its index, in order. */
 export class WordList implements StateMachine {
   words: { index: number; word: string }[] = [];
   restores = 0;
@@ -54,12 +54,12 @@ export type Manager = {
 
 type Options = {
   compaction?: CompactionPolicy;
-  /** Fast by default: these tests wait for elections. */
+  /** The default is short, because these tests wait for elections. */
   tickMs?: number;
   starter?: (options: ConsensusOptions) => Promise<ConsensusClient>;
 };
 
-/** Managers in this process, each with its own folder, certificate, port and state machine. */
+/** Managers in this process, each with its own directory, certificate, port and state machine. */
 export class TestCluster {
   readonly ca = createRootCa();
   readonly managers: Manager[] = [];
@@ -86,7 +86,7 @@ export class TestCluster {
 
   async start(member: RaftMember, start: ConsensusStart): Promise<Manager> {
     const { compaction, starter = startInlineConsensus } = this.#options;
-    // In a thread of its own each member waits for its disk alone, and the others do not.
+    // Worker threads need a longer tick, because one member can block on its disk while the others keep ticking.
     const { tickMs = starter === startInlineConsensus ? 20 : 60 } = this.#options;
     const old = this.managers.find((one) => one.member.raftId === member.raftId);
     const identity = old?.identity ?? new IdentityHolder(issueIdentity(this.ca, member.nodeId));
@@ -117,7 +117,7 @@ export class TestCluster {
     return manager;
   }
 
-  /** The first is bootstrapped, the others join one after the other and are promoted. */
+  /** Bootstraps the first manager, and then joins and promotes the others one at a time. */
   async grow(count: number): Promise<Manager[]> {
     const member = await this.newMember();
     const first = await this.start(member, { kind: 'bootstrap', member });

@@ -33,7 +33,7 @@ export const places = (state: LoadedState) =>
 export function openOn(disk: SimDisk): WalLog {
   return new WalLog(disk, new LogKeys(disk, undefined));
 }
-/** Opened and loaded. */
+/** Opens and loads the log. */
 export function begin(disk: SimDisk): WalLog {
   const log = openOn(disk);
   log.load();
@@ -42,7 +42,7 @@ export function begin(disk: SimDisk): WalLog {
 export function load(disk: SimDisk): LoadedState {
   return openOn(disk).load();
 }
-/** Why it is refused; `loaded` when it is not. */
+/** Returns the error message from loading the log, or "loaded" on success. */
 export function refusal(disk: SimDisk): string {
   try {
     load(disk);
@@ -65,7 +65,7 @@ export const snapshots = (disk: SimDisk) =>
     .list()
     .filter((name) => name.startsWith('snap-'))
     .sort();
-/** Just behind the last byte that is not zero. */
+/** Returns the offset just past the last nonzero byte. */
 export function endOf(content: Uint8Array): number {
   return content.findLastIndex((byte) => byte !== 0) + 1;
 }

@@ -53,7 +53,7 @@ test('another key takes over without new data keys, and the old one opens nothin
   t.false(log.setKek(kek(1)), 'the same again is nothing');
   t.false(log.setKek(kek(2)));
   t.deepEqual(keyIds(disk), before);
-  // A crash before the rest of the host has followed: the old key is what is given, and it serves.
+  // If the host crashes before it has switched to the new key, the old key still opens the log.
   t.is(openWith(disk.kill(), kek(1)).load().entries.length, 3);
   const followed = disk.kill();
   t.is(openWith(followed, kek(2)).load().entries.length, 3);
@@ -140,7 +140,7 @@ test('a change of keys on a full disk is made when there is room', (t) => {
 });
 
 test('a disk that fills up at any point of a change of keys does not end the log', (t) => {
-  // From no room at all to room for a whole segment.
+  // Vary the free space from zero to a whole segment.
   for (let room = 0; room <= 400_000; room = Math.ceil((room + 40) * 1.15)) {
     const disk = new SimDisk();
     const log = begin(disk);

@@ -1,4 +1,4 @@
-/** One manager's consensus in a process of its own, so that it can be killed. Driven by crash.test.ts. */
+/** Runs one Raft member in a separate process, so that crash.test.ts can kill it. */
 import { startWorkerConsensus } from '../../../../manager/raft/io/start.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { RaftMember } from '../../../../shared/gen/shoal/v1/peer.ts';

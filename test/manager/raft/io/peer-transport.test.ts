@@ -28,7 +28,7 @@ import { CLUSTER_ID, issueIdentity } from '../../../support/identity.ts';
 import { freePort } from '../../../support/ports.ts';
 import { until } from './harness.ts';
 
-/** One after the other: a link that is not up within its time loses what was to be sent by it. */
+/** The tests are serial, because a link that does not connect in time drops its queued messages. */
 const test = anyTest.serial as TestFn<{ close: (() => Promise<unknown>)[] }>;
 const ca = createRootCa();
 
@@ -212,7 +212,7 @@ test('a member made anew under the old address is not taken for the old one', as
   a.transport.send(heartbeat(a.id, old.raftId as RaftId, 1));
   await until('it is refused', () => a.ear.unreachables.length > 0);
   t.deepEqual(b.ear.messages, []);
-  // Another node's certificate at the address of a known one.
+  // A known address presents another node's certificate.
   const wrongNode: RaftMember = { ...b.member, nodeId: newId(systemRandom) };
   a.ear.unreachables = [];
   a.transport.setPeers(new Map([[b.id, wrongNode]]));
@@ -224,12 +224,12 @@ test('a member made anew under the old address is not taken for the old one', as
 test('one manager cannot speak in the name of another', async (t) => {
   const [a, b, c] = [await end(t.context), await end(t.context), await end(t.context)];
   introduce(a, b, c);
-  // By its own link, but with another sender inside.
+  // Spoof the sender field of a message on b's own link.
   b.transport.send(heartbeat(c.id, a.id, 66));
   b.transport.flush();
   await new Promise((resolve) => setTimeout(resolve, 200));
   t.deepEqual(commits(a.ear), []);
-  // And by a link that says hello as another.
+  // Then spoof the sender in the link's hello.
   const said = await hello(b.identity.current(), a, c.id);
   t.is(said, 'wrong-node');
   tell(c, a, 1);
@@ -296,7 +296,7 @@ test('a host that takes connections and says nothing is given up, again and agai
   t.pass();
 });
 
-/** Two members; what the first says to the other passes a network that can lose everything without telling either side. */
+/** Connects two members through a proxy that can silently drop all traffic from the first to the second. */
 async function apart(context: Context) {
   const [a, b] = [await end(context), await end(context)];
   const port = Number(b.member.raftAddress.split(':')[1]);
@@ -369,7 +369,7 @@ test('a transport that closes waits for no handshake', async (t) => {
   t.context.close.push(async () => silent.destroy());
   const gone = once(silent, 'close');
   await once(silent, 'connect');
-  await new Promise((resolve) => setTimeout(resolve, 50)); // the server has it too
+  await new Promise((resolve) => setTimeout(resolve, 50)); // Wait for the server to accept the connection.
   await a.transport.close();
   await gone;
   t.pass();
@@ -416,7 +416,7 @@ test('roots that are dropped while links are ending do no harm', async (t) => {
   await until('both are heard', () => commits(a.ear).includes(1) && commits(b.ear).includes(1));
   for (const { identity } of [a, b]) {
     identity.replace(withRoots(identity.current(), first, second));
-    // The links have ended, and nobody was told yet: they are known, but have no certificate any more.
+    // The links are closed but not yet removed, so they have no peer certificate.
     t.notThrows(() => identity.replace(withRoots(identity.current(), second)));
   }
 });
@@ -440,14 +440,14 @@ test('a member that moved says where it is, and is reached there before its grou
   t.context.close.push(() => moved.close());
   await moved.listen();
   const ear = new Ear();
-  // Both know the old address only.
+  // Both members have only the old address.
   moved.setPeers(new Map([a, b].map(({ id, member }) => [id, member])));
   moved.start(b.id, ear);
   await until('it is heard where it is', () => {
     tell(a, b, 2);
     return commits(ear).includes(2);
   });
-  // The group knows it now: nothing changes.
+  // When the group learns the new address, the connection keeps working.
   const there = { ...b.member, raftAddress };
   a.transport.setPeers(
     new Map([
@@ -494,7 +494,7 @@ test('nonsense on the port closes that connection and nothing else', async (t) =
 test('those who connect and begin no handshake keep a member out for a moment at most', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   const { port } = parseAddress(b.member.raftAddress);
-  // As many as are let in at a time.
+  // Fill all slots for concurrent handshakes.
   const silent = Array.from({ length: 128 }, () => tcpConnect({ host: '127.0.0.1', port }));
   t.context.close.push(async () => silent.map((socket) => socket.destroy()));
   for (const socket of silent) socket.on('error', () => undefined).resume();
@@ -544,7 +544,7 @@ test('a snapshot goes by a link of its own while messages pass it', async (t) =>
   };
   a.transport.sendSnapshot(message, body());
   await until('both have arrived', () => {
-    tell(a, b, 1); // again: on a busy machine a first link may be given up
+    tell(a, b, 1); // Resend, because the first link can time out on a busy machine.
     return a.ear.sent.length === 1 && b.ear.messages.length > 1;
   });
   t.deepEqual(a.ear.sent, [{ to: b.id, ok: true }]);
@@ -575,7 +575,7 @@ test('a snapshot that cannot be delivered is reported, and one without a body is
   };
   tell(a, b, 1);
   await until('the link is up', () => b.ear.messages.length === 1);
-  a.transport.send(message); // as a plain message: a mistake that must not get through
+  a.transport.send(message); // A snapshot sent as a plain message is a bug, and must not be delivered.
   a.transport.flush();
   await until('it has cost the link, and there is another', () => {
     tell(a, b, 2);
@@ -595,7 +595,7 @@ test('who asks for another member than this one is not answered as if it were', 
   t.is(await hello(a.identity.current(), b, a.id), 'welcome');
 });
 
-/** What is answered to a hello that claims to be from `from`. */
+/** Sends a hello that claims to come from `from`, and returns the response. */
 function hello(identity: TlsIdentity, to: End, from: RaftId): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = tlsConnect({
@@ -622,7 +622,7 @@ function hello(identity: TlsIdentity, to: End, from: RaftId): Promise<string> {
       to: to.id,
       channel: 'messages',
     });
-    // With a message right behind it: one that came before the answer must not be taken either.
+    // Append a message to the hello. A message that is sent before the response must not be accepted either.
     socket.write(
       encodeFrames([
         { kind: FRAME.hello, payload },

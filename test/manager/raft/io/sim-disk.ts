@@ -1,6 +1,6 @@
 import type { Disk, DiskFile } from '../../../../manager/raft/io/disk.ts';
 
-/** The power goes: thrown by the operation at which it does, and by all after it. */
+/** Thrown by the operation at which power is lost, and by all later operations. */
 export class PowerLoss extends Error {}
 
 type Content = { bytes: Uint8Array; size: number };
@@ -11,9 +11,9 @@ type Inode = { live: Content; durable: Content };
 const SECTOR_BYTES = 512;
 
 /**
- * One folder of a disk in memory. What was written can be read at once; only what was synced survives
- * `crash`, and of the rest whatever its caller chooses, sector by sector. Names are durable with
- * `syncFolder`. Operations are counted, so that power can be lost, or an error returned, at each.
+ * An in-memory directory with crash semantics. Writes are readable immediately, but only synced data is certain to
+ * survive `crash`. The caller decides, sector by sector, which unsynced data survives. File names become durable with
+ * `syncFolder`. Operations are counted, so that a test can inject a power loss or an error at any of them.
  */
 export class SimDisk implements Disk {
   readonly path = '/simulated';
@@ -21,11 +21,11 @@ export class SimDisk implements Disk {
   #durableNames = new Map<string, Inode>();
   #pending: Pending[] = [];
   operations = 0;
-  /** Operation at which power is lost; that one has still happened, unsynced. */
+  /** Number of the operation at which power is lost. That operation still takes effect, but is not synced. */
   powerUntil = Number.POSITIVE_INFINITY;
-  /** Bytes of all files; more is ENOSPC. */
+  /** Maximum total size of all files. Exceeding it fails with ENOSPC. */
   capacity = Number.POSITIVE_INFINITY;
-  /** Set: thrown by what it says yes to. */
+  /** If set, is called for each operation and can return an error for it to throw. */
   fails: ((operation: string, name: string) => NodeJS.ErrnoException | undefined) | undefined;
 
   list(): string[] {
@@ -59,8 +59,8 @@ export class SimDisk implements Disk {
   }
 
   /**
-   * The disk after a power loss. `arrives` is asked for each sector that an unsynced write touched,
-   * and `nameArrives` for each name that was changed since the folder was synced.
+   * Returns the disk as it is after a power loss. `arrives` decides for each unsynced sector whether it survives.
+   * `nameArrives` does the same for each name that changed since the last directory sync.
    */
   crash(arrives: () => boolean, nameArrives: () => boolean = () => false): SimDisk {
     const after = new SimDisk();
@@ -94,7 +94,7 @@ export class SimDisk implements Disk {
     return after;
   }
 
-  /** As a killed process leaves it: everything that was written. */
+  /** Returns the disk as a killed process leaves it, with all writes intact. */
   kill(): SimDisk {
     return this.crash(
       () => true,
@@ -107,7 +107,7 @@ export class SimDisk implements Disk {
     if (inode === undefined) throw errno('ENOENT');
     return inode.live.bytes.subarray(0, inode.live.size);
   }
-  /** A change behind the log's back: durable at once. */
+  /** Modifies a file without the log's knowledge. The change is durable immediately. */
   tamper(name: string, change: (bytes: Uint8Array) => Uint8Array | undefined): void {
     const bytes = this.bytesOf(name).slice();
     const changed = change(bytes) ?? bytes;

@@ -1,6 +1,6 @@
 /**
- * Goal: what a crash can leave behind is taken up again, and whatever else happened to a file is
- * refused: never is an acknowledged entry forgotten in silence. Method: one log, one place changed.
+ * Checks that the log recovers from damage that a crash can cause and rejects all other damage, so that an acknowledged
+ * entry is never lost silently. Each test corrupts one place in a log.
  */
 import test from 'ava';
 import { judge } from '../../../../manager/raft/io/wal/damage.ts';
@@ -24,7 +24,7 @@ import { errno, SimDisk } from './sim-disk.ts';
 const none = () => false;
 const WAY_OUT = /put the folder aside \(keep it\), and let the node join again/;
 
-/** A log whose last batch, entry 4, is some sectors long; where that one begins and ends. */
+/** Returns a log whose last batch (entry 4) spans several sectors, and the byte range of that batch. */
 function logWithLastBatch(text = 'x'.repeat(1_700)) {
   const disk = new SimDisk();
   const log = begin(disk);
@@ -103,7 +103,7 @@ test('a torn record in the place of an acknowledged one, that others follow, is 
   const log = begin(disk.crash(none));
   t.truthy(log);
   const copy = changed(disk, name, (content) => {
-    // Half of the fourth entry's record, and behind it the beginning of another one.
+    // Leave half of the fourth entry's record, followed by the start of another record.
     content.fill(0, from + 40, to);
     content.set(content.slice(from, from + 20), to);
   });

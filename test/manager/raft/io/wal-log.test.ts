@@ -1,4 +1,4 @@
-/** What the log promises to its caller: what is there after crashes, and what is not kept any more. */
+/** Tests the log's guarantees about what survives a crash and what is discarded. */
 import test from 'ava';
 import type { Entry } from '../../../../manager/raft/core/types.ts';
 import type { WalLog } from '../../../../manager/raft/io/wal-log.ts';
@@ -333,7 +333,7 @@ test('a full disk refuses entries, keeps votes, and takes up again when there is
     });
     last++;
   };
-  // Small ones still find room where a large one did not: until none does.
+  // Smaller entries can still fit after a large one fails, so continue until none does.
   for (const bytes of [4_000, 400, 4]) {
     const refused = t.throws(() => {
       for (;;) more(bytes);
@@ -388,7 +388,7 @@ const step = fc.record({
   ),
 });
 
-/** The log and, beside it, what it should hold. */
+/** A log together with a model of its expected contents. */
 class Modelled {
   disk = new SimDisk();
   log: WalLog;
@@ -402,7 +402,7 @@ class Modelled {
   carryOut({ back, count, action }: Step): void {
     const last = this.compacted + this.entries.length;
     if (action === 'append') {
-      // Never below the snapshot: what it covers is committed.
+      // Never overwrite entries that the snapshot covers, because they are committed.
       const first = Math.max(last + 1 - back, this.snapshot + 1);
       const entries = range(first, first + count, ++this.term);
       this.log.append({ hardState: hard(this.term, this.snapshot), entries });
@@ -459,7 +459,10 @@ test('any sequence of batches, snapshots, compactions, keys and crashes is there
   );
 });
 
-/** At its 35th operation the keys are written without one of which the file was removed, perhaps, before. */
+/**
+ * A regression case. Operation 35 writes the key file without a key whose log file may or may not have been durably
+ * removed.
+ */
 const BETWEEN_FILES_AND_KEYS: Step[] = [
   { action: 'rotate', back: 0, count: 0 },
   { action: 'restart', back: 0, count: 0 },

@@ -8,7 +8,7 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import { CLUSTER_ID } from '../../../support/identity.ts';
 import { TestCluster, word } from './harness.ts';
 
-/** Consensus in its thread, as the program runs it. */
+/** Runs consensus in a worker thread, as the manager does. */
 const test = anyTest.serial as TestFn<{ cluster: TestCluster }>;
 
 test.beforeEach(async (t) => {

@@ -50,7 +50,7 @@ function loaded(
   };
 }
 
-/** As a node applies them at its start. */
+/** Applies the entries of a forced new cluster, as a node does at startup. */
 function apply(state: LoadedState, confState: ConfState) {
   const batch = forcedBatch(state, self);
   const first = batch.entries[0]?.index ?? 0;

@@ -24,7 +24,7 @@ test('who is in step in between, or leads nobody, is not stuck', (t) => {
 test('a busy leader is not stuck: entries always wait, and are always applied', (t) => {
   const fitness = new Fitness(10);
   for (let tick = 1; tick <= 1_000; tick++) {
-    // One large batch takes 14 s, then there is another.
+    // Each large batch takes 14 s to apply and is followed by another.
     const applied = Math.floor(tick / 140) * 100;
     t.is(fitness.tick({ ...well, handedOut: applied + 200, applied }), undefined, `tick ${tick}`);
   }

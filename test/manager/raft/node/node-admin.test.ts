@@ -18,7 +18,7 @@ import { NodeAdmin } from '../../../../manager/raft/node/node-admin.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
 import { id, member } from '../letters.ts';
 
-/** A core that says what it is told to say, and writes down what it is asked for. */
+/** A fake core whose state the test sets. It records the calls that it receives. */
 class Core {
   role: Role = 'leader';
   term = 2;
@@ -82,7 +82,7 @@ class World {
     const members = [...'abcd'].map(member);
     this.book.reset(1, EMPTY_CONF, { members, removed: [id('x')] });
   }
-  /** `done 1`, `failed-precondition 2`. */
+  /** Summarizes the posted events, such as `done 1` or `failed-precondition 2`. */
   get told(): string[] {
     return this.posted.map((event) =>
       event.kind === 'failed'
@@ -129,18 +129,18 @@ test('an id that was removed is never added again, nor a member without an addre
 
 for (const [voters, active, removed, allowed] of [
   ['abc', 'abc', 'c', true],
-  ['abc', 'ab', 'c', true], // the one that is gone
-  ['abc', 'ac', 'c', false], // a and b would be left, and b does not answer
+  ['abc', 'ab', 'c', true], // The unreachable member is removed.
+  ['abc', 'ac', 'c', false], // a and b would remain, and b is unreachable.
   ['abc', 'a', 'c', false],
-  ['abcd', 'abd', 'd', true], // two of the three left
+  ['abcd', 'abd', 'd', true], // Two of the remaining three are reachable.
   ['abcd', 'ad', 'd', false],
-  ['ab', 'a', 'b', true], // the leader goes on alone
+  ['ab', 'a', 'b', true], // The leader continues alone.
 ] as const) {
   const what = `of ${voters}, heard ${active}, ${removed} ${allowed ? 'may' : 'may not'} go`;
   test(`removal is refused where those left would be no quorum: ${what}`, (t) => {
     const world = new World();
     world.core.voters = voters;
-    world.active = active.replace('a', ''); // nobody hears itself
+    world.active = active.replace('a', ''); // A member does not list itself as active.
     world.admin.remove(1, id(removed));
     t.deepEqual(world.core.asked, allowed ? [`remove ${removed}`] : []);
     t.deepEqual(world.told, allowed ? [] : ['failed-precondition 1']);

@@ -8,7 +8,7 @@ import type { NodeStorage, SnapshotSink } from '../../../../manager/raft/node/po
 
 const MIB = 1 << 20;
 
-/** Snapshots and the log behind them; a commit waits until it is let go on. */
+/** A fixture for snapshots and log compaction. A snapshot's commit waits until the test releases it. */
 class World {
   readonly view = new MemoryLog();
   readonly adopted: number[] = [];
@@ -48,7 +48,7 @@ class World {
       abort: () => this.aborted.push(index),
     };
   }
-  /** Entries that are on disk and applied. */
+  /** Appends entries that are durable and applied. */
   entries(count: number, bytes = 1): void {
     const first = this.view.lastIndex() + 1;
     const data = new Uint8Array(bytes);
@@ -78,7 +78,7 @@ test('a state offered for a snapshot is not taken when a later one came from the
   const world = new World();
   world.entries(10);
   t.is(world.asked, 1);
-  world.install(10); // the very same
+  world.install(10); // The leader's snapshot has the same index.
   world.write(10);
   world.install(50);
   world.write(10);

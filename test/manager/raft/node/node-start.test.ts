@@ -30,7 +30,7 @@ test('whoever goes on alone has all of its log, again after a power loss at any 
     const disk = new SimDisk();
     const log = open(disk);
     prepare(config(bootstrap), log);
-    log.append({ entries: [entry(2, 1), entry(3, 1)] }); // nobody said yet that they are committed
+    log.append({ entries: [entry(2, 1), entry(3, 1)] }); // These entries are not known to be committed.
     disk.powerUntil = disk.operations + operation;
     let isDone = true;
     try {

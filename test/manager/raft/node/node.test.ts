@@ -101,7 +101,7 @@ test('a write whose leadership is lost has an unknown outcome', (t) => {
   t.deepEqual(world.of('done'), [{ kind: 'done', id: 1 }]);
   t.deepEqual(world.links.peers, ['a', 'b']);
   world.node.take([{ kind: 'applied', index: 3 }]);
-  // The learner answers, is promoted, and from then on a majority needs it.
+  // The learner responds and is promoted, after which it is needed for a majority.
   const prevIndex = 3;
   const reply = (index: number): Message => ({
     type: 'append-reply',
@@ -153,7 +153,7 @@ test('what is committed is told with the next message, or after a moment', (t) =
     world.links.sent
       .slice(sent)
       .flatMap((one) => (one.type === 'append' ? [[one.entries.length, one.commit]] : []));
-  reply(5); // commits it: an append without entries is due, and waits
+  reply(5); // This commits the entry. The empty append that announces the commit is deferred.
   t.is(world.of('entries').at(-1)?.first, 5);
   t.is(flushes(), before);
   world.propose(3, 'second');
@@ -207,7 +207,7 @@ test('by a lease a leader answers reads at once, but not after it stood still', 
   const before = beats().length;
   t.true(read(1));
   t.is(beats().length, before, 'nobody was asked');
-  world.nowMs += 5_000; // no tick saw it
+  world.nowMs += 5_000; // Time passes without a tick.
   t.false(read(2));
   t.is(beats().length, before + 1);
   answerBeat();
@@ -216,7 +216,7 @@ test('by a lease a leader answers reads at once, but not after it stood still', 
   answerBeat();
   t.true(read(3));
   world.node.take([{ kind: 'propose', firstId: 2, ...pack([Uint8Array.of(1)]) }]);
-  world.disk.full = true; // between the proposal and its write
+  world.disk.full = true; // The disk fills up between the proposal and its write.
   world.run();
   world.ticks(50);
   world.disk.full = false;

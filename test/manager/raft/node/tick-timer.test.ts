@@ -3,7 +3,7 @@ import { TickTimer } from '../../../../manager/raft/node/tick-timer.ts';
 
 const TICK_MS = 100;
 
-/** A clock whose timers fire late when nothing lets them. */
+/** A fixture whose timers fire only in `pass`, so that they can fire late. */
 class World {
   nowMs = 0;
   dueTick = 1;
@@ -32,7 +32,7 @@ class World {
       stalled: () => this.events.push(`stalled ${this.nowMs}`),
     },
   );
-  /** Time passes, and timers fire after that, at once. */
+  /** Advances the time, and then fires all timers that are due. */
   pass(ms: number): void {
     this.nowMs += ms;
     for (let due = this.#due; due !== undefined && due.atMs <= this.nowMs; due = this.#due) {

@@ -1,4 +1,4 @@
-/** Elections step by step, with every message in hand. */
+/** Tests elections step by step, controlling every message. */
 import test from 'ava';
 import { EMPTY_CONF } from '../../../../manager/raft/core/conf-change.ts';
 import type { Message, MessageType, RaftOptions } from '../../../../manager/raft/core/types.ts';
@@ -39,7 +39,7 @@ test('a first election of three: votes, no-op, and the news that it is committed
   group.deliver();
   t.is(b.status.leader, a.id);
   t.deepEqual(kinds(group.run()), ['append-reply b>a', 'append-reply c>a']);
-  group.deliver(); // both: one more append to each tells the commit
+  group.deliver(); // Both replies arrive. The leader sends each follower another append with the commit index.
   t.is(a.status.commit, 2);
   group.settle();
   t.is(b.status.commit, 2);
@@ -55,7 +55,7 @@ test('a first election of three: votes, no-op, and the news that it is committed
 });
 
 test('a learner that is a voter already and does not know it keeps the group available', (t) => {
-  // c is promoted; a and b apply that, c has the entry but not the news that it is committed.
+  // a and b apply the promotion of c. c has the entry, but does not learn that it is committed.
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId), learners: [raftId('c')] };
   const snapshot = { index: 1, term: 1, confState };
   const group = new Group(
@@ -98,7 +98,7 @@ test('pre-votes: one that is behind gets none and keeps its term, one up to date
   group.run();
   group.deliver();
   group.run();
-  group.deliver(); // granted by the leader itself, too: only check-quorum forbids that
+  group.deliver(); // Even the leader grants the pre-vote, because check-quorum is off.
   t.like(b.status, { role: 'candidate', term: 3 });
   group.settle();
   t.deepEqual(group.roles(), { a: 'follower', b: 'leader', c: 'follower' });
@@ -112,7 +112,7 @@ test('with check-quorum no pre-vote is granted while a leader is heard, unless a
   group.settle();
   t.is(c.status.role, 'pre-candidate', 'ignored by both: not even refused');
   t.is(count(group, 'pre-vote-reply'), 2, 'those of the first election');
-  b.core.campaign(); // now two of three know no leader any more
+  b.core.campaign(); // Now two of the three members have no leader.
   group.settle();
   const leader = group.leader();
   t.is(leader, b, 'elected by itself and c, although a lives');
@@ -125,14 +125,14 @@ test('check-quorum: votes are withheld within the lease, and a leader alone step
   const a = group.elect('a');
   const b = group.get('b');
   group.isolate('a');
-  // One election timeout in which everything was heard at its start, one in which nothing was.
+  // The first timeout passes because the followers responded at its start. In the second, none does.
   group.tick('a', 10);
   t.is(a.status.role, 'leader');
   group.tick('a', 9);
   t.is(a.status.role, 'leader');
   group.tick('a');
   t.like(a.status, { role: 'follower', term: 2, leader: undefined });
-  // The others' clocks stood still: they still follow a, and refuse c by not answering.
+  // The other members have not ticked, so they still follow a and ignore c's request.
   group.get('c').core.campaign();
   group.settle();
   t.is(group.get('c').status.role, 'candidate');

@@ -1,4 +1,6 @@
-/** Changes of members step by step: simple ones, joint ones, and leaders that remove themselves. */
+/**
+ * Tests membership changes step by step, including simple changes, joint changes and leaders that remove themselves.
+ */
 import test from 'ava';
 import { decodeConfChange } from '../../../../manager/raft/core/conf-codec.ts';
 import type {
@@ -15,7 +17,7 @@ function enter(autoLeave: boolean, ...changes: ConfChange[]): EnterJoint {
   return { kind: 'enter-joint', changes, autoLeave };
 }
 
-/** Voters `a`, ..., led by `a`, and newcomers without any state. */
+/** Returns a group with the leader `a`, and with `newcomers` that have no state yet. */
 function led(voters: number, newcomers = '', options = BARE) {
   const group = Group.of(voters, options);
   const a = group.elect('a');
@@ -24,7 +26,7 @@ function led(voters: number, newcomers = '', options = BARE) {
   return { group, a };
 }
 
-/** Joint between a, b, c and a, d, e; nobody leaves it unasked. */
+/** Returns a group in the joint configuration of a, b, c and a, d, e, without automatic leave. */
 function halfway(options: Partial<RaftOptions>) {
   const { group, a } = led(3, 'de', options);
   const made = enter(
@@ -40,7 +42,7 @@ function halfway(options: Partial<RaftOptions>) {
   return { group, a };
 }
 
-/** Kinds of the changes that a member applied, in order. */
+/** Returns the kinds of the membership changes that a member has applied, in order. */
 function transitions(member: Member): string[] {
   return member.applied
     .filter(({ type }) => type === 'conf-change')
@@ -50,7 +52,7 @@ function transitions(member: Member): string[] {
 test('one voter added to a single one: it is sent the snapshot first, then counts', (t) => {
   const { group, a } = led(1, 'b');
   t.is(a.core.proposeConfChange(change('add-voter', 'b')).kind, 'accepted');
-  a.run(); // alone, it commits and applies at once
+  a.run(); // As the only voter, a commits and applies immediately.
   t.is(a.conf(), 'ab');
   t.like(a.progress('b'), { state: 'probe', match: 0, next: 4 });
   a.propose('x');
@@ -147,7 +149,7 @@ test('a new leader commits its no-op before it leaves the configuration that it 
     message.entries.some(
       ({ type, data }) => type === 'conf-change' && decodeConfChange(data).kind === 'leave-joint',
     );
-  group.pass(6, leaves); // the order to leave reaches nobody, but for the commit of what is before
+  group.pass(6, leaves); // Drop the leave-joint entry. The followers only learn that the earlier entries are committed.
   const b = group.get('b');
   t.is(b.conf(), 'abd&abc auto');
   group.isolate('a');
@@ -213,7 +215,7 @@ test('a leader that falls while joint: its successor leaves the configuration, o
   a.core.proposeConfChange(enter(true, change('remove', 'c'), change('add-voter', 'd')));
   const leaves = () => a.status.lastIndex;
   const before = leaves();
-  // a commits and applies the change, and falls before anybody has its order to leave.
+  // a commits and applies the change, and fails before any follower has the leave-joint entry.
   for (let i = 0; i < 50 && leaves() === before; i++) {
     group.settle(({ type }) => type === 'append' && leaves() > before);
     if (leaves() === before) group.tick('a');
@@ -241,14 +243,14 @@ test('leaving waits for a transfer to end, and then happens', (t) => {
   a.core.advance();
   a.toApply.push(...ready.committedEntries, ...a.core.ready().committedEntries);
   a.core.advance();
-  a.apply(); // joint now; before the next Ready somebody orders a transfer to b, which is behind
+  a.apply(); // The configuration is now joint. Before the next Ready, a transfer to the lagging b begins.
   t.is(a.conf(), 'ab&a|c auto');
   group.isolate('b');
   t.deepEqual(a.core.transferLeadership(raftId('b')), { kind: 'started' });
   const { lastIndex } = a.status;
   a.run();
   t.is(a.status.lastIndex, lastIndex, 'the log does not grow during a transfer');
-  group.tick('a', 10); // given up
+  group.tick('a', 10); // The transfer times out.
   a.run();
   t.is(a.status.lastIndex, lastIndex + 1);
   group.mend();
@@ -259,7 +261,7 @@ test('leaving waits for a transfer to end, and then happens', (t) => {
 test('a leader removed by a simple change commits without itself and steps down', (t) => {
   const { group, a } = led(3);
   a.core.proposeConfChange(change('remove', 'a'));
-  a.propose('x'); // in flight while it is removed
+  a.propose('x'); // This entry is in flight during the removal.
   group.run();
   group.isolate('c');
   group.deliver();
@@ -327,7 +329,7 @@ test('a demoted voter becomes a learner only when the joint configuration is lef
   group.leader().core.proposeConfChange({ kind: 'leave-joint' });
   group.pass(3);
   t.is(a.conf(), 'a|cb');
-  // Whoever led it out of there: only a may lead now.
+  // Whichever member left the joint configuration, only a can be the leader now.
   group.pass(40);
   t.is(group.leader(), a);
   t.true(a.progress('c').learner);

@@ -1,4 +1,4 @@
-/** Replication step by step: where logs meet, what a window holds, when a snapshot takes over. */
+/** Tests replication step by step, including log matching, in-flight windows and the switch to snapshots. */
 import test from 'ava';
 import type { AppendRequest, Message, RaftOptions } from '../../../../manager/raft/core/types.ts';
 import { Group, nameOf, raftId } from '../group.ts';
@@ -30,11 +30,11 @@ test('figure 7 in one group: a leader of term 8 probes six other logs and rewrit
   };
   const group = Group.withLogs(logs, BARE);
   const a = group.get('a');
-  // d and g hold more than a and refuse; b, c, e and f grant, each once the term is above its own.
+  // d and g have longer logs and reject the vote. b, c, e and f grant it once the term is above their own.
   while (a.status.role !== 'leader') {
     a.core.campaign();
     group.run();
-    group.deliver((m) => m.type === 'vote' && m.term < 8); // somebody else had term 7
+    group.deliver((m) => m.type === 'vote' && m.term < 8); // Another leader had term 7.
     group.run();
     group.deliver();
   }
@@ -53,7 +53,7 @@ test('figure 7 in one group: a leader of term 8 probes six other logs and rewrit
     .slice(before)
     .filter((m) => m.type === 'append-reply' && m.rejected)
     .map(({ from }) => nameOf(from));
-  // One each: the hint names the last place that can agree. d and g hold (10, 6) and refuse nothing.
+  // Each rejects once, because its hint is the last index that can match. d and g have (10, 6) and do not reject.
   t.deepEqual(rejections.sort(), ['b', 'c', 'e', 'f']);
   for (const name of 'bcdefg')
     t.like(a.progress(name), { state: 'replicate', match: 11, next: 12 });
@@ -73,9 +73,9 @@ test('a full window stops appends to one member alone, and heartbeats find out w
   t.is(a.progress('c').inflight, 3, 'nothing moves by itself');
   group.tick('a');
   group.run();
-  group.deliver(); // heartbeats arrive
+  group.deliver(); // Deliver the heartbeats.
   group.run();
-  group.deliver(); // and their answers
+  group.deliver(); // Deliver their responses.
   const asked = appends(group.run(), 'c');
   t.is(asked.length, 1);
   t.like(asked[0], { prevIndex: 5, entries: [] });
@@ -88,11 +88,11 @@ test('a member that lost a full window and whose log was compacted away is sent 
   const c = group.get('c');
   a.propose('1', '2', '3', '4');
   group.run();
-  group.deliver(toC); // the window of c is lost whole
+  group.deliver(toC); // The whole window of c is lost.
   group.settle(toC);
   t.like(a.progress('c'), { state: 'replicate', match: 2, inflight: 2 });
   a.compact(6);
-  group.pass(1); // c is heard: the empty append after the heartbeat is refused
+  group.pass(1); // c responds to the heartbeat, and rejects the empty append that follows.
   group.pass(3);
   t.is(c.installed.length, 1);
   t.is(c.installed[0]?.index, 6);
@@ -112,7 +112,7 @@ test('after a report that it cannot be reached, a member is probed and comes bac
   group.deliver();
   group.run();
   group.deliver();
-  // Nothing to send, yet the state must not stay `probe`: an empty append asks.
+  // There are no entries to send, so the leader sends an empty append to get out of `probe`.
   t.like(appends(group.run(), 'b'), [{ prevIndex: 2, entries: [] }]);
   group.settle();
   t.like(a.progress('b'), { state: 'replicate', match: 2 });
@@ -123,9 +123,9 @@ test('the commit index follows: at once with an append, by heartbeat when that w
   const [b, c] = [group.get('b'), group.get('c')];
   a.propose('x');
   group.run();
-  group.deliver(); // entries arrive
+  group.deliver(); // Deliver the entries.
   group.run();
-  group.deliver(); // acknowledged: committed at the leader
+  group.deliver(); // Deliver the acknowledgements, so that the leader commits.
   t.deepEqual(
     [a, b, c].map(({ status }) => status.commit),
     [3, 2, 2],
@@ -156,7 +156,10 @@ test('a heartbeat commits no further than its member is known to hold', (t) => {
   t.is(c.status.commit, 2);
 });
 
-/** `c` has nothing after index 2, the leader's log begins at 9 and a snapshot at 8 is on its way. */
+/**
+ * Returns a group in which `c` has nothing after index 2, the leader's log starts at 9, and a snapshot at 8 is in
+ * flight.
+ */
 function snapshotting() {
   const { group, a } = led({ checkQuorum: true });
   const c = group.get('c');
@@ -176,7 +179,7 @@ test('an acknowledgement alone ends the snapshot state: the report may come late
   c.core.step(sent as Message);
   group.settle();
   t.like(a.progress('c'), { state: 'replicate', match: 10, next: 11 });
-  a.core.reportSnapshot(c.id, false); // late, and wrong
+  a.core.reportSnapshot(c.id, false); // A late and incorrect failure report.
   t.like(a.progress('c'), { state: 'replicate', match: 10 });
 });
 
@@ -212,7 +215,7 @@ test('a follower is served from the log when its snapshot arrives behind the pen
   a.propose('1', '2', '3', '4', '5', '6', '7', '8');
   group.pass(1);
   const { confState } = a.status;
-  a.compact(8, 4); // entries from 5 on are kept
+  a.compact(8, 4); // Entries from index 5 are kept.
   group.mend();
   group.pass(1, ({ type }) => type === 'snapshot');
   t.like(a.progress('c'), { state: 'snapshot', next: 9 });

@@ -1,4 +1,4 @@
-/** Disks that take their time: a `Ready` is on its way to the disk while messages come in. */
+/** Tests slow disks, where messages arrive while a `Ready` is still being written. */
 import test from 'ava';
 import type { Entry, Message, RaftOptions } from '../../../../manager/raft/core/types.ts';
 import { entry, Group, Member, raftId } from '../group.ts';
@@ -7,7 +7,7 @@ const BARE: Partial<RaftOptions> = { preVote: false, checkQuorum: false };
 
 function append(to: Member, term: number, prev: [number, number], entries: Entry[], commit = 0) {
   const [prevIndex, prevTerm] = prev;
-  const from = raftId(`l${term}`); // each term has a leader of its own
+  const from = raftId(`l${term}`); // Each term has a different leader.
   return { type: 'append', from, to: to.id, term, prevIndex, prevTerm, commit, entries } as const;
 }
 
@@ -18,7 +18,7 @@ test('a leader goes on while its disk writes: followers commit, it counts itself
   a.propose('1');
   const writing = a.core.ready();
   for (const message of writing.messages) group.members.get(message.to)?.core.step(message);
-  a.propose('2'); // taken in, written with the next
+  a.propose('2'); // This is accepted now and written with the next Ready.
   for (const name of 'bc') for (const reply of group.get(name).run()) a.core.step(reply);
   t.is(a.status.commit, 3, 'b and c are a majority without it');
   t.false(a.core.hasReady(), 'one at a time');
@@ -72,7 +72,7 @@ test('three terms write one index while the first write is under way: only the l
   t.is(second.hardState?.term, 3);
   b.carryOut(second);
   t.deepEqual(b.terms(), [1, 3]);
-  // The same term again at the same index, after another in between: the ABA.
+  // The ABA case, in which an index gets the same term again after a different one in between.
   b.core.step(append(b, 4, [1, 1], [entry(2, 4, 'a')], 1));
   const slow = b.core.ready();
   b.core.step(append(b, 5, [1, 1], [entry(2, 5, 'b'), entry(3, 5, 'b')], 1));
@@ -106,7 +106,7 @@ test('an acknowledgement of an older leader is not taken for one of the new lead
   const b = group.get('b');
   b.core.step(toB as Message);
   const writing = b.core.ready();
-  // b moves on to term 3, elected there by c, before its disk is done.
+  // Before its write finishes, b moves to term 3 because of c's vote request.
   const c = group.get('c');
   c.core.campaign();
   const request = c.run().find((m) => m.to === b.id);

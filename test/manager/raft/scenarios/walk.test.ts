@@ -1,8 +1,7 @@
 /**
- * Goal: no order of messages, crashes and changes of members, joint ones above all, makes two leaders
- * of a term, two truths at an index, or a group that does not come together again. Method: a few
- * members and a pool of messages that are delivered in any order, twice or never; what is checked
- * after each step is held against everything seen before. Each seed is one walk.
+ * Checks that no order of messages, crashes and membership changes (especially joint ones) produces two leaders in a
+ * term, two entries at an index, or a group that cannot converge. Each seed is a random walk in which messages are
+ * reordered, duplicated and dropped. After each step, the state is checked against everything observed so far.
  */
 import test from 'ava';
 import { isJoint, members } from '../../../../manager/raft/core/conf-change.ts';
@@ -18,7 +17,7 @@ import { SeededRandom } from '../../../sim/random.ts';
 import { change, Member, type MemberStart, nameOf, raftId } from '../group.ts';
 
 const STEPS = 400;
-/** Ids are never used again, so a walk has as many members in all as there are letters. */
+/** Ids are never reused, so the number of letters limits the total number of members in a walk. */
 const NAMES = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'];
 const MOST_MEMBERS = 5;
 const NEWCOMER = '';
@@ -27,12 +26,12 @@ class Walk {
   readonly random: SeededRandom;
   readonly members = new Map<RaftId, Member>();
   readonly leaders = new Map<number, RaftId>();
-  /** What was applied anywhere at an index, and the configuration after it. */
+  /** The entry that any member applied at each index, and the configuration after it. */
   readonly truth = new Map<number, { term: number; text: string; conf: string }>();
   readonly #options: Partial<RaftOptions>;
   #checked = new Map<RaftId, number>();
   #pool: Message[] = [];
-  /** Nothing goes to them or comes from them. */
+  /** Members that can neither send nor receive. */
   readonly #cutOff = new Set<RaftId>();
   #writes = 0;
   jointSeen = 0;
@@ -76,7 +75,7 @@ class Walk {
     this.settle();
   }
 
-  /** Every member does what is due, and what came of it is checked. */
+  /** Runs every member and checks the results. */
   settle(): void {
     for (const member of this.members.values()) {
       if (member.applies) member.apply();
@@ -121,7 +120,7 @@ class Walk {
 
   #newcomer(): string {
     const name = NAMES[this.members.size];
-    if (name === undefined) return 'a'; // out of letters: no change of anything, mostly
+    if (name === undefined) return 'a'; // No names are left. Adding `a` is usually a no-op.
     this.#add(name);
     return name;
   }
@@ -132,7 +131,7 @@ class Walk {
     const at = Math.floor(random.next() * this.#pool.length);
     const message = this.#pool[at];
     if (message === undefined) return;
-    if (!random.chance(0.05)) this.#pool.splice(at, 1); // else it comes once more
+    if (!random.chance(0.05)) this.#pool.splice(at, 1); // Otherwise the message is delivered again later.
     if (this.#pool.length > 200)
       for (const lost of this.#pool.splice(0, 50)) this.#report(lost, false);
     const cut = this.#cutOff.has(message.to) || this.#cutOff.has(message.from);
@@ -141,7 +140,7 @@ class Walk {
     this.#report(message, arrives && random.chance(0.5));
   }
 
-  /** Every snapshot is reported on, if not always truly. */
+  /** Reports the result of sending a snapshot. Every snapshot gets a report, but it can be wrong. */
   #report({ type, from, to }: Message, ok: boolean): void {
     if (type === 'snapshot') this.members.get(from)?.core.reportSnapshot(to, ok);
   }
@@ -180,7 +179,7 @@ class Walk {
     }
   }
 
-  /** A new leader has everything that was ever applied anywhere (5.4). */
+  /** Checks that a new leader has every entry that any member has applied (section 5.4 of the Raft paper). */
   #checkComplete(leader: Member): void {
     const { firstIndex, term } = leader.status;
     for (const [index, known] of this.truth) {
@@ -192,7 +191,7 @@ class Walk {
     }
   }
 
-  /** No more faults: somebody leads, a write gets through, and all members end alike. */
+  /** Stops the faults, and checks that a leader is elected, a write succeeds and all members reach the same state. */
   converge(): void {
     for (const member of this.members.values()) member.applies = true;
     const want = `end${++this.#writes}`;

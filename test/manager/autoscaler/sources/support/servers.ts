@@ -1,4 +1,4 @@
-// Debian's redis-server and nats-server, each on a free port of 127.0.0.1 with a folder of its own under /tmp.
+// Starts Debian's redis-server and nats-server, each on a free port of 127.0.0.1 with its own temporary directory.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { freePort } from '../../../../support/ports.ts';
 
 const UP_WITHIN_MS = 100_000;
 
-/** Waits until `check` holds, at most `withinMs`. */
+/** Waits until `check` returns true. Throws after `withinMs`. */
 export async function soon(check: () => boolean | Promise<boolean>, withinMs = UP_WITHIN_MS) {
   const untilMs = performance.now() + withinMs;
   while (!(await check())) {
@@ -20,9 +20,9 @@ export async function soon(check: () => boolean | Promise<boolean>, withinMs = U
   }
 }
 
-/** How a server is seen to speak: the kernel takes connections for it before that. */
+/** A request and response that show that a server is ready. The kernel accepts connections before it is. */
 type Greeting = Readonly<{ says: string; answer: RegExp }>;
-/** LOADING is no answer yet: it reads its data. */
+/** A LOADING reply does not count, because the server is still loading its data. */
 const REDIS: Greeting = { says: 'PING\r\n', answer: /^(\+PONG|-NOAUTH)/ };
 const NATS: Greeting = { says: '', answer: /^INFO / };
 
@@ -30,7 +30,7 @@ function speaks(port: number, { says, answer }: Greeting, secure: boolean): Prom
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const address = { host: '127.0.0.1', port };
   const socket = secure ? tls.connect({ ...address, rejectUnauthorized: false }) : connect(address);
-  // With TLS its answer to a stranger is a certificate.
+  // With TLS, a completed handshake shows that the server is ready.
   socket.once('secureConnect', () => resolve(true));
   socket.once('connect', () => socket.write(says));
   socket.once('data', (data) => resolve(answer.test(String(data))));
@@ -39,7 +39,7 @@ function speaks(port: number, { says, answer }: Greeting, secure: boolean): Prom
   return promise.finally(() => socket.destroy());
 }
 
-/** A server of its own that can be killed, stopped for a while, and started again on the same port and data. */
+/** A server process that can be killed, paused, and restarted with the same port and data. */
 export class TestServer {
   readonly port: number;
   readonly dir: string;
@@ -62,13 +62,13 @@ export class TestServer {
     return await TestServer.#started('redis-server', port, dir, [...where, ...own, ...filled]);
   }
 
-  /** A node of a cluster, which has no slots yet. */
+  /** Starts a Redis Cluster node that has no slots yet. */
   static async clusterNode(): Promise<TestServer> {
     const bus = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())];
     return await TestServer.redis(...bus);
   }
 
-  /** A Sentinel that watches one master. */
+  /** Starts a Sentinel that monitors one master. */
   static async sentinel(name: string, master: TestServer, password = ''): Promise<TestServer> {
     const [port, dir] = [await freePort(), folder()];
     const file = join(dir, 'sentinel.conf');
@@ -109,7 +109,7 @@ export class TestServer {
     });
   }
 
-  /** With SIGKILL: nothing is said to clients. */
+  /** Kills the server with SIGKILL, so that clients are not notified. */
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -119,7 +119,7 @@ export class TestServer {
     await promise;
   }
 
-  /** Every thread of it stands still when this resolves. */
+  /** Sends SIGSTOP and waits until every thread has stopped. */
   async pause(): Promise<void> {
     const child = this.#child;
     if (child?.pid === undefined) throw new Error('it does not run');
@@ -142,7 +142,7 @@ export class TestServer {
   }
 }
 
-/** A root certificate and the files of a certificate that it made for `name`. */
+/** Creates a root CA and a certificate for `name`, and returns them. */
 export function testCertificate(name: string): {
   ca: string;
   cert: string;

@@ -4,7 +4,7 @@ import { Names } from '../../../../../manager/autoscaler/sources/io/names.ts';
 import { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 
-/** What the store would hold: secrets that a test may change, and services that publish a port. */
+/** A fake store with modifiable secrets and with services that publish a port. */
 export class FakeStore {
   readonly secrets = new Map<string, string>();
   readonly services: Service[] = [];
@@ -35,12 +35,12 @@ export class FakeStore {
   }
 }
 
-/** One reading that nothing hurries. */
+/** Reads a source once, without a timeout. */
 export function read(source: Source): Promise<number> {
   return source.read(new AbortController().signal);
 }
 
-/** The message of a reading that fails. */
+/** Reads a source that is expected to fail, and returns the error message. */
 export async function failure(source: Source): Promise<string> {
   try {
     return `it answered ${await read(source)}`;
