@@ -5,11 +5,11 @@ import type { NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts
 import type { Log } from '../../shared/log.ts';
 import { Bell } from '../model/bell.ts';
 
-/** Minimum interval between batches. Knocks bypass it, because a client is waiting. */
+/** Minimum interval between batches. Wake-ups (`Knock`) bypass it, because a client is waiting. */
 const BATCH_PERIOD_MS = 500;
-/** Delay for batching knocks that arrive together. */
+/** Delay for batching wake-ups that arrive together. */
 const GATHER_MS = 5;
-/** Maximum number of samples and knocks per call, which is about 0.5 MB. */
+/** Maximum number of samples and wake-ups per call, which is about 0.5 MB. */
 const BATCH_MAX_SAMPLES = 5_000;
 /**
  * Maximum number of queued messages per node. At one per second, it covers a short leader outage. The oldest are
@@ -18,11 +18,11 @@ const BATCH_MAX_SAMPLES = 5_000;
 const NODE_MAX_MESSAGES = 4;
 /** Maximum number of samples per message. A node runs a few hundred tasks. */
 const MESSAGE_MAX_SAMPLES = 2_000;
-/** Maximum number of knocks per node, both in one message and in the queue. */
+/** Maximum number of wake-ups per node, both in one message and in the queue. */
 const NODE_MAX_KNOCKS = 1_000;
 /** Valid ids have 25 characters. Much longer ones are dropped, because they could make a batch too large to send. */
 const ID_MAX_LENGTH = 64;
-/** Older samples and knocks are dropped. The samples are stale, and the clients behind the knocks have given up. */
+/** Older samples and wake-ups are dropped. The samples are stale, and the waiting clients have given up. */
 const TOO_OLD_MS = 10_000;
 
 export type SampleRelayDeps = Readonly<{
@@ -41,11 +41,11 @@ type Pending = {
 type Taken = Readonly<{ nodeId: string; pending: Pending }>;
 
 /**
- * Relays the agents' resource samples and knocks to the leader in batches. A knock reports connections that a node
+ * Relays the agents' samples and wake-ups to the leader in batches. A wake-up (`Knock`) reports connections that a node
  * holds for a service with no running tasks.
  *
  * Nothing is acknowledged. Samples that cannot be delivered in time are dropped, because new ones arrive every second.
- * Knocks are summed until they are delivered.
+ * Wake-ups are summed until they are delivered.
  */
 export class SampleRelay {
   readonly #deps: SampleRelayDeps;
@@ -93,14 +93,14 @@ export class SampleRelay {
       } catch (error) {
         if (signal.aborted) return;
         log.debug('the leader is not told what was measured', { error: messageOf(error) });
-        // Wait a full period even if knocks are pending, because a new leader will not be available within 5 ms.
+        // Wait a full period even if wake-ups are pending, because a new leader will not be available within 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#putBack(taken.slice(sent));
       }
     }
   }
 
-  /** Waits until the next batch is due. A knock ends the wait early. */
+  /** Waits until the next batch is due. A wake-up ends the wait early. */
   async #pause(untilMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const hurry = new AbortController();

@@ -303,7 +303,7 @@ export interface ServiceVip {
   aliases: string[];
   /** Ports published in ingress mode. Set only on the ingress network. */
   ports: PortConfig[];
-  /** If true, connections are held and reported as knocks, instead of refused, while the service has no backend. */
+  /** If true, connections are held and reported (`Knock`) instead of refused while the service has no backend. */
   hold: boolean;
   /** The IPv6 virtual IP, if the network has IPv6 and the service is in vip mode. */
   address6?:
@@ -345,7 +345,7 @@ export interface Endpoint {
   address6?: string | undefined;
 }
 
-/** Tells the node what to sample, about once per second, for its tasks of one service. */
+/** Specifies what the node samples, about once per second, for its tasks of one service. */
 export interface Sampling {
   serviceId: string;
   /** CPU, memory, network and pids. */

@@ -1397,7 +1397,10 @@ export const PeerService = {
       Buffer.from(AwaitAppliedResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AwaitAppliedResponse => AwaitAppliedResponse.decode(value),
   },
-  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
+  /**
+   * Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for a
+   * wake-up (`Knock`).
+   */
   reportSamples: {
     path: "/shoal.v1.Peer/ReportSamples" as const,
     requestStream: false as const,
@@ -1446,7 +1449,10 @@ export interface PeerServer extends UntypedServiceImplementation {
    * their kernels, or when the request times out.
    */
   awaitApplied: handleUnaryCall<AwaitAppliedRequest, AwaitAppliedResponse>;
-  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
+  /**
+   * Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for a
+   * wake-up (`Knock`).
+   */
   reportSamples: handleUnaryCall<SampleBatch, SampleBatchResponse>;
   /** Streams the subscription's log messages from the agents of the called manager. */
   logs: handleServerStreamingCall<LogSubscription, LogMessage>;
@@ -1541,7 +1547,10 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AwaitAppliedResponse) => void,
   ): ClientUnaryCall;
-  /** Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for knocks. */
+  /**
+   * Sends the leader the samples from the caller's agents. Called at most every half second, or immediately for a
+   * wake-up (`Knock`).
+   */
   reportSamples(
     request: SampleBatch,
     callback: (error: ServiceError | null, response: SampleBatchResponse) => void,
