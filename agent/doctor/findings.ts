@@ -4,13 +4,13 @@ import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } fro
 
 const GIB = 1024 ** 3;
 const OLDEST_KERNEL = [4, 18] as const;
-/** Certificates are made valid from a minute ago on. */
+/** Thresholds for clock skew. Certificates are backdated by only a minute. */
 const CLOCK_WARNING_MS = 1_000;
 const CLOCK_PROBLEM_MS = 30_000;
 
 const LEVELS = ['problem', 'warning', 'ok'] as const;
 
-/** Judges all that was found, the worst first. */
+/** Evaluates the collected facts and returns the findings, most severe first. */
 export function findings(check: HostCheck): Finding[] {
   const found = [
     kernel(check),
@@ -60,7 +60,7 @@ function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   return ok('clock', apart === undefined ? 'no other clock to compare' : 'as the managers’');
 }
 
-/** By how much two clocks differ at least. */
+/** Returns the minimum clock difference to a manager, after allowing for the measurement error. */
 function certainlyApart({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): number {
   return Math.max(0, Math.abs(clockAheadMs) - errorMs);
 }
@@ -131,7 +131,7 @@ function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
   return found;
 }
 
-/** A finding of what should be the same on all nodes. */
+/** Returns a finding about a value that should be the same on all nodes. */
 function same(
   nodes: readonly ClusterNode[],
   check: string,

@@ -1,17 +1,17 @@
 import type { NamedHostRoutes } from '../../shared/model/host-routes.ts';
 
-/** A manager, as this host reaches it. */
+/** The result of contacting a manager from this host. */
 export type ReachedManager = Readonly<{
   address: string;
-  /** Why it did not answer; undefined: it did. */
+  /** The reason why the manager did not respond, or undefined if it did. */
   error?: string;
-  /** Its clock less ours. */
+  /** The manager's clock minus this host's clock. */
   clockAheadMs?: number;
-  /** How far that may be wrong. */
+  /** The maximum error of `clockAheadMs`. */
   errorMs?: number;
 }>;
 
-/** One container of another host, asked from a container here over an overlay network. */
+/** The result of connecting from a local container to a container on another host over an overlay network. */
 export type OverlayPath = Readonly<{ host: string; isOpen: boolean; isEncrypted?: boolean }>;
 
 /** The kernel's measurements on the TCP connections to another node. `sent` and `lost` count segments. */
@@ -49,20 +49,20 @@ export type ClusterNode = Readonly<{
 }>;
 
 export type HostCheck = Readonly<{
-  /** `6.1.0-42-amd64`. */
+  /** Kernel release, such as `6.1.0-42-amd64`. */
   kernelVersion: string;
   disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;
-  /** Of `timedatectl`; undefined where it does not say. */
+  /** The NTP status from `timedatectl`, or undefined if it is not available. */
   isClockSynchronized: boolean | undefined;
-  /** What the daemon warns of in `docker info`. */
+  /** The daemon's warnings, as shown by `docker info`. */
   warnings: readonly string[];
-  /** Undefined: this host is in no cluster. */
+  /** Undefined if this host is not in a cluster. */
   cluster:
     | Readonly<{
         isLocked: boolean;
         managers: readonly ReachedManager[];
         overlay: readonly OverlayPath[];
-        /** Known to managers only. */
+        /** All nodes of the cluster. Available only on a manager. */
         nodes: readonly ClusterNode[] | undefined;
       }>
     | undefined;
@@ -71,11 +71,11 @@ export type HostCheck = Readonly<{
 }>;
 
 export type Finding = Readonly<{
-  /** What was looked at: `disk`, `clock`. */
+  /** Name of the check, such as `disk` or `clock`. */
   check: string;
-  /** A problem stops something now, a warning may later. */
+  /** A problem is breaking something now. A warning may break something later. */
   level: 'problem' | 'warning' | 'ok';
   text: string;
-  /** Empty when all is well. */
+  /** Suggested fix. Empty if the level is `ok`. */
   remedy: string;
 }>;

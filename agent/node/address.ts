@@ -1,11 +1,11 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** An address of this host, as the operating system lists them. */
+/** An address of one of this host's network interfaces. */
 export type InterfaceAddress = Readonly<{ name: string; address: string; internal: boolean }>;
 
 /**
- * The IP address to be reached at: an address, or the name of an interface that has one; empty chooses the
- * host's only address. Throws ShoalError `invalid-argument` in Docker's words when it cannot choose.
+ * Resolves the address to advertise. `asked` is an IP address, an interface name, or empty to use the host's only
+ * address. Throws `invalid-argument` with Docker's message if the choice is invalid or ambiguous.
  */
 export function resolveAdvertised(asked: string, interfaces: readonly InterfaceAddress[]): string {
   const outside = interfaces.filter(({ internal }) => !internal);
@@ -31,9 +31,11 @@ export function resolveAdvertised(asked: string, interfaces: readonly InterfaceA
 }
 
 /**
- * The IP address to be reached at after a restart; `recorded` is that of before. The daemon's flag
- * counts when it is another than it was; an address that was asked for stays, and so does one that
- * this host still has. Else the host has moved, and it is found again the way it was found at first.
+ * Returns the address to advertise after a restart. `recorded` is the previous one.
+ *
+ * The daemon's flag takes precedence if it has changed. Otherwise, the recorded address is kept if it was requested
+ * explicitly or if the host still has it. If neither applies, the address is resolved again in the same way as
+ * originally.
  */
 export function advertisedNow(
   recorded: string,
@@ -41,7 +43,7 @@ export function advertisedNow(
   flag: string,
   interfaces: readonly InterfaceAddress[],
 ): string {
-  if (found === undefined) return recorded; // of a version that did not write it down
+  if (found === undefined) return recorded; // The record is from a version that did not store this.
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
   const way = found.asked || flag;
   const isNamed = way !== '' && !interfaces.some(({ name }) => name === way);

@@ -5,7 +5,7 @@ import { joinHostPort, splitHostPort } from '../../shared/model/host-port.ts';
 import { advertisedNow, type InterfaceAddress, resolveAdvertised } from './address.ts';
 import type { NodeRecord } from './record.ts';
 
-/** What this host knows of its own addresses. `flag`: the daemon's, '' for none. */
+/** This host's interfaces and the daemon's `--advertise-address` flag, which is empty if it is not set. */
 export type HostAddresses = Readonly<{ flag: string; interfaces: readonly InterfaceAddress[] }>;
 
 type Where = Pick<
@@ -13,7 +13,10 @@ type Where = Pick<
   'listenAddress' | 'advertiseAddress' | 'advertise' | 'dataPathAddress'
 >;
 
-/** Where a node that begins now listens and is reached. Throws ShoalError `invalid-argument` in Docker's words. */
+/**
+ * Returns the listen, advertise and data path addresses for an init or join. Throws `invalid-argument` with Docker's
+ * message.
+ */
 export function whereAsked(
   request: Readonly<{ listenAddress: string; advertiseAddress: string; dataPathAddress: string }>,
   { flag, interfaces }: HostAddresses,
@@ -21,7 +24,7 @@ export function whereAsked(
   const listen = splitHostPort(request.listenAddress || '0.0.0.0', CONTROL_PORT);
   const asked = splitHostPort(request.advertiseAddress, listen.port);
   const isAnywhere = listen.host === '0.0.0.0' || listen.host === '::';
-  // A listener on one address can be reached there and nowhere else.
+  // A node that listens on one address is reachable only there, so advertise that address by default.
   const host = resolveAdvertised(asked.host || (isAnywhere ? flag : listen.host), interfaces);
   const listenHost = isAnywhere ? listen.host : resolveAdvertised(listen.host, interfaces);
   return {
@@ -35,7 +38,7 @@ export function whereAsked(
   };
 }
 
-/** The record under the address that this host has now; the same one when it has not moved. */
+/** Returns the record updated with the host's current address, or the same object if the address has not changed. */
 export function whereNow(
   record: NodeRecord,
   { flag, interfaces }: HostAddresses,

@@ -2,14 +2,14 @@ import { BACKUP_FORMAT } from '../../shared/backup.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { type BackupHeader, BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 
-/** A backup is held in memory while its manager starts: a cluster's state is some ten MiB. */
+/** Size limit for a backup, which is held in memory while the manager starts. A cluster's state is tens of MiB. */
 const LARGEST_BACKUP_BYTES = 1 << 30;
 
 export type Backup = Readonly<{ header: BackupHeader; chunks: readonly Uint8Array[] }>;
 
 /**
- * Reads the messages of a backup. Throws ShoalError `invalid-argument` for what is none, and
- * `unimplemented` for one of a later version.
+ * Reads the messages of a backup. Throws `invalid-argument` if the input is not a backup, and `unimplemented` if it has
+ * an unsupported format version.
  */
 export async function readBackup(messages: AsyncIterable<Uint8Array>): Promise<Backup> {
   let header: BackupHeader | undefined;

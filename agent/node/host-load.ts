@@ -1,9 +1,12 @@
 import type { NodeLoad } from '../../shared/gen/shoal/v1/dispatcher.ts';
 
-/** `/proc/stat` and `/proc/meminfo`. */
+/** Contents of `/proc/stat` and `/proc/meminfo`. */
 export type LoadTexts = Readonly<{ stat: string; memory: string }>;
 
-/** Shares of all CPUs between two readings, and of memory at the second; undefined when they say nothing. */
+/**
+ * Returns the fraction of CPU used between two readings and of memory used at the second. Returns undefined for
+ * unusable readings.
+ */
 export function loadBetween(before: LoadTexts, now: LoadTexts): NodeLoad | undefined {
   const [from, to] = [ticksOf(before.stat), ticksOf(now.stat)];
   const all = to.all - from.all;
@@ -13,7 +16,10 @@ export function loadBetween(before: LoadTexts, now: LoadTexts): NodeLoad | undef
   return { cpu: share(1 - (to.idle - from.idle) / all), memory: share(1 - free / total) };
 }
 
-/** The first line sums up all CPUs: user, nice, system, idle, iowait, irq, softirq, steal; guests count as users. */
+/**
+ * Parses the first line, which sums all CPUs. Its fields are user, nice, system, idle, iowait, irq, softirq and steal.
+ * Guest time is included in user.
+ */
 function ticksOf(stat: string): { all: number; idle: number } {
   const [line = ''] = stat.split('\n', 1);
   const ticks = line.split(/\s+/).slice(1, 9).map(Number);

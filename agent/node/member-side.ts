@@ -18,56 +18,56 @@ import type { CertificateKeeper } from './renewal.ts';
 import { RoleKeeper } from './role-keeper.ts';
 import { followUnlockKey } from './unlock-key.ts';
 
-/** The manager process of this host, where it is one. */
+/** The manager process on a manager node. */
 export interface LocalManager {
   start(): void;
-  /** SIGTERM and a wait; what it keeps on disk stays. */
+  /** Sends SIGTERM and waits for the exit. The manager's data stays on disk. */
   stop(): Promise<void>;
-  /** How it ended, when it has since `start`; it is started again. */
+  /** Returns the last exit status if the process has exited since `start`. It is restarted automatically. */
   ended(): string | undefined;
-  /** CPU time that it has used or queued for. */
+  /** Returns the CPU time that the process has used or waited for. */
   demandMs(): number;
-  /** Lets it run on while this process goes. */
+  /** Stops supervising the process and leaves it running. */
   release(): Promise<void>;
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo>;
-  /** The cluster's unlock key now, then each that takes its place; empty for none. */
+  /** Yields the cluster's current unlock key and every later one. An empty key means that autolock is off. */
   followUnlockKey(signal: AbortSignal): AsyncIterable<UnlockKey>;
   quorum(signal: AbortSignal): Promise<QuorumView>;
   backup(signal: AbortSignal): AsyncIterable<BackupMessage>;
-  /** Takes this node out of the Raft group. */
+  /** Removes this node from the Raft group. */
   resign(signal: AbortSignal): Promise<void>;
 }
 
 export type MemberSideDeps = Readonly<{
   record: NodeRecord;
-  /** A manager process for this host, of the record as it is then; nothing runs yet. */
+  /** Creates a manager for this host from the current record, without starting it. */
   makeManager(): LocalManager;
-  /** Deletes what a manager process keeps on disk. */
+  /** Deletes the manager's data on disk. */
   clearManager(): Promise<void>;
-  /** Where `makeManager`'s is reached, as a session's target. */
+  /** The session target of the manager that `makeManager` creates. */
   localTarget: string;
   identity: IdentityHolder;
   session: Session & { start(): void };
   managers: ManagerDirectory;
   tasks: TaskManager;
   dataPlane: DataPlane;
-  /** Containers that no service made, on networks of the cluster. */
+  /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'shown' | 'leave'>;
   images: Readonly<{ findByName: ClusterSide['findImage']; close(): Promise<void> }>;
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
   inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
-  /** Measures tasks, and tells who waits for services that have none. */
+  /** Samples the load of tasks and reports held connections to services without tasks. */
   signals: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateKeeper, 'told' | 'refused' | 'run'>;
-  /** The TLS key on this disk is locked by it; undefined: by none. */
+  /** Encrypts the TLS key on disk with `key`, or decrypts it if `key` is undefined. */
   lockBy(key: Uint8Array | undefined): Promise<void>;
   /** Asks a manager for a new certificate and saves it. */
   renew(signal: AbortSignal): Promise<TlsIdentity>;
-  /** The cluster does not know this node any more. */
+  /** Called when the cluster has removed this node. */
   dismissed(): void;
-  /** Remembers the managers for the next start. */
+  /** Saves the record for the next start. */
   remember(record: NodeRecord): Promise<void>;
   clock: Clock;
   log: Log;
@@ -75,7 +75,7 @@ export type MemberSideDeps = Readonly<{
 
 const POLL_MS = 20;
 
-/** What runs on this host because it is in a cluster. */
+/** Runs the components that this host needs because it is in a cluster. */
 export class MemberSide implements ClusterSide {
   readonly #deps: MemberSideDeps;
   readonly #ending = new AbortController();
@@ -108,7 +108,7 @@ export class MemberSide implements ClusterSide {
     });
   }
 
-  /** For the session: what comes from the managers goes to who needs it. */
+  /** Returns the session handler, which dispatches messages from the managers to the components. */
   static handler(side: () => MemberSide): SessionHandler {
     return {
       assignments: (change) => {
@@ -136,12 +136,13 @@ export class MemberSide implements ClusterSide {
     return this.#deps.identity;
   }
 
-  /** Adopts what runs here, then opens the session. */
+  /** Adopts the running tasks and then opens the session. */
   async start(): Promise<void> {
     const { session, tasks, dataPlane, certificates, signals, identity, log } = this.#deps;
     if (this.#record.role === 'manager') {
-      // A worker's certificate is the leader's word that this node is out of the quorum: this process ended before
-      // the manager did. Run again it would only ask in vain to be a member, and the session would wait for it.
+      // A worker certificate means that the leader has removed this node from the Raft group, and that shoald exited
+      // before it stopped the manager. If restarted, that manager could never rejoin, and the session would wait for
+      // it.
       if (identity.current().holder.role === 'manager') this.#runManager();
       else await this.#retireManager();
     }
@@ -242,7 +243,8 @@ export class MemberSide implements ClusterSide {
 
   async resign(signal: AbortSignal): Promise<void> {
     if (this.#manager === undefined) return;
-    // First, while the session's manager is one: the node is down at once, and not missed for seconds.
+    // Say goodbye first, while the session's manager is still a member. The node is then marked as down immediately
+    // instead of after a timeout.
     await this.#deps.session.goodbye('leaving the cluster');
     await this.#manager.resign(signal);
   }
@@ -251,7 +253,7 @@ export class MemberSide implements ClusterSide {
     const { session, tasks, dataPlane, signals } = this.#deps;
     await session.goodbye('leaving the cluster');
     this.#ending.abort();
-    await this.#background; // a change of role that is under way ends first
+    await this.#background; // Let a role change in progress finish first.
     await signals.close();
     await this.#deps.images.close();
     await session.close();
@@ -289,17 +291,17 @@ export class MemberSide implements ClusterSide {
     managers.setLocal(localTarget);
   }
 
-  /** Written down first: after a crash in between it is started all the same. */
+  /** Starts the manager after a promotion. The role is saved first, so that the manager also starts after a crash. */
   async #startManager(): Promise<void> {
-    await this.#deps.clearManager(); // of a membership that ended: never to be gone on with
+    await this.#deps.clearManager(); // Data from an earlier membership must never be reused.
     await this.#remember({ role: 'manager' });
     this.#runManager();
   }
 
-  /** Written down last: after a crash in between it is done again. */
+  /** Stops the manager after a demotion. The role is saved last, so that the steps are repeated after a crash. */
   async #retireManager(): Promise<void> {
     this.#deps.managers.setLocal(undefined);
-    // Without one of this process there may be one that an earlier process left.
+    // Even if this process started no manager, a previous one may have left one running.
     await (this.#manager ?? this.#deps.makeManager()).stop();
     await this.#deps.clearManager();
     await this.#remember({ role: 'worker' });
@@ -323,7 +325,7 @@ export class MemberSide implements ClusterSide {
     }).catch((error) => log.warn('cannot save what the managers say', { error: messageOf(error) }));
   }
 
-  /** One write after the other: each is of the whole record as it is then. */
+  /** Updates and saves the record. Writes are serialized, and each stores the whole record as it is at that time. */
   #remember(change: Partial<NodeRecord>): Promise<void> {
     this.#record = { ...this.#record, ...change };
     const saved = this.#saving.then(() => this.#deps.remember(this.#record));

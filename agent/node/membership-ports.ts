@@ -13,48 +13,53 @@ import type { InterfaceAddress } from './address.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 
-/** All that runs on a node because it is in a cluster: manager process, session, tasks, data plane. */
+/**
+ * Everything that runs on a node because it is in a cluster, which is the manager process, the session, the tasks and
+ * the data plane.
+ */
 export interface ClusterSide {
-  /** As it is now: the role and the list of managers change while it runs. */
+  /** The current record. The role and the list of managers can change at run time. */
   readonly record: NodeRecord;
   /** Certificate and key of this node. */
   readonly identity: IdentitySource;
-  /** Resolves when the node does what its role asks: on a manager, when the manager answers. Throws when that ends instead. */
+  /**
+   * Resolves when the node has a session and its manager, if any, responds. Throws if the manager process exits first.
+   */
   ready(signal: AbortSignal): Promise<void>;
-  /** CPU time that the manager process has used or queued for; 0 where there is none. */
+  /** Returns the CPU time that the manager process has used or waited for, or 0 if there is no manager. */
   demandMs(): number;
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
-  /** How the managers are, as the cluster sees them; undefined where this host is none. */
+  /** Returns the cluster's view of its managers, or undefined if this host is not a manager. */
   quorum(signal: AbortSignal): Promise<QuorumView | undefined>;
   /** Resolves when the node has stopped its manager and recorded the worker role. */
   demoted(): Promise<void>;
-  /** The whole cluster's state; undefined where this host is no manager. */
+  /** Streams a backup of the cluster state. Returns undefined if this host is not a manager. */
   backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined;
-  /** Names of the images of all tasks here. */
+  /** Returns the image names of all tasks on this host. */
   taskImages(): readonly string[];
-  /** Of the cluster, as far as this host has to do with them. */
+  /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
-  /** An image that some node has under the name; on a manager only. */
+  /** Searches all nodes for an image with this name. This works only on a manager. */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];
-  /** What the administrator of this host has to see to. */
+  /** Returns warnings for the administrator of this host. */
   warnings(): readonly string[];
   /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
   inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
-  /** Asks the cluster to take this manager out of the quorum. */
+  /** Asks the cluster to remove this manager from the Raft group. */
   resign(signal: AbortSignal): Promise<void>;
-  /** Ends and removes everything that the membership brought: containers, links, processes. */
+  /** Stops and removes all containers, links and processes that belong to the membership. */
   tearDown(): Promise<void>;
-  /** Lets go without changing anything that runs. */
+  /** Shuts down without removing anything. Containers and networks keep running. */
   close(): Promise<void>;
 }
 
 export interface MembershipStore {
-  /** Without an identity while its key is locked. */
+  /** Loads the saved membership. The identity is undefined while the TLS key is locked. */
   load(): Promise<{ record: NodeRecord; identity: TlsIdentity | undefined } | undefined>;
   saveRecord(record: NodeRecord): Promise<void>;
   saveIdentity(identity: TlsIdentity): Promise<void>;
-  /** Of a node whose TLS key is locked. Throws `unauthenticated` when `key` is not the one. */
+  /** Decrypts a locked TLS key. Throws `unauthenticated` if `key` is wrong. */
   unlock(key: Uint8Array): Promise<TlsIdentity>;
   clear(): Promise<void>;
 }
@@ -80,12 +85,12 @@ export type MembershipDeps = Readonly<{
   clock: Clock;
   log: Log;
   hostname: string;
-  /** Used where the request names no address. */
+  /** The default for requests that do not specify an address. */
   advertiseAddress: string;
   interfaces(): readonly InterfaceAddress[];
   describe(): NodeDescription;
   found(validityMs: number): Founding;
-  /** For a cluster that there was, of which only this is left. */
+  /** Issues a first manager's certificate from an existing cluster's root CA, for restoring a backup. */
   refound(
     root: Readonly<{ clusterId: string; certificatePem: string; keyPem: string }>,
     validityMs: number,
@@ -96,9 +101,9 @@ export type MembershipDeps = Readonly<{
     availability: NodeAvailability,
     signal: AbortSignal,
   ): Promise<Enrolment>;
-  /** Ends a manager process that an earlier daemon left, if there is one. */
+  /** Stops a manager process that a previous daemon left running, if there is one. */
   endManager(): Promise<void>;
-  /** Ends and removes the containers of a membership that nothing runs for, because it is locked. */
+  /** Stops and removes the containers of a membership that is not running because it is locked or damaged. */
   endTasks(record: NodeRecord): Promise<void>;
   startSide(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<ClusterSide>;
 }>;

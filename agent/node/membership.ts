@@ -37,7 +37,7 @@ const UNLOCKED_WITHIN_MS = 10_000;
 const RESIGN_WITHIN_MS = 10_000;
 const DEMOTED_WITHIN_MS = 10_000;
 
-/** This host's way into a cluster, and out of it. One change at a time. */
+/** Creates, joins and leaves clusters on behalf of this host. Only one such operation runs at a time. */
 export class NodeMembership implements Membership {
   readonly #deps: MembershipDeps;
   #side: ClusterSide | undefined;
@@ -54,12 +54,12 @@ export class NodeMembership implements Membership {
     return this.#side;
   }
 
-  /** At the start of the daemon: goes on with the membership it had. */
+  /** Resumes the saved membership when the daemon starts. */
   async resume(record: NodeRecord, identity: TlsIdentity): Promise<void> {
     const remotes = record.managers.map(({ address }) => address);
     const moved = whereNow(record, this.#host(), this.#deps.log);
     if (moved !== record) {
-      // One that outlived the daemon is to be reached where this host was.
+      // A manager that outlived the daemon still advertises the old address.
       await this.#deps.endManager();
       await this.#deps.store.saveRecord(moved);
     }
@@ -67,20 +67,20 @@ export class NodeMembership implements Membership {
     this.#state = 'active';
   }
 
-  /** At the start of the daemon, when the TLS key is locked: waits for `unlock`. */
+  /** Enters the locked state at startup when the TLS key is encrypted. The node then waits for `unlock`. */
   lock(record: NodeRecord): void {
     this.#locked = record;
     this.#state = 'locked';
   }
 
-  /** At the start of the daemon, when a file of the membership is damaged: only `leave` with `force` is possible. */
+  /** Enters the error state at startup when a membership file is damaged. Only a forced `leave` is then possible. */
   damaged(message: string): void {
     this.#deps.log.error('this node cannot take part in its swarm', { error: message });
     this.#damage = message;
     this.#state = 'error';
   }
 
-  /** `key` as `swarm unlock-key` shows it. */
+  /** Unlocks the node. `key` has the format that `swarm unlock-key` prints. */
   unlock(key: string, signal: AbortSignal): Promise<void> {
     return this.#exclusively(async () => {
       const record = this.#locked;
@@ -93,7 +93,7 @@ export class NodeMembership implements Membership {
       });
       await this.resume(record, identity);
       this.#locked = undefined;
-      // Unlocked it is; the others may be locked still, and nothing is to be had without them.
+      // The unlock has succeeded even if the node does not become ready, because other managers may still be locked.
       await this.#side
         ?.ready(AbortSignal.any([signal, AbortSignal.timeout(UNLOCKED_WITHIN_MS)]))
         .catch((error) => {
@@ -115,7 +115,7 @@ export class NodeMembership implements Membership {
       remoteManagers: this.#side?.managers() ?? [],
       clusterId: record?.clusterId ?? '',
       warnings: this.#side?.warnings() ?? [],
-      // When it is asked for: it lists CPUs and interfaces, and each request looks at the rest.
+      // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
       get description() {
         return describe();
       },
@@ -126,13 +126,13 @@ export class NodeMembership implements Membership {
     if (request.forceNewCluster && this.#locked !== undefined) {
       return Promise.reject(new ShoalError('unavailable', LOCKED));
     }
-    // As Docker: on a host that is in no cluster it founds one like any other init.
+    // As in Docker, `--force-new-cluster` is a normal init on a host that is not in a cluster.
     if (request.forceNewCluster && this.#side !== undefined) {
       return this.#exclusively(() => this.#forceNewCluster(request, signal), true);
     }
     return this.#exclusively(async () => {
       const where = whereAsked(request, this.#host());
-      // All that can be refused is refused here: the manager process would only end, and be started again.
+      // Validate everything here. On invalid input, the manager process would only exit and be restarted.
       const autolockManagers = request.spec.autolockManagers || request.autoLock;
       const spec = newClusterSpec({ ...request.spec, autolockManagers });
       const pools = newAddressPools(request);
@@ -255,8 +255,8 @@ export class NodeMembership implements Membership {
   }
 
   /**
-   * The cluster knows this node no more: what the membership brought goes, as after a leave. Does
-   * nothing while something else is under way: it is told again as long as it is so.
+   * Cleans up as for a leave after the cluster has removed this node. Does nothing during another operation, because
+   * the session reports the removal again on each attempt.
    */
   async dismissed(): Promise<void> {
     const side = this.#side;
@@ -310,14 +310,14 @@ export class NodeMembership implements Membership {
     await side
       .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
       .catch((error) => {
-        // Forced: the others keep a dead member, which their operators can remove.
+        // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
         this.#deps.log.warn('left without leaving the quorum', { error: messageOf(error) });
       });
   }
 
   /**
-   * Goes on as the only manager, after the others were lost. Tasks of this host run on. When it fails
-   * this host is what it was: a manager, which may lack a quorum.
+   * Makes this node the only manager after the others were lost. Its tasks keep running. On failure, the node remains
+   * an ordinary manager, possibly without a quorum.
    */
   async #forceNewCluster(request: InitRequest, signal: AbortSignal): Promise<string> {
     const { store, startSide, log } = this.#deps;
@@ -342,7 +342,7 @@ export class NodeMembership implements Membership {
     return record.nodeId;
   }
 
-  /** A failed entry leaves nothing behind. */
+  /** Saves the membership and starts it. On failure, everything is rolled back. */
   async #enter(
     record: NodeRecord,
     identity: TlsIdentity,
@@ -394,7 +394,7 @@ export class NodeMembership implements Membership {
       );
     }
     if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);
-    // A locked one is in its cluster, too: nothing of it may be written over.
+    // A locked node is still in its cluster, so its state must not be overwritten.
     const isPart = this.#side !== undefined || this.#locked !== undefined;
     if (!leaving && isPart) throw new ShoalError('unavailable', ALREADY_PART);
     this.#busy = true;

@@ -5,18 +5,23 @@ const LAST_MANAGER =
 const FORCE_HINT =
   'The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message.';
 
-/** Managers that the cluster counts as members, by whether they can be reached. */
+/** The number of reachable and unreachable members of the Raft group. */
 export type ManagerCounts = Readonly<{ reachable: number; unreachable: number }>;
 
-/** The managers as the cluster reports them. `isDemoted`: the asking node no longer has the manager role. */
+/** The cluster's view of its managers. `isDemoted` means that the requesting node no longer has the manager role. */
 export type QuorumView = ManagerCounts & Readonly<{ isDemoted: boolean }>;
 
-/** Whether those who are left could not decide any more, once a reachable one has gone without a word. */
+/**
+ * Reports whether the cluster would lose its quorum if a reachable manager disappeared without leaving the Raft group.
+ */
 function losesQuorum({ reachable, unreachable }: ManagerCounts): boolean {
   return reachable - 1 < Math.floor((reachable + unreachable) / 2) + 1;
 }
 
-/** Docker's words. `counts` is undefined when the cluster could not be asked. */
+/**
+ * Returns Docker's message for a manager that tries to leave. `counts` is undefined if the cluster could not be
+ * queried.
+ */
 export function leaveRefusal(counts: ManagerCounts | undefined): string {
   if (counts === undefined || !losesQuorum(counts)) return LEAVE_MANAGER + FORCE_HINT;
   const { reachable, unreachable } = counts;

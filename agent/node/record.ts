@@ -2,7 +2,7 @@ import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
 import type { CertificateRole } from '../../shared/pki/roles.ts';
 
-/** Stands in for a record that cannot be read, so that the node's tasks and networks can be removed. */
+/** A placeholder for an unreadable record, so that the node's tasks and networks can still be removed. */
 export const UNKNOWN_NODE: NodeRecord = {
   nodeId: '',
   clusterId: '',
@@ -14,23 +14,26 @@ export const UNKNOWN_NODE: NodeRecord = {
   managers: [],
 };
 
-/** What a node remembers of its membership, beside its certificates. */
+/** The persistent state of a node's membership, apart from its certificates. */
 export type NodeRecord = Readonly<{
   nodeId: string;
   clusterId: string;
   role: CertificateRole;
-  /** host:port. */
+  /** Address in the form host:port. */
   listenAddress: string;
   advertiseAddress: string;
-  /** How that one was found: what the request asked for, and the daemon's flag then; '' for nothing. */
+  /**
+   * The requested address and the daemon's flag at the time `advertiseAddress` was chosen. Each is empty if it was not
+   * set.
+   */
   advertise?: Readonly<{ asked: string; flag: string }>;
-  /** IP address, where VXLAN packets for this node go. */
+  /** The IP address at which this node receives VXLAN packets. */
   dataPathAddress: string;
   dataPathPort: number;
-  /** host:port of managers, those heard of last. */
+  /** The last known managers, with addresses in the form host:port. */
   managers: readonly Readonly<{ nodeId: string; address: string }>[];
-  /** The cluster's, as it was heard of last: it also holds while no manager answers. */
+  /** The cluster's last known image policy, which also applies while no manager is reachable. */
   imagePolicy?: ImagePolicy;
-  /** Who may do what by this host's API with a certificate; heard and kept in the same way. */
+  /** The last known users and roles for certificate-based access to this host's API. */
   hostUsers?: HostUsers;
 }>;

@@ -14,26 +14,29 @@ export type CertificateKeeperDeps = Readonly<{
   isIssuedBy(identity: TlsIdentity, rootPem: string): boolean;
   /** Asks a manager for a new certificate and saves it. */
   renew(signal: AbortSignal): Promise<TlsIdentity>;
-  /** The present certificate with these roots instead, saved. Throws when none of them issued it. */
+  /** Saves and returns the current identity with new trusted roots. Throws if none of them issued the certificate. */
   trust(rootsPem: string): Promise<TlsIdentity>;
   clock: Clock;
   random: Random;
   log: Log;
 }>;
 
-// Swarm's numbers: at a random point between half and four fifths of the life; errors wait 5 s to 1 h.
+// As in Swarm, renew at a random point between 50% and 80% of the lifetime, and back off from 5 s to 1 h after errors.
 const EARLIEST_SHARE = 0.5;
 const LATEST_SHARE = 0.8;
 const RETRY_FIRST_MS = 5_000;
 const RETRY_MOST_MS = 3_600_000;
-/** While somebody waits for the new certificate, or the old one opens no session. */
+/** Maximum backoff while the managers are waiting for a renewal or are rejecting the current certificate. */
 const URGENT_RETRY_MOST_MS = 10_000;
-/** setTimeout takes no more than 2^31 ms; a sleep is cut into days. */
+/** Long sleeps are split into days, because setTimeout accepts at most 2^31 ms. */
 const SLEEP_MOST_MS = 24 * 3_600_000;
-/** Certificates are dated in whole seconds. */
+/** Tolerance for comparing lifetimes, because certificate times are in whole seconds. */
 const LIFE_TOLERANCE_MS = 60_000;
 
-/** When to renew a certificate; `share` is chance in [0, 1), so that a cluster's nodes do not come together. */
+/**
+ * Returns the time at which to renew a certificate. `share` is a random number in [0, 1) that spreads out the nodes'
+ * renewals.
+ */
 export function renewAt(notBeforeMs: number, notAfterMs: number, share: number): number {
   const portion = EARLIEST_SHARE + (LATEST_SHARE - EARLIEST_SHARE) * share;
   return notBeforeMs + (notAfterMs - notBeforeMs) * portion;
@@ -44,14 +47,14 @@ export type Wishes = Pick<
   'rootCaPem' | 'signingRootPem' | 'certificateValidityMs' | 'renewWithinMs'
 >;
 
-/** Why the managers want this node to have another certificate; undefined: they do not. */
+/** Returns the reason why the cluster's settings require a new certificate, or undefined if they do not. */
 export function renewalReason(
   life: CertificateLife,
   isIssuedBy: (rootPem: string) => boolean,
   { signingRootPem, certificateValidityMs }: Wishes,
 ): 'root' | 'life' | undefined {
   if (signingRootPem !== '' && !isIssuedBy(signingRootPem)) return 'root';
-  // One that is to live longer is had at the next renewal, which comes early enough.
+  // Only a lifetime that is too long needs action. A short one is extended by the next regular renewal.
   const livesMs = life.notAfterMs - life.notBeforeMs - BACKDATE_MS;
   const isTooLong =
     certificateValidityMs > 0 && livesMs > certificateValidityMs + LIFE_TOLERANCE_MS;
@@ -59,9 +62,8 @@ export function renewalReason(
 }
 
 /**
- * Keeps this node's certificate one that the cluster takes: renews it in the background before it expires, when the
- * managers ask for it (another root, a shorter life), and when they do not take it any more. Roots that a session
- * names are trusted at once.
+ * Keeps this node's certificate valid. It renews the certificate before it expires, when the root CA changes or the
+ * lifetime is shortened, and when a manager rejects it. Root certificates from a session are trusted immediately.
  */
 export class CertificateKeeper {
   readonly #deps: CertificateKeeperDeps;
@@ -80,13 +82,13 @@ export class CertificateKeeper {
     this.#wake();
   }
 
-  /** A manager does not take the certificate: expired, or of a root that was dropped. */
+  /** Triggers a renewal after a manager rejected the certificate, because it has expired or its root was removed. */
   refused(): void {
     this.#isRefused = true;
     this.#wake();
   }
 
-  /** Until the signal aborts. */
+  /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, identity, log } = this.#deps;
     let retryMs = RETRY_FIRST_MS;
@@ -111,7 +113,7 @@ export class CertificateKeeper {
           if (signal.aborted) return;
           log.warn('cannot renew the certificate', { error: messageOf(error), againInMs: retryMs });
         }
-        // Also after a success: a manager that refuses the new one too is not asked in a loop.
+        // Wait after a success too, to avoid a tight loop if a manager also rejects the new certificate.
         notBeforeMs = clock.now() + retryMs;
         const mostMs = isUrgent ? URGENT_RETRY_MOST_MS : RETRY_MOST_MS;
         retryMs = Math.min(retryMs * 2, mostMs);
@@ -121,7 +123,10 @@ export class CertificateKeeper {
     }
   }
 
-  /** The roots of the last session update, where they cover the present certificate; else it is renewed first. */
+  /**
+   * Trusts the roots from the last session update. If none of them issued the current certificate, it must be renewed
+   * first.
+   */
   async #followRoots(): Promise<void> {
     const { identity, log } = this.#deps;
     const rootsPem = this.#wishes?.rootCaPem ?? '';
@@ -154,7 +159,7 @@ export class CertificateKeeper {
     return Math.min(this.#plan.dueMs, this.#asked?.dueMs ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Ends early when there is news. */
+  /** Sleeps for `ms`, or until an event wakes the loop. */
   async #pause(ms: number, signal: AbortSignal): Promise<void> {
     const woken = new AbortController();
     this.#wake = () => woken.abort();

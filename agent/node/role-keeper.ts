@@ -7,11 +7,11 @@ import type { IdentityHolder, TlsIdentity } from '../../shared/pki/identity.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 import { nextRoleStep, type RoleView } from './role.ts';
 
-/** The manager process, as far as a change of role moves it. Both may be repeated. */
+/** Starts and stops the manager process when the role changes. Both operations are idempotent. */
 export interface ManagerSlot {
   readonly isRunning: boolean;
   start(): Promise<void>;
-  /** Ends it and deletes its log: what it knew as a member must not come back. */
+  /** Stops the manager and deletes its Raft log, so that state from the old membership can never be reused. */
   retire(): Promise<void>;
 }
 
@@ -25,11 +25,11 @@ export type RoleKeeperDeps = Readonly<{
   log: Log;
 }>;
 
-// As Swarm's agents wait between tries of a renewal that was asked for, but sooner at first.
+// Retry delays like those of Swarm's agents for a requested renewal, but with a shorter first delay.
 const RETRY_FIRST_MS = 500;
 const RETRY_MOST_MS = 10_000;
 
-/** Carries out changes of this node's role, as sessions tell them; tasks run on meanwhile. */
+/** Applies the role changes that sessions report for this node. Tasks keep running during a change. */
 export class RoleKeeper {
   readonly #deps: RoleKeeperDeps;
   #news: Pick<RoleView, 'wanted' | 'isMember'> | undefined;
@@ -49,7 +49,7 @@ export class RoleKeeper {
     this.#wake?.();
   }
 
-  /** Until the signal aborts. */
+  /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
     let retryMs = RETRY_FIRST_MS;
@@ -77,12 +77,12 @@ export class RoleKeeper {
       const step = nextRoleStep({ ...news, certificate, runsManager: manager.isRunning });
       switch (step) {
         case 'none':
-        case 'await-removal': // its end is told like everything else
+        case 'await-removal': // A later session update reports the removal.
           return;
         case 'renew': {
           const fresh = await renew(signal);
           identity.replace(fresh);
-          if (fresh.holder.role === certificate) return; // the leader knows better than who told us
+          if (fresh.holder.role === certificate) return; // The leader overrules the manager that reported the change.
           log.info('this node has a new role', { role: fresh.holder.role });
           break;
         }

@@ -1,12 +1,12 @@
 import type { CertificateRole } from '../../shared/pki/roles.ts';
 
-/** What a node knows of its role: what the cluster wants, and how far it is. */
+/** A node's desired role and its progress towards that role. */
 export type RoleView = Readonly<{
-  /** Of the node object, as a manager told it last. That manager may be behind. */
+  /** The role in the node object, as last reported by a manager whose state may be stale. */
   wanted: CertificateRole;
-  /** Whether the cluster still counts this node among its managers. */
+  /** Whether the node is still a member of the Raft group. */
   isMember: boolean;
-  /** Of the certificate held: what the leader said when it signed. */
+  /** The role in the node's certificate, which reflects the leader's state when it was signed. */
   certificate: CertificateRole;
   runsManager: boolean;
 }>;
@@ -14,9 +14,9 @@ export type RoleView = Readonly<{
 export type RoleStep = 'none' | 'await-removal' | 'renew' | 'start-manager' | 'stop-manager';
 
 /**
- * The next step towards the role that is wanted. A certificate comes from the leader, so it is what a
- * change is confirmed by: a manager's log is never deleted because of a word of one that is behind.
- * On the way down the manager runs until it is out of the quorum, which counts on its answers.
+ * Returns the next step towards the desired role. A change is confirmed by a certificate from the leader, so a stale
+ * manager can never cause the Raft log to be deleted. During a demotion, the manager runs until it is removed from the
+ * Raft group, because the quorum depends on its votes.
  */
 export function nextRoleStep({ wanted, isMember, certificate, runsManager }: RoleView): RoleStep {
   if (wanted === 'manager') {

@@ -3,12 +3,12 @@ import type { Clock, Timer } from '../../shared/clock.ts';
 const LOOK_EVERY_MS = 1_000;
 const QUIET_MS = 30_000;
 const MOST_MS = 600_000;
-/** Of one CPU. A process that only waits for others needs a hundredth of one. */
+/** Fraction of one CPU above which a process counts as working. A process that is only waiting uses about 1%. */
 const WORKING_SHARE = 0.2;
 
 /**
- * How long a starting process is waited for. A slow or busy host may need minutes for what takes a second elsewhere,
- * so time counts only while the process wants no CPU: then it waits for something that does not come.
+ * A timeout for a starting process. A slow or busy host may need minutes for work that takes a second elsewhere. The
+ * short timeout therefore runs only while the process is idle, which suggests that it is stuck waiting.
  */
 export class StartLimit {
   readonly #late = new AbortController();
@@ -17,14 +17,14 @@ export class StartLimit {
   #timer: Timer;
   #quietMs = 0;
 
-  /** `demandMs`: CPU time that the process has used or queued for so far. */
+  /** `demandMs` returns the total CPU time that the process has used or waited for. */
   constructor(clock: Clock, demandMs: () => number) {
     this.#clock = clock;
     this.#demandMs = demandMs;
     this.#timer = this.#look(clock.monotonicMs(), clock.monotonicMs(), demandMs());
   }
 
-  /** Aborts when the process is given up. */
+  /** Aborts when the timeout expires. */
   get signal(): AbortSignal {
     return this.#late.signal;
   }

@@ -4,9 +4,14 @@ import type { UnlockKey } from '../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../shared/log.ts';
 
 export type UnlockKeyDeps = Readonly<{
-  /** The cluster's key now, then each that takes its place; undefined while this host is no manager. */
+  /**
+   * Yields the cluster's current unlock key and every later one. Returns undefined while this host is not a manager.
+   */
   follow(signal: AbortSignal): AsyncIterable<UnlockKey> | undefined;
-  /** This node's TLS key is locked by it from now on; undefined: by none. The same again does nothing. */
+  /**
+   * Encrypts this node's TLS key with `key`, or decrypts it if `key` is undefined. Does nothing if the key is
+   * unchanged.
+   */
   lockBy(key: Uint8Array | undefined): Promise<void>;
   clock: Clock;
   log: Log;
@@ -14,7 +19,9 @@ export type UnlockKeyDeps = Readonly<{
 
 const RETRY_MS = 1_000;
 
-/** A manager's TLS key is locked as the cluster says, a worker's never. Until the signal aborts. */
+/**
+ * Keeps a manager's TLS key locked with the cluster's unlock key until `signal` aborts. A worker's key is never locked.
+ */
 export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal): Promise<void> {
   const { follow, lockBy, clock, log } = deps;
   while (!signal.aborted) {
@@ -28,7 +35,7 @@ export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal):
     try {
       await sleep(clock, RETRY_MS, signal);
     } catch {
-      return; // aborted
+      return; // The signal was aborted.
     }
   }
 }

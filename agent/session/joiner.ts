@@ -2,14 +2,14 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { Assignments } from '../../shared/gen/shoal/v1/dispatcher.ts';
 
 /**
- * Puts the messages of one session together: chunks of a complete set become one, and a number that does not
- * follow the last one is an error, because something was lost between.
+ * Reassembles the assignment messages of one session. It joins the chunks of a complete set, and it treats a gap in the
+ * sequence numbers as an error because a message was lost.
  */
 export class AssignmentJoiner {
   #sequence = 0;
   #chunks: Assignments[] = [];
 
-  /** The message to apply; undefined while chunks are missing. Throws ShoalError `internal` on a gap. */
+  /** Returns the message to apply, or undefined while more chunks are expected. Throws `internal` on a gap. */
   take(message: Assignments): Assignments | undefined {
     if (message.appliesTo !== this.#sequence) {
       throw new ShoalError(

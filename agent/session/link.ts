@@ -7,15 +7,15 @@ import type {
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogPublication } from '../../shared/gen/shoal/v1/logs.ts';
 
-/** One stream to one manager. */
+/** A session stream to one manager. */
 export interface SessionStream {
   send(message: AgentMessage): Promise<void>;
-  /** Ends with the stream; throws ShoalError when it broke. Read once. */
+  /** Messages from the manager, which can be iterated only once. Throws ShoalError if the stream breaks. */
   readonly messages: AsyncIterable<ManagerMessage>;
   cancel(): void;
 }
 
-/** The way to managers, by target (`host:port` or `unix:///path`). */
+/** Connects to managers. A target is `host:port` or `unix:///path`. */
 export interface ManagerLink {
   open(target: string): SessionStream;
   publish(

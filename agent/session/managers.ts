@@ -3,8 +3,8 @@ import type { Random } from '../../shared/random.ts';
 export type ManagerAddress = Readonly<{ nodeId: string; address: string }>;
 
 /**
- * Where a session may be had. The manager of this host first, when there is one: it costs no network. The
- * others in an order of chance, so that the agents of a manager that died spread over those that live.
+ * Chooses the order in which managers are tried. This host's own manager comes first, because it needs no network. The
+ * others are shuffled, so that the agents of a failed manager spread over the remaining ones.
  */
 export class ManagerDirectory {
   readonly #random: Random;
@@ -18,7 +18,7 @@ export class ManagerDirectory {
     this.#random = random;
   }
 
-  /** `unix:///path` of this host's own manager; undefined when it has none. */
+  /** Sets the `unix:///path` of this host's own manager, or undefined if it has none. */
   setLocal(target: string | undefined): void {
     this.#local = target;
   }
@@ -27,7 +27,7 @@ export class ManagerDirectory {
     return this.#local !== undefined;
   }
 
-  /** The newest list; an empty one is no news. */
+  /** Replaces the list of managers. An empty list is ignored. */
   learn(managers: readonly ManagerAddress[]): void {
     if (managers.length > 0) this.#managers = managers;
   }
@@ -36,7 +36,7 @@ export class ManagerDirectory {
     return this.#managers;
   }
 
-  /** Targets to try one after the other; the one that was just `lost` is the last of them. */
+  /** Returns the targets to try in order. The target whose session was just `lost` comes last. */
   targets(lost?: string, localOnly = false): string[] {
     if (localOnly && this.#local !== undefined) return [this.#local];
     const others = this.#managers

@@ -31,25 +31,29 @@ export type OpenSessionDeps = Readonly<{
 
 const WELCOME_WITHIN_MS = 2_000;
 /**
- * Managers that are too busy to answer in time would never do anything but begin, so that later rounds are more
- * patient. The first are not: a manager without power must not keep an agent from the next one.
+ * Number of failed rounds after which the welcome timeout grows. Without a longer timeout, overloaded managers would
+ * never complete a session. The first rounds use the short timeout, so that a powered-off manager does not delay trying
+ * the next one.
  */
 const IMPATIENT_ROUNDS = 3;
 const WELCOME_MOST_MS = 5_000;
 /**
- * Managers answer each heartbeat: silence this long means that the host behind the stream is gone. Two
- * periods, so that another manager hears of the node before the third is over, when it would be down. A manager whose
- * answers came late before has up to twice as long: so has the node, at the leader.
+ * Number of silent heartbeat periods after which the manager is considered dead. Managers answer every heartbeat. With
+ * two periods, the node can reach another manager before the third ends and it is marked as down. A manager that has
+ * answered late before gets up to twice as long, and the leader grants nodes the same extension.
  */
 const SILENT_PERIODS = 2;
-/** With very short periods a busy manager must not look like a dead one. */
+/** Minimum silence timeout, so that a busy manager does not look dead when the heartbeat period is very short. */
 const SILENT_LEAST_MS = 1_500;
 /** On a slow link, the agent waits for this many retransmissions. After more losses, a new connection is faster. */
 const TOLERATED_LOSSES = 2;
-/** What was carried into the kernel is told soon, not at the next beat: updates wait for it. */
+/**
+ * Delay before an applied network revision is reported. It does not wait for the next heartbeat, because rolling
+ * updates depend on it.
+ */
 const APPLIED_SOON_MS = 50;
 
-/** One session with one manager, from the hello to its end. */
+/** One session with one manager, from the hello message until the stream ends. */
 export class OpenSession {
   readonly target: string;
   wasWelcome = false;
@@ -69,11 +73,14 @@ export class OpenSession {
   readonly #ownTime: Clock;
   readonly #rhythm = new Rhythm();
   readonly #roundTrip: RoundTrip;
-  /** Times of silence are those in which this program ran. */
+  /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
   #heardMs: number;
-  /** When the heartbeat was sent that the manager has not answered yet. */
+  /** Send time of the oldest heartbeat that the manager has not answered. */
   #askedMs: number | undefined;
-  /** The same by the host's clock, which goes on while this program does not run; until an acknowledgement. */
+  /**
+   * Send time of the oldest unacknowledged heartbeat on the host's clock, which also advances while this process is
+   * paused.
+   */
   #beatMs: number | undefined;
   #isOver = false;
   #failure: ShoalError | undefined;
@@ -95,7 +102,9 @@ export class OpenSession {
     this.#stream = deps.link.open(target);
   }
 
-  /** `failures`: rounds of all managers without a welcome, up to now. */
+  /**
+   * Runs the session until it fails. `failures` is the number of consecutive rounds in which no manager sent a welcome.
+   */
   async run(description: NodeDescription, failures = 0): Promise<void> {
     this.#reports.restart();
     this.say({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
@@ -124,14 +133,14 @@ export class OpenSession {
     return this.#periodMs;
   }
 
-  /** Sends the statuses that wait, if none are under way. */
+  /** Sends the queued task statuses, unless a batch is in flight. */
   wake(): void {
     if (!this.wasWelcome) return;
     const value = this.#reports.next();
     if (value !== undefined) this.say({ message: { $case: 'report', value } });
   }
 
-  /** One message of samples is under way at a time: a manager that is slow to read gets fewer, never older ones. */
+  /** Sends samples, one message at a time. A slow manager receives fewer samples rather than stale ones. */
   sample(samples: TaskSamples): void {
     if (!this.wasWelcome || this.#isOver) return;
     this.#samples = newest(this.#samples, samples);
@@ -157,7 +166,7 @@ export class OpenSession {
     this.sayNow(message).catch((error) => this.#fail(messageOf(error)));
   }
 
-  /** After what was said before; resolves when the transport took it. */
+  /** Sends a message after all earlier ones. Resolves when the transport has accepted it. */
   sayNow(message: AgentMessage): Promise<void> {
     this.#outgoing.push(message);
     this.#sending = this.#sending.then(async () => {
@@ -196,7 +205,7 @@ export class OpenSession {
     }
   }
 
-  /** The manager knew of the first heartbeat since its last answer, at least. */
+  /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */
   #noteSight(leaderSilentMs: number): void {
     if (this.#beatMs === undefined) return;
     this.#roundTrip.add(this.#deps.clock.monotonicMs() - this.#beatMs);
@@ -223,7 +232,7 @@ export class OpenSession {
     this.#deps.handler.update(update);
   }
 
-  /** A heartbeat before its time; several wishes are one. */
+  /** Schedules an early heartbeat. Multiple requests are coalesced. */
   beatSoon(): void {
     if (!this.wasWelcome || this.#isOver || this.#soonBeat !== undefined) return;
     this.#soonBeat = this.#deps.clock.after(APPLIED_SOON_MS, () => {
@@ -236,7 +245,7 @@ export class OpenSession {
     this.#beat = this.#deps.clock.after(this.#periodMs, () => {
       this.#sayBeat();
       this.#scheduleBeat();
-      // Put off with each heartbeat, the watchdog wakes nobody while the manager answers.
+      // Rearm the watchdog on each heartbeat, so that its timer causes no extra wake-ups while the manager responds.
       this.#watchdog?.cancel();
       this.#watch();
     });
@@ -265,7 +274,7 @@ export class OpenSession {
     const leastMs = Math.max(SILENT_LEAST_MS, SILENT_PERIODS * periodMs);
     const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();
-    // A beat that this program sent late has its answer late: that has a period of its own.
+    // If this process sent a heartbeat late, the manager still gets a full period to answer it.
     const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
     const leftMs = Math.max(this.#heardMs + silentMostMs, answerByMs) - nowMs;
     if (leftMs <= 0) {

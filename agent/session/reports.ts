@@ -1,11 +1,11 @@
 import type { TaskStatusReport } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { TaskStatusChange } from '../../shared/gen/shoal/v1/store.ts';
 
-const BATCH_MOST = 1024; // as Swarm's agents
+const BATCH_MOST = 1024; // The same as Swarm's agents.
 
 /**
- * Statuses on their way to the managers: the last one per task counts. One batch is on its way at a time; it is
- * kept until it is acknowledged, and sent again on the next session.
+ * Queues task statuses for the managers and keeps only the latest one per task. One batch is in flight at a time. It is
+ * retained until it is acknowledged, and otherwise resent in the next session.
  */
 export class ReportQueue {
   readonly #waiting = new Map<string, TaskStatusChange>();
@@ -16,7 +16,7 @@ export class ReportQueue {
     this.#waiting.set(change.taskId, change);
   }
 
-  /** The next batch to send; undefined when none waits or one is under way. */
+  /** Returns the next batch to send, or undefined if the queue is empty or a batch is in flight. */
   next(): TaskStatusReport | undefined {
     if (this.#underway !== undefined || this.#waiting.size === 0) return undefined;
     const changes = [...this.#waiting.values()].slice(0, BATCH_MOST);
@@ -31,7 +31,7 @@ export class ReportQueue {
       this.#underway = undefined;
   }
 
-  /** A session began or was lost: what was not acknowledged waits again, unless something newer does. */
+  /** Requeues the unacknowledged statuses when a session starts or ends, except those that have a newer status. */
   restart(): void {
     for (const change of this.#underway?.changes ?? []) {
       if (!this.#waiting.has(change.taskId)) this.#waiting.set(change.taskId, change);

@@ -1,8 +1,8 @@
 import type { Knock, TaskSamples } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 /**
- * What is to be sent in place of two messages of which neither has left: samples of the later one, as they grow stale,
- * and the tries of both.
+ * Merges two unsent messages. It keeps only the later samples, because samples go stale, and it sums the held
+ * connection counts of both.
  */
 export function newest(earlier: TaskSamples | undefined, later: TaskSamples): TaskSamples {
   if (earlier === undefined) return later;

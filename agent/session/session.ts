@@ -20,26 +20,29 @@ export type SessionDeps = OpenSessionDeps &
   Readonly<{
     random: Random;
     description: NodeDescription;
-    /** What this host uses; undefined: it cannot tell. */
+    /** Returns this host's CPU and memory load, or undefined if it is unknown. */
     load?: () => NodeLoad | undefined;
   }>;
 
-// Swarm's agents: 100 ms doubling to 8 s. With several managers the next one is tried at once.
+// Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
 const BACKOFF_FIRST_MS = 100;
 const BACKOFF_MOST_MS = 8_000;
-/** This host's own manager is being started or restarted: no crowd is to be kept off it. */
+/**
+ * Maximum backoff on a host with its own manager. That manager is starting, and it needs no protection from a reconnect
+ * storm.
+ */
 const LOCAL_BACKOFF_MOST_MS = 200;
 /**
- * At its start an agent gives its own manager, which starts with it, this time before it looks elsewhere: a session
- * there outlives the network, and the manager knows that its host lives while the agent restarts.
+ * Time after startup during which an agent tries only its own manager, which starts with it. A local session survives
+ * network failures, and it lets the manager see that the host is alive while the agent restarts.
  */
 const LOCAL_START_MS = 10_000;
 /**
- * Never longer than this many heartbeats between two tries: a leader that has just begun counts a node as
- * down after three, and after an outage of the managers their agents must be back by then.
+ * Maximum backoff in heartbeat periods. A new leader marks a node as down after three periods, so agents must reconnect
+ * sooner than that after a manager outage.
  */
 const BACKOFF_MOST_PERIODS = 2;
-/** After a session that worked: agents of a manager that died do not come to the others in one moment. */
+/** Maximum jitter after a lost session, so that the agents of a failed manager do not all reconnect at once. */
 const SPREAD_MS = 50;
 const GOODBYE_WITHIN_MS = 1_000;
 
@@ -53,7 +56,7 @@ export class AgentSession implements Session {
   #applied = 0;
   #networkFault = '';
   #isLeaving = false;
-  /** Why managers did not let a session begin, by target, since the last one that did. */
+  /** The last connection error of each target since the last successful session. */
   readonly #refusals = new Map<string, string>();
   #current: OpenSession | undefined;
   #loop: Promise<void> | undefined;
@@ -118,12 +121,12 @@ export class AgentSession implements Session {
   }
 
   async goodbye(reason: string): Promise<void> {
-    this.#isLeaving = true; // no new session: it would bring the node back
+    this.#isLeaving = true; // A new session would mark the node as ready again.
     const current = this.#current;
     if (current === undefined) return;
     const late = new AbortController();
     await Promise.race([
-      // The manager ends the stream when it has taken note.
+      // The manager closes the stream after it has processed the goodbye.
       current.sayNow({ message: { $case: 'goodbye', value: { reason } } }).then(() => this.#loop),
       sleep(
         this.#deps.clock,
@@ -195,18 +198,21 @@ export class AgentSession implements Session {
         ? randomInt(random, 0, SPREAD_MS)
         : randomInt(random, backoffMs / 2, backoffMs);
       if (!wasWelcome) backoffMs = Math.min(backoffMs * 2, mostMs);
-      // Managers that did not answer have cost time already. One that comes back is to be found soon.
+      // Subtract the time spent on unresponsive managers, so that a manager that returns is found quickly.
       const spentMs = wasWelcome ? 0 : clock.monotonicMs() - beganMs;
       if (this.#isOver()) return;
       try {
         await sleep(clock, Math.max(0, pauseMs - spentMs), this.#end.signal);
       } catch {
-        return; // closed
+        return; // The session was closed.
       }
     }
   }
 
-  /** A manager that is being started is asked several times a second: why it cannot be had is told once. */
+  /**
+   * Logs a session failure. A starting manager is tried several times a second, so a repeated error is logged only at
+   * debug level.
+   */
   #noteLoss({ target, wasWelcome }: OpenSession, error: unknown): void {
     const { log } = this.#deps;
     const facts = { manager: target, error: messageOf(error) };
@@ -224,7 +230,7 @@ export class AgentSession implements Session {
   }
 }
 
-/** The lines as they are read; the end is told last. */
+/** Wraps each batch of log lines in a publication, and ends with one that reports completion or the error. */
 async function* publications(
   subscriptionId: string,
   batches: AsyncIterable<readonly LogMessage[]>,

@@ -11,46 +11,63 @@ import type { LogMessage } from '../../shared/gen/shoal/v1/logs.ts';
 import type { NodeDescription } from '../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusChange } from '../../shared/gen/shoal/v1/store.ts';
 
-/** Who takes what comes from the managers. Calls come one at a time, in order. */
+/** Receives messages from the managers. Calls are made one at a time, in order. */
 export interface SessionHandler {
-  /** The item set changed; a `complete` one replaces all (its chunks arrive joined). */
+  /**
+   * Called when the assignments change. A `complete` message replaces all of them, and its chunks are already joined.
+   */
   assignments(change: Assignments): void;
   update(update: SessionUpdate): void;
   logs(change: LogSubscriptionChange): void;
-  /** The leader knew at this time, by the host's monotonic clock, that this host lives. */
+  /**
+   * Reports the latest time, on the host's monotonic clock, at which the leader is known to have seen this node alive.
+   */
   seen?(atMs: number): void;
-  /** True between a welcome and the loss of the stream. */
+  /** Called with true after the manager's welcome, and with false when the stream is lost. */
   connected(isConnected: boolean): void;
-  /** A manager says that this node was removed from the cluster; told at each try to connect. */
+  /** Called on each connection attempt for which a manager reports that this node was removed from the cluster. */
   dismissed?(): void;
-  /** A manager does not take this node's certificate; told at each try to connect. */
+  /** Called on each connection attempt for which a manager rejects this node's certificate. */
   refused?(): void;
 }
 
 /**
- * The link to the managers: keeps one session, reconnects with back-off to any manager it knows of,
- * re-reports what was not acknowledged.
+ * The agent's connection to the managers. It keeps one session open, reconnects to any known manager with backoff, and
+ * resends unacknowledged statuses.
  */
 export interface Session {
-  /** Queued (the last status per task is kept), sent in batches, repeated until acknowledged. */
+  /**
+   * Queues a task status. Only the latest status per task is kept. Statuses are sent in batches until they are
+   * acknowledged.
+   */
   report(change: TaskStatusChange): void;
   describe(description: NodeDescription): void;
   applied(revision: number): void;
-  /** Why the data plane cannot bring the kernel further; empty: it can again. */
+  /** Reports why the data plane cannot apply changes. An empty string clears the fault. */
   networkFault(reason: string): void;
-  /** Sent at once or not at all: without a session they are dropped, and behind others only the newest are kept. */
+  /**
+   * Sends load samples on a best-effort basis. They are dropped without a session, and only the newest are kept during
+   * a backlog.
+   */
   sample(samples: TaskSamples): void;
-  /** `isResumed`: they go on behind what the subscription says was seen. */
+  /**
+   * Streams log lines for a subscription. `isResumed` means that they continue after the position recorded in the
+   * subscription.
+   */
   publishLogs(
     subscriptionId: string,
     batches: AsyncIterable<readonly LogMessage[]>,
     isResumed: boolean,
     signal: AbortSignal,
   ): Promise<void>;
-  /** Asks the managers for a place of a container on a network of the cluster. Throws `unavailable` without a session. */
+  /**
+   * Asks the managers to attach a standalone container to a cluster network. Throws `unavailable` without a session.
+   */
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>;
   detachNetwork(request: DetachNetworkRequest): Promise<void>;
-  /** Tells the managers that this node goes; returns when it was sent, or after a second. */
+  /**
+   * Notifies the managers that this node is leaving. Returns when the manager has processed that, or after one second.
+   */
   goodbye(reason: string): Promise<void>;
   close(): Promise<void>;
 }

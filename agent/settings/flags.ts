@@ -19,61 +19,61 @@ import type { ImagePolicy } from '../trust/policy.ts';
 import { type HostConfig, NO_HOST_CONFIG } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
 
-/** How a shoald is started. Paths are absolute. */
+/** The validated settings of shoald. Paths are absolute. */
 export type AgentFlags = Readonly<{
   stateDir: string;
   runDir: string;
-  /** Engine API. */
+  /** Unix socket of the Engine API. */
   socket: string;
-  /** Where it is served beside the socket. */
+  /** Additional TCP addresses for the Engine API. */
   tcpHosts: readonly TcpHost[];
-  /** Where monitoring reads metrics by plain HTTP; undefined: nowhere. */
+  /** Address that serves metrics over plain HTTP. Undefined disables it. */
   metricsAddress: TcpAddress | undefined;
-  /** Makes hosts on demand, where this host is a manager; empty: there is none. */
+  /** Program that a manager runs to provision hosts for node autoscaling. Empty if there is none. */
   hostProgram: string;
-  /** Where the dashboard is served by HTTPS; undefined: nowhere. */
+  /** Address that serves the dashboard over HTTPS. Undefined disables it. */
   dashboard: DashboardAddress | undefined;
   hostname: string;
-  /** Empty: the host's only address. */
+  /** If empty, the host's only address is used. */
   advertiseAddress: string;
-  /** For images between nodes; 0: this host serves none. */
+  /** Port for sharing images between nodes. 0 disables it. */
   imagePort: number;
-  /** For Raft, where this host is a manager. */
+  /** Port for Raft, if this host is a manager. */
   raftPort: number;
-  /** Relative to each cgroup hierarchy; empty: where this host's containers belong (`containersParent`). */
+  /** Parent cgroup of containers, relative to each hierarchy. If empty, `containersParent` chooses it. */
   cgroupParent: string;
-  /** Socket of a containerd that runs already; empty starts a private one. */
+  /** Socket of an external containerd. If empty, shoald starts a private one. */
   containerd: string;
   loggerPath: string;
-  /** host:port or subnets of registries that speak plain HTTP, beside those on loopback. */
+  /** Registries that use plain HTTP, as host:port or as subnets. Loopback registries do not need to be listed. */
   insecureRegistries: readonly string[];
-  /** Asked before Docker Hub. */
+  /** Mirrors that are tried before Docker Hub. */
   registryMirrors: readonly string[];
   credentialHelpers: Readonly<Record<string, CredentialHelper>>;
-  /** For registries. */
+  /** Proxies for registry requests. */
   proxies: ProxySettings;
-  /** Of all pulls together; undefined: a few for each. */
+  /** Maximum number of concurrent downloads across all pulls. If undefined, each pull has its own small limit. */
   maxDownloads: number | undefined;
   maxUploads: number | undefined;
-  /** Undefined: images go by hand alone. */
+  /** Image garbage collection settings. If undefined, images are only removed manually. */
   imageGarbage: GarbageSettings | undefined;
   diskPressure: PressureSettings | undefined;
   imagePolicy: ImagePolicy | undefined;
   taskDefaults: TaskDefaults;
-  /** Of containers without a service. */
+  /** Settings for the networks of standalone containers. */
   networks: NetworkSettings;
   forwarding: ForwardingSettings;
-  /** Of `host-gateway`; empty: where other nodes reach this one. */
+  /** The address for `host-gateway`. If empty, the node's data path address is used. */
   hostGateway: string;
   labels: Readonly<Record<string, string>>;
-  /** What the host has of kinds of its own, for tasks to reserve. */
+  /** User-defined resources of this host that tasks can reserve. */
   genericResources: readonly GenericResource[];
   logLevel: 'debug' | 'info' | 'warn' | 'error';
 }>;
 
 export type DashboardAddress = TcpAddress &
   Readonly<{
-    /** The operator's; undefined: one by the cluster's root. */
+    /** The operator's certificate and key. If undefined, a certificate from the cluster's root CA is used. */
     files: Readonly<{ cert: string; key: string }> | undefined;
   }>;
 
@@ -81,15 +81,15 @@ export type FlagDefaults = Readonly<{
   hostname: string;
   loggerPath: string;
   proxies: ProxySettings;
-  /** Of ca.pem, cert.pem and key.pem, as dockerd looks for them. */
+  /** Default directory of ca.pem, cert.pem and key.pem, as in dockerd. */
   certificatesDir: string;
 }>;
 
 const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 
 /**
- * Judges the flags of the command line and those of the host's file, whose line an error then names. Otherwise as
- * `judgeFlags`.
+ * Merges the command-line flags with those from the configuration file and validates them with `judgeFlags`. An error
+ * in a flag from the file includes its line number.
  */
 export function agentFlags(
   given: RawFlags,
@@ -111,8 +111,8 @@ export function agentFlags(
 }
 
 /**
- * Judges the flags. Each wins over its key in the host's daemon.json, lists too: what counts is seen in one place.
- * Throws ShoalError `invalid-argument` that names the flag.
+ * Validates the flags. Each flag replaces the matching key in daemon.json. Lists are not merged, so that the effective
+ * value is visible in one place. Throws `invalid-argument` with the name of the flag.
  */
 function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostConfig): AgentFlags {
   const text = (name: string, fallback: string) => {
@@ -232,7 +232,7 @@ function dashboardOf(value: string, cert: string, key: string): DashboardAddress
 const UNIX = 'unix://';
 const isTcp = (host: string) => !host.startsWith(UNIX);
 
-/** The path of `--host unix://`; there is one socket, by whichever flag. */
+/** Returns the API's socket path from `--host unix://` or `--socket`. Throws if they name more than one. */
 function onlySocket(hosts: readonly string[], socket: string): string | undefined {
   const paths = hosts.filter((host) => !isTcp(host)).map((host) => host.slice(UNIX.length));
   for (const path of paths)
@@ -255,7 +255,7 @@ function withoutEffect(name: string, needed: string): ShoalError {
   return new ShoalError('invalid-argument', `--${name} has no effect without --${needed}`);
 }
 
-/** Undefined: none are given. */
+/** Parses generic resources. Returns undefined if there are no entries. */
 function resources(entries: readonly string[]): GenericResource[] | undefined {
   try {
     return entries.length === 0 ? undefined : parseGenericResources(entries);

@@ -20,7 +20,7 @@ import type { TaskDefaults } from '../task/task-defaults.ts';
 import type { ImagePolicy } from '../trust/policy.ts';
 import type { RawFlags } from './raw-flags.ts';
 
-/** A host's settings as daemon.json gives them; what is absent was not set. */
+/** A host's settings from daemon.json. An absent field was not set. */
 export type HostSettings = Readonly<{
   insecureRegistries: readonly string[];
   registryMirrors: readonly string[];
@@ -50,20 +50,23 @@ export type HostSettings = Readonly<{
 
 export type HostConfig = Readonly<{
   settings: Partial<HostSettings>;
-  /** Flags of shoald that the file sets; those of the command line win. */
+  /** shoald flags that the file sets. Command-line flags take precedence. */
   flags?: RawFlags;
-  /** The lines of these flags. */
+  /** The line number of each of these flags. */
   flagLines?: Readonly<Record<string, number>>;
-  /** Keys that change nothing here, in the file's order. */
+  /** Keys that have no effect in Shoal, in file order. */
   ignored: readonly string[];
 }>;
 
 export const NO_HOST_CONFIG: HostConfig = { settings: {}, ignored: [] };
 
-/** What a key's value sets; undefined: nothing. Throws an Error that says what is expected. */
+/**
+ * Converts a key's value to settings, or to undefined if it sets nothing. Throws an Error that describes the expected
+ * value.
+ */
 type Reader = (value: unknown, ignore: (part: string) => void) => Partial<HostSettings> | undefined;
 
-/** Keys that mean the same whoever reads them. */
+/** Keys that have the same meaning for Docker and Shoal. */
 const COMMON: Readonly<Record<string, Reader>> = {
   'insecure-registries': (value) => ({
     insecureRegistries: texts(value).map((entry) => entry.replace(/^https?:\/\/|\/$/g, '')),
@@ -159,7 +162,9 @@ const COMMON: Readonly<Record<string, Reader>> = {
   'metrics-addr': (value) => ({ metricsAddress: text(value) }),
 };
 
-/** Of Docker's own file they are Docker's: its state, its socket. */
+/**
+ * Keys that are read only from Shoal's own file. In Docker's file, they refer to Docker's state directory and sockets.
+ */
 const OWN: Readonly<Record<string, Reader>> = {
   'data-root': (value) => ({ stateDir: absolutePath(value) }),
   'exec-root': (value) => ({ runDir: absolutePath(value) }),
@@ -179,11 +184,11 @@ const OWN: Readonly<Record<string, Reader>> = {
   tlskey: (value) => ({ tlsFiles: { key: absolutePath(value) } }),
 };
 
-/** Every key that a file of our own may have. */
+/** All daemon.json keys that Shoal's own files accept. */
 export const KNOWN_KEYS: readonly string[] = [COMMON, OWN].flatMap(Object.keys);
 
 const LOG_OPTIONS = ['max-size', 'max-file', 'compress'];
-/** Settings that ask for what is so here anyway. */
+/** Docker settings whose values match Shoal's fixed behavior, so they are not reported as ignored. */
 const SO_ANYWAY: Readonly<Record<string, unknown>> = {
   'live-restore': true,
   'storage-driver': 'overlay2',
@@ -193,15 +198,15 @@ const SO_ANYWAY: Readonly<Record<string, unknown>> = {
 };
 
 /**
- * Reads a daemon.json, Docker's keys and ours. `isOwn`: it was written for shoald, so that it also says where things
- * lie. Throws ShoalError `invalid-argument` with the file's line.
+ * Parses a daemon.json with Docker's and Shoal's keys. `isOwn` means that the file was written for shoald, so its paths
+ * and sockets apply too. Throws `invalid-argument` with the line number.
  */
 export function parseHostConfig(json: string, path: string, isOwn: boolean): HostConfig {
   const fail = (position: number, reason: string) => {
     const line = json.slice(0, position).split('\n').length;
     return new ShoalError('invalid-argument', `${path}, line ${line}: ${reason}`);
   };
-  // Docker takes an empty file for one without settings.
+  // Docker treats an empty file as having no settings.
   if (json.trim() === '') return NO_HOST_CONFIG;
   let parsed: unknown;
   try {
@@ -215,7 +220,7 @@ export function parseHostConfig(json: string, path: string, isOwn: boolean): Hos
   );
 }
 
-/** Judges the keys of a file. `fail` makes the error that names the key's line. */
+/** Validates the keys of a parsed file. `fail` creates an error with the key's line number. */
 export function hostConfig(
   parsed: Readonly<Record<string, unknown>>,
   isOwn: boolean,
@@ -248,19 +253,22 @@ export function hostConfig(
   if (bridgeRange !== '' && !isInside(bridgeRange, bridgeAddress)) {
     throw fail('fixed-cidr', '"fixed-cidr": expected a part of the subnet of "bip"');
   }
-  // It counts whatever the level says, in any order.
+  // `debug` overrides `log-level`, regardless of the order of the keys.
   return {
     settings: parsed.debug === true ? { ...settings, logLevel: 'debug' } : settings,
     ignored,
   };
 }
 
-/** Where JSON.parse stopped. It gives the position of some errors; of a wrong character only the character. */
+/**
+ * Returns the offset of a JSON.parse error. For an unexpected token, the message has no position, so it is found by
+ * search.
+ */
 function errorPosition(json: string, message: string): number {
   const [, position] = /at position (\d+)/.exec(message) ?? [];
   if (position !== undefined) return Number(position);
   if (!message.startsWith('Unexpected token')) return json.trimEnd().length;
-  // Any text up to the character fails in another way, any longer one in this way.
+  // Binary search for the shortest prefix that fails with "Unexpected token". Shorter prefixes fail with other errors.
   let [good, bad] = [0, json.length];
   while (bad - good > 1) {
     const middle = (good + bad) >> 1;
@@ -279,7 +287,7 @@ function hasWrongToken(json: string): boolean {
   }
 }
 
-/** Without the position, which the line stands for, and without the text around it. */
+/** Returns a JSON.parse message without the position and the quoted excerpt. The caller adds a line number instead. */
 function reasonOf(message: string): string {
   const reason = message.replace(/ in JSON at position.*| at position.*|, (\.\.\.)?".*/s, '');
   return `not valid JSON: ${reason.charAt(0).toLowerCase()}${reason.slice(1)}`;
@@ -289,7 +297,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Several keys are options of one network. */
+/** Merges network settings. Several keys contribute to the options of the default bridge. */
 function mergeNetworks(
   before: Partial<NetworkSettings> = {},
   more: Partial<NetworkSettings>,
@@ -302,7 +310,9 @@ function bridgeOption(name: string, value: unknown): Partial<HostSettings> {
   return { networks: { bridgeOptions: { [name]: String(value) } } };
 }
 
-/** A key that is not known is refused: without it the policy could be weaker than it was meant. */
+/**
+ * Parses an image policy. An unknown key is rejected, because ignoring it could make the policy weaker than intended.
+ */
 function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
   const { 'signed-by': signedBy, for: patterns, command, ...rest } = value;
   const { 'vulnerability-db': db, 'least-severity': least, ...others } = rest;
@@ -395,7 +405,7 @@ function integer(value: unknown): number {
   throw new Error('expected a whole number');
 }
 
-/** A number, or a text with a unit: `64M`. */
+/** Parses a size, which is a number of bytes or a string with a unit such as `64M`. */
 function bytes(value: unknown): number {
   const found = typeof value === 'string' ? logNumber(value) : positive(value);
   if (found !== undefined && found > 0) return found;
@@ -431,7 +441,7 @@ function absolutePath(value: unknown): string {
   throw new Error('expected an absolute path');
 }
 
-/** Docker also has `fatal`; more than errors are not left out here. */
+/** Parses a log level. Docker's `fatal` maps to `error`, because Shoal always logs errors. */
 function logLevel(value: string): string {
   if (['debug', 'info', 'warn', 'error'].includes(value)) return value;
   if (value === 'fatal') return 'error';
@@ -445,7 +455,7 @@ function mirror(value: string): string {
   throw new Error(`"${value}" is not the URL of a mirror, for example https://mirror.example`);
 }
 
-/** `"ecr-login"`, `"/usr/local/bin/helper"`, or `{"username": "AWS", "command": ["aws", ...]}`. */
+/** Parses `"ecr-login"`, `"/usr/local/bin/helper"`, or `{"username": "AWS", "command": ["aws", ...]}`. */
 function credentialHelper(value: unknown): CredentialHelper {
   if (typeof value === 'string' && value !== '') return { kind: 'helper', name: value };
   if (isObject(value)) {

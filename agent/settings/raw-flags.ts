@@ -1,2 +1,2 @@
-/** What a flag parser gives: strings and lists of strings. */
+/** Flag values as the command-line parser returns them, before validation. */
 export type RawFlags = Readonly<Record<string, string | readonly string[] | boolean | undefined>>;

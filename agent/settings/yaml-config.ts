@@ -7,8 +7,8 @@ import type { RawFlags } from './raw-flags.ts';
 const NOT_IN_FILES = ['help', 'version', 'config-file'];
 
 /**
- * Reads the keys of a shoald.yaml: the flags of shoald without their dashes, and those of a daemon.json. It is ours alone, so
- * an unknown key is a mistake. Throws ShoalError `invalid-argument` with the key's line.
+ * Reads the keys of a shoald.yaml, which are shoald's flags without dashes and the keys of daemon.json. Only Shoal uses
+ * this file, so an unknown key is an error. Throws `invalid-argument` with the key's line number.
  */
 export function yamlHostConfig(
   parsed: unknown,
@@ -24,7 +24,8 @@ export function yamlHostConfig(
   const others: Record<string, unknown> = {};
   const names = FLAG_NAMES.filter((name) => !NOT_IN_FILES.includes(name));
   for (const [key, value] of Object.entries(parsed)) {
-    // A key without a value is a line to be filled in. An empty policy would let everything run.
+    // A key without a value is a placeholder and is skipped. An empty image policy is not, because that would allow
+    // every image.
     if (value === null && key !== 'image-policy') continue;
     if (names.includes(key)) {
       flags[key] = flagValue(key, value, (reason) => fail(key, `"${key}": ${reason}`));

@@ -8,12 +8,15 @@ export async function diskOf(path: string): Promise<HostCheck['disk']> {
     path,
     freeBytes: bsize * bavail,
     totalBytes: bsize * blocks,
-    // Some file systems have as many as they need, and say 0 of 0.
+    // File systems that allocate inodes on demand report a total of 0.
     freeFilesRatio: files === 0 ? 1 : ffree / files,
   };
 }
 
-/** Undefined where systemd does not run: another program may keep the clock. */
+/**
+ * Reports whether NTP has synchronized the clock. Returns undefined without systemd, because another program may
+ * synchronize it.
+ */
 export async function isClockSynchronized(): Promise<boolean | undefined> {
   const args = ['show', '--property=NTPSynchronized', '--value'];
   const { stdout } = await run('timedatectl', args).catch(() => ({ stdout: '' }));

@@ -7,7 +7,9 @@ import type { ReachedManager } from '../types.ts';
 
 const WITHIN_MS = 3_000;
 
-/** Asks each manager for its clock, over the connection that this host's tasks depend on. */
+/**
+ * Checks that each manager is reachable and reads its clock, using the same kind of connection as this host's session.
+ */
 export function reachManagers(
   addresses: readonly string[],
   identity: TlsIdentity,
@@ -32,7 +34,7 @@ async function reach(
       { signal, deadlineMs: WITHIN_MS },
     );
   try {
-    await ask(); // connects, which takes longer than an answer
+    await ask(); // The first call also connects, which would distort the timing.
     const sentAtMs = clock.monotonicMs();
     const { atMs } = await ask();
     const tookMs = clock.monotonicMs() - sentAtMs;

@@ -11,19 +11,20 @@ import {
 } from '../../network/names.ts';
 import type { OverlayPath } from '../types.ts';
 
-/** As `ip -json route` has them. */
+/** A route in the output of `ip -json route`. */
 type Route = Readonly<{ dst: string; dev?: string; gateway?: string }>;
 type Probe = Readonly<{ host: string; isEncrypted: boolean; from: string; to: string }>;
 
 const MAX_PROBES = 64;
 /** Allows for two lost SYN packets. */
 const CONNECT_SECONDS = 4;
-/** curl's exit code when nothing came back; a port that refuses is as good as one that answers. */
+/** curl's exit code for a timeout. A refused connection still proves that the path works. */
 const TIMED_OUT = 28;
 
 /**
- * Connects from a container here to one on each other host, over a network that both are on. Plain and encrypted networks use
- * different ports, so each kind is tried. Hosts without such a pair of containers are left out.
+ * Connects from a local container to a container on each other host, over a network that both are on. Unencrypted and
+ * encrypted networks use different ports, so both kinds are tested. Hosts without such a pair of containers are
+ * skipped.
  */
 export async function overlayPaths(networks: readonly Network[]): Promise<OverlayPath[]> {
   const probes = new Map<string, Probe>();

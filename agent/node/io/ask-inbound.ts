@@ -3,7 +3,7 @@ import { DispatcherService, type InboundCheck } from '../../../shared/gen/shoal/
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { clusterCredentials, openChannel, unary } from '../../../shared/rpc/io/client.ts';
 
-/** Longer than a manager waits for the connection. */
+/** Longer than a manager's timeout for connecting back. */
 const DEADLINE_MS = 8_000;
 const MAX_MANAGERS = 2;
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /**
- * CPU time that a process's threads have run or waited for a CPU, in milliseconds; 0 when there is no such process, or
- * the kernel does not count.
+ * Returns the milliseconds that a process's threads have spent running or waiting for a CPU. Returns 0 if the process
+ * does not exist or the kernel has no scheduler statistics.
  */
 export function cpuDemandMs(pid: number): number {
   const folder = `/proc/${pid}/task`;
@@ -13,12 +13,14 @@ export function cpuDemandMs(pid: number): number {
   }
 }
 
-/** schedstat: nanoseconds on a CPU, nanoseconds in its queue, number of turns. */
+/**
+ * Reads schedstat, whose fields are nanoseconds running, nanoseconds in the run queue, and the number of time slices.
+ */
 function threadMs(folder: string): number {
   try {
     const [ranNs = '0', queuedNs = '0'] = readFileSync(`${folder}/schedstat`, 'utf8').split(' ');
     return (Number(ranNs) + Number(queuedNs)) / 1e6;
   } catch {
-    return 0; // a thread that ended in between
+    return 0; // The thread has exited.
   }
 }

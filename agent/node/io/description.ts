@@ -24,7 +24,7 @@ const PLUGINS = [
 ];
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
-/** This host's addresses; those of its own containers' bridges lead nowhere from outside. */
+/** Returns this host's IPv4 addresses, except those of Shoal's bridges, which other hosts cannot reach. */
 export function hostInterfaces(): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
     (addresses ?? [])
@@ -33,7 +33,7 @@ export function hostInterfaces(): InterfaceAddress[] {
   );
 }
 
-/** What the cluster is told of this host. */
+/** Returns the description that this host reports to the cluster. */
 export function describeHost(options: {
   hostname: string;
   labels: Readonly<Record<string, string>>;
@@ -65,7 +65,7 @@ function underlayMtu(address: string): number {
     hostInterfaces().find((candidate) => candidate.address === address)?.name ??
     firstOf<{ dev?: string }>('-4', 'route', 'show', 'default')?.dev;
   if (name === undefined) return DEFAULT_MTU;
-  // Not from /sys: a daemon in a network namespace may see another namespace's /sys.
+  // Do not read /sys, because a daemon in a network namespace may see the /sys of another namespace.
   return firstOf<{ mtu?: number }>('link', 'show', 'dev', name)?.mtu ?? DEFAULT_MTU;
 }
 

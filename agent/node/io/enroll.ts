@@ -19,23 +19,23 @@ import { clusterRootCredentials, openChannel, unary } from '../../../shared/rpc/
 import { fetchRootCertificate } from '../../../shared/rpc/io/fetch-root.ts';
 import type { Founding } from '../membership-ports.ts';
 
-const DEADLINE_MS = 20_000; // Docker's patience with a join
+const DEADLINE_MS = 20_000; // Docker's timeout for a join.
 
-/** A new cluster's root and its first manager's certificate. */
+/** Creates a new cluster's root CA and the certificate of its first manager. */
 export function foundCluster(random: Random, nowMs: number, validityMs: number): Founding {
   const { certificatePem, keyPem } = createRootCa('swarm-ca', nowMs);
   const root = { clusterId: newId(random), certificatePem, keyPem };
   return refoundCluster(root, random, nowMs, validityMs);
 }
 
-/** The certificate of a new first manager, by the root of a cluster that there was. */
+/** Issues the certificate of a new first manager from an existing cluster's root CA. */
 export function refoundCluster(
   root: Readonly<{ clusterId: string; certificatePem: string; keyPem: string }>,
   random: Random,
   nowMs: number,
   validityMs: number,
 ): Founding {
-  checkRoot(root.certificatePem, root.keyPem, 0); // the key may be one that a person gave; any expiry will do
+  checkRoot(root.certificatePem, root.keyPem, 0); // A user may have supplied the key. Any expiry date is accepted.
   const nodeId = newId(random);
   const { clusterId } = root;
   const { keyPem, csrPem } = createKeyAndCsr();
@@ -67,9 +67,9 @@ export type Enrolled = Readonly<{
 }>;
 
 /**
- * Asks the managers, one after the other, for a certificate. The token's digest is what they are trusted by.
- * Throws ShoalError `invalid-argument` for a token that is malformed, `permission-denied` when the cluster does
- * not take it, `unavailable` when none of the managers answers.
+ * Requests a node certificate from each manager in turn. The root CA digest in the join token authenticates the
+ * managers. Throws `invalid-argument` for a malformed token, `permission-denied` if the cluster rejects it, and
+ * `unavailable` if no manager responds.
  */
 export async function enroll(
   remotes: readonly string[],

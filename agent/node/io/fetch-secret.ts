@@ -9,10 +9,13 @@ import {
 } from '../../../shared/rpc/io/client.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 
-/** Longer than a manager waits for a plugin. */
+/** Longer than a manager's timeout for a secret plugin. */
 const DEADLINE_MS = 40_000;
 
-/** Asks one manager after the other: one may lack the plugin, or not know the task yet. A driver's refusal is final. */
+/**
+ * Returns a function that fetches a secret from each manager in turn, because one may lack the plugin or not have the
+ * task yet. A rejection by the driver is final.
+ */
 export function secretFetcher(
   identity: IdentitySource,
   targets: () => readonly string[],

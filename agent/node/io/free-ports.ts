@@ -3,15 +3,15 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/host-port.ts';
 
-/** A manager that was just ended may hold its ports for a moment. */
+/** A manager that has just been stopped may hold its ports briefly. */
 const RELEASED_WITHIN_MS = 3_000;
 const RETRY_MS = 100;
 
 export type Listening = Readonly<{ host: string; port: number }>;
 
 /**
- * Checks that a first manager can listen: in its own process the failure would only be in the log. Throws ShoalError
- * `failed-precondition` that names the port.
+ * Checks that a new cluster's first manager can listen on its ports. A failure in the manager process would appear only
+ * in the log. Throws `failed-precondition` with the port number.
  */
 export async function needFreePorts(wanted: readonly Listening[], clock: Clock): Promise<void> {
   const end = clock.monotonicMs() + RELEASED_WITHIN_MS;
@@ -29,7 +29,7 @@ export async function needFreePorts(wanted: readonly Listening[], clock: Clock):
   }
 }
 
-/** Other failures are left to the manager, which says them better. */
+/** Reports whether a port is in use. Other errors are left to the manager, which reports them in more detail. */
 function isTaken({ host, port }: Listening): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();

@@ -3,10 +3,13 @@ import type { Clock } from '../../../shared/clock.ts';
 import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type LoadTexts, loadBetween } from '../host-load.ts';
 
-/** Between two readings: heartbeats in between repeat the last one. */
+/** Interval between readings. Heartbeats in between repeat the last value. */
 const PERIOD_MS = 5_000;
 
-/** Gives what this host uses; undefined before the second reading, and where the kernel does not tell. */
+/**
+ * Returns a function that reports this host's load. It returns undefined before the second reading or if /proc is
+ * unreadable.
+ */
 export function hostLoad(clock: Clock): () => NodeLoad | undefined {
   let readAtMs = Number.NEGATIVE_INFINITY;
   let before: LoadTexts | undefined;
@@ -29,6 +32,6 @@ function read(): LoadTexts | undefined {
       memory: readFileSync('/proc/meminfo', 'utf8'),
     };
   } catch {
-    return undefined; // the node is shown without its load
+    return undefined; // The node is then shown without its load.
   }
 }

@@ -31,7 +31,7 @@ import type { LocalVolumes } from '../../volume/io/local-volumes.ts';
 import type { NodeRecord } from '../record.ts';
 import { describeHost } from './description.ts';
 
-/** What a host has whether or not it is in a cluster. */
+/** The components that a host has whether or not it is in a cluster. */
 export type HostParts = Readonly<{
   flags: AgentFlags;
   runtime: ContainerdRuntime;
@@ -42,18 +42,18 @@ export type HostParts = Readonly<{
   events: EventBus;
   disk: DiskMonitor;
   health: HealthBook;
-  /** Of containers that no service made, on networks of the cluster. */
+  /** Attachments of standalone containers to cluster networks. */
   guests: ClusterLinks;
   networks: HostNetworks;
   containerNames: ContainerNames;
-  /** Of all that publishes ports on this host. */
+  /** Port reservations, shared by everything that publishes ports on this host. */
   ports: SocketPortHolder;
-  /** Changes of packet filters by other programs. */
+  /** Notifications of firewall changes by other programs. */
   rules: RuleChanges;
   log: Log;
 }>;
 
-/** What does the tasks' work on this host, whoever assigns them. */
+/** Creates the task manager and the data plane, which run tasks independently of where the assignments come from. */
 export function hostWork(
   parts: HostParts,
   record: NodeRecord,
@@ -109,7 +109,9 @@ export function hostWork(
   return { tasks, dataPlane };
 }
 
-/** What a membership left running that nobody can use any more, for want of its key. */
+/**
+ * Removes the tasks and networks of a membership that cannot be resumed, for example because its unlock key is lost.
+ */
 export async function endTasks(parts: HostParts, record: NodeRecord): Promise<void> {
   const log = parts.log.with({ node: record.nodeId });
   const host = describeBy(parts.flags, record.dataPathAddress);
@@ -123,7 +125,7 @@ export async function endTasks(parts: HostParts, record: NodeRecord): Promise<vo
   }
 }
 
-/** What this host is, as the one who started shoald calls it. */
+/** Returns this host's description, with the hostname, labels and resources from the daemon's flags. */
 export function describeBy(flags: AgentFlags, dataPathAddress: string): NodeDescription {
   return describeHost({
     hostname: flags.hostname,

@@ -25,10 +25,12 @@ import type {
 } from '../../image/peers/types.ts';
 import type { ManagerDirectory } from '../../session/managers.ts';
 
-/** A manager that is late is not worth a later start. */
+/**
+ * Timeout for asking a manager where an image is. It is short so that a slow manager does not delay the task's start.
+ */
 const LOCATED_WITHIN_MS = 3_000;
 const ANSWERED_WITHIN_MS = 2_000;
-/** A manager asks all nodes first. */
+/** Timeout for a search, for which the manager queries all nodes. */
 const SEARCHED_WITHIN_MS = 10_000;
 
 export type ImageSharingDeps = Readonly<{
@@ -37,14 +39,17 @@ export type ImageSharingDeps = Readonly<{
   managers: ManagerDirectory;
   managerSocket: string;
   images: SharedImages;
-  /** Those that this host keeps of an image. */
+  /** Returns the signatures that this host stores for an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
-  /** Managers that reach tasks of this host come by the same port. */
+  /** Handles connections from managers to this host's tasks, which use the same port. */
   managerConnections: NonNullable<PeerServerDeps['managers']>;
   log: Log;
 }>;
 
-/** Images between the nodes of a cluster: this host's for the others, and theirs for its tasks. */
+/**
+ * Shares images between the nodes of a cluster. It serves this host's images and fetches images for its tasks from
+ * other nodes.
+ */
 export class ImageSharing {
   readonly #deps: ImageSharingDeps;
   readonly #client: PeerClient;
@@ -81,12 +86,15 @@ export class ImageSharing {
     });
   }
 
-  /** Where this host serves images; undefined: it does not. */
+  /** The port on which this host serves images, or undefined if it does not. */
   get port(): number | undefined {
     return this.#server.port || undefined;
   }
 
-  /** A host that cannot listen runs its tasks all the same; the others get their images elsewhere. */
+  /**
+   * Starts the image server. A failure is only logged, because tasks can still run and other nodes can get images
+   * elsewhere.
+   */
   async listen(host: string, port: number): Promise<void> {
     if (port === 0) return;
     await this.#server.listen(host, port).catch((error: unknown) => {
@@ -104,7 +112,7 @@ export class ImageSharing {
     };
   }
 
-  /** On a manager: asks all nodes. */
+  /** Searches all nodes for an image by name. This works only on a manager. */
   findByName(name: string, signal: AbortSignal): Promise<NodesImage | undefined> {
     return this.#finder.byName(name, signal);
   }
@@ -139,7 +147,10 @@ export class ImageSharing {
     return [];
   }
 
-  /** Undefined: no manager says, among them those of earlier versions. */
+  /**
+   * Asks the managers where a task's image is. Returns undefined if none answers, which includes managers of earlier
+   * versions.
+   */
   async #locate(taskId: string, signal: AbortSignal): Promise<Located | undefined> {
     const { managers, identity, log } = this.#deps;
     for (const target of managers.targets()) {
@@ -179,7 +190,7 @@ export class ImageSharing {
     });
   }
 
-  /** A host that is away or late has nothing. */
+  /** Queries a node with a timeout. Returns `nothing` if the node is unreachable or slow. */
   async #soon<T>(
     signal: AbortSignal,
     ask: (signal: AbortSignal) => Promise<T>,

@@ -22,16 +22,16 @@ const STOP_GRACE_MS = 5_000;
 const CALL_WITHIN_MS = 5_000;
 const RETRY_MS = 500;
 
-/** The manager process of this host, started with `mode` the first time and as a member that goes on after that. */
+/** Returns this host's supervised manager process. It first starts in `mode`, and it restarts as an existing member. */
 export function localManager(options: {
   argv: readonly [string, ...string[]];
   pidFile: string;
   start: Omit<ManagerStart, 'mode' | 'unlockKey'>;
   mode: ManagerMode;
   identity: IdentitySource;
-  /** What opens its log when it locks itself, as it is when the process is started. */
+  /** Returns the key that decrypts the Raft log if autolock is on. Called at each start of the process. */
   unlockKey(): Uint8Array | undefined;
-  /** Managers to be added by, while the log is empty. */
+  /** Returns the managers to join through while the Raft log is empty. */
   remotes(): readonly string[];
   clock: Clock;
   log: Log;
@@ -95,10 +95,10 @@ export function localManager(options: {
     },
     backup: (signal) => serverStream(channel, ControlService.backup, {}, { signal }),
     async resign(signal) {
-      // First: a member that was taken out ends, and started anew it would join again.
+      // Stop supervising first. A removed member exits, and it would rejoin if it were restarted.
       await supervisor.release();
       const request = { nodeId: start.nodeId };
-      // Its own manager may be on its way up or down; any other one sends the request on as well.
+      // The local manager may be starting or stopping, so also try the others, which forward the request too.
       for (let last: unknown; ; ) {
         for (const target of ['', ...options.remotes()]) {
           const other =

@@ -41,7 +41,7 @@ const RECORD = objectWith({
 /** Exists while the cluster has an image policy, so that damage to `node.json` cannot lift the policy. */
 const POLICY_MARKER = 'image-policy-required';
 
-/** The node's membership on disk: `node.json` and its certificates, mode 0600. */
+/** Stores the node's membership on disk as `node.json` and certificates, with mode 0600. */
 export class NodeStore {
   readonly #dir: string;
   #unlockKey: Uint8Array | undefined;
@@ -75,12 +75,12 @@ export class NodeStore {
     return this.#hostUsers;
   }
 
-  /** What locks the TLS key: in memory only. */
+  /** The key that encrypts the TLS key. It is kept only in memory. */
   get unlockKey(): Uint8Array | undefined {
     return this.#unlockKey;
   }
 
-  /** The identity is undefined if it needs `unlock`. Throws DamagedFileError. */
+  /** Loads the membership. The identity is undefined if it needs `unlock`. Throws DamagedFileError. */
   async load(): Promise<{ record: NodeRecord; identity: TlsIdentity | undefined } | undefined> {
     const path = join(this.#dir, 'node.json');
     const record = await readStateFile<NodeRecord>(path, RECORD, REJOIN_REMEDY).catch(
@@ -109,14 +109,14 @@ export class NodeStore {
     await this.#markPolicy(record);
   }
 
-  /** Throws `unauthenticated` when `key` is not the one. */
+  /** Decrypts the TLS key. Throws `unauthenticated` if `key` is wrong. */
   async unlock(key: Uint8Array): Promise<TlsIdentity> {
     const identity = await readIdentity(this.certificateDir, key);
     this.#unlockKey = key;
     return identity;
   }
 
-  /** The TLS key is locked by `key` from now on; undefined: by none. */
+  /** Encrypts the TLS key with `key`, or stores it unencrypted if `key` is undefined. */
   async lockBy(key: Uint8Array | undefined): Promise<void> {
     await this.#alone(async () => {
       if (sameKey(key, this.#unlockKey)) return;
@@ -129,18 +129,18 @@ export class NodeStore {
   async saveIdentity(identity: TlsIdentity): Promise<void> {
     await this.#alone(async () => {
       await createDirectory(this.certificateDir, 0o700);
-      // The certificate last: a reader that sees the new one finds its key.
+      // Write the roots first, so that a reader of the new certificate finds the root that issued it.
       await replaceFile(join(this.certificateDir, ROOTS_FILE), identity.rootsPem);
       await this.#writeIdentity(identity, this.#unlockKey);
     });
   }
 
-  /** Forgets what the manager process keeps: its log and snapshots. */
+  /** Deletes the manager's Raft log and snapshots. */
   async clearManager(): Promise<void> {
     await removeDurably(this.managerDir);
   }
 
-  /** Forgets the cluster: record, certificates, the manager's log, the saved assignments. */
+  /** Deletes all cluster state, which is the record, the certificates, the manager's log and the saved assignments. */
   async clear(): Promise<void> {
     this.#unlockKey = undefined;
     this.#remember({});
@@ -167,7 +167,10 @@ export class NodeStore {
     return replaceFile(join(this.certificateDir, IDENTITY_FILE), identityText(identity, key));
   }
 
-  /** A renewed certificate and a new key never meet in the one file. */
+  /**
+   * Serializes writes to the identity file, so that a certificate renewal and an unlock key change cannot overwrite
+   * each other.
+   */
   #alone(work: () => Promise<void>): Promise<void> {
     const done = this.#writing.then(work);
     this.#writing = done.catch(() => undefined);

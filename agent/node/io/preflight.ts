@@ -3,12 +3,12 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 
-/** Commands that shoald runs, without those that it can do without. */
+/** Commands that shoald requires. Optional ones are not listed. */
 const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
 
 /**
- * Checks what a start cannot do without, before anything on the host is touched. Throws ShoalError
- * `failed-precondition` with what to do.
+ * Checks the requirements for starting shoald before anything on the host is changed. Throws `failed-precondition` with
+ * a remedy.
  */
 export async function preflight(flags: Readonly<{ socket: string; containerd: string }>) {
   if (process.getuid?.() !== 0) throw failed('must run as root: use sudo, or the service');
@@ -17,7 +17,8 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   if (missing.length > 0) {
     throw failed(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
   }
-  // A second one would take the first one's manager and containerd over before it found its socket taken.
+  // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
+  // use.
   if (await answers(flags.socket)) {
     throw failed(`another daemon answers on ${flags.socket}: stop it first`);
   }
@@ -29,7 +30,7 @@ function isOnPath(command: string): boolean {
       accessSync(join(folder, command), constants.X_OK);
       return true;
     } catch {
-      return false; // looked for in the next folder
+      return false; // Try the next directory.
     }
   });
 }

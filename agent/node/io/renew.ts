@@ -18,8 +18,8 @@ import {
 const RENEW_WITHIN_MS = 10_000;
 
 /**
- * A new certificate from whichever manager answers first in the list. Where TLS takes the present one no more, its key
- * proves the node instead. Throws ShoalError: the last manager's refusal, `unavailable` without any manager.
+ * Requests a new certificate from each manager in turn. If the current certificate is rejected, the node authenticates
+ * with a signature from its key instead. Throws the last manager's error, or `unavailable` if no manager is known.
  */
 export async function renewCertificate(
   identity: TlsIdentity,
@@ -34,7 +34,7 @@ export async function renewCertificate(
       target.startsWith('unix:')
         ? localCredentials()
         : clusterCredentials(new IdentityHolder(identity)),
-      // One that was opened with another certificate must not be used again.
+      // Do not reuse a connection that was opened with a different certificate.
       { 'grpc.use_local_subchannel_pool': 1 },
     );
     try {

@@ -44,15 +44,15 @@ type SideParts = HostParts &
     managerProgram: string;
     managerSocket: string;
     managerPidFile: string;
-    /** Those that this host keeps of an image. */
+    /** Returns the signatures that this host stores for an image. */
     signatures: (digest: string) => Promise<readonly PeerSignature[]>;
-    /** Managers that reach into tasks of this host. */
+    /** Handles connections from managers to this host's tasks. */
     managerConnections: ImageSharingDeps['managerConnections'];
-    /** The cluster removed this node: its membership ends. */
+    /** Ends the membership after the cluster has removed this node. */
     dismissed: () => Promise<void>;
   }>;
 
-/** Everything that runs because this host is in a cluster. */
+/** Creates and starts all components that this host needs because it is in a cluster. */
 export async function startSide(
   parts: SideParts,
   record: NodeRecord,
@@ -77,7 +77,8 @@ export async function startSide(
       .map(({ address }) => address);
   let firstMode: ManagerMode | undefined = mode;
   const makeManager = () => {
-    // What was asked for counts once: a manager of a later promotion joins those there are then.
+    // The requested mode applies only to the first manager. After a later promotion, the manager joins the current
+    // ones.
     const begin = firstMode ?? { kind: 'run', remotes: remotes() };
     firstMode = undefined;
     return localManager({
@@ -150,7 +151,7 @@ export async function startSide(
         routes = routesNow;
         session.describe(description());
       }
-      await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // the loop's condition sees it
+      await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // The loop condition handles the abort.
     }
   };
   const followDisk = async (signal: AbortSignal) => {
@@ -277,7 +278,7 @@ export async function startSide(
   try {
     await side.start();
   } catch (error) {
-    await sharing.close(); // or the next membership of this process could not listen
+    await sharing.close(); // Release the port, or a later membership in this process could not listen on it.
     throw error;
   }
   return side;

@@ -13,26 +13,26 @@ export type ProcessSpec = Readonly<{
   argv: readonly [string, ...string[]];
   env?: Readonly<Record<string, string>>;
   pidFile: string;
-  /** File that takes its output; default: this process's own. */
+  /** File for the daemon's output. Defaults to this process's output. */
   logFile?: string;
-  /** Written to its standard input, which is then closed. The first start may differ from later ones. */
+  /** Returns the data for the daemon's stdin, which is then closed. `start` is the number of earlier starts. */
   input?: (start: number) => string;
-  /** Throws when the daemon must not be started now; it is asked again later. */
+  /** Throws if the daemon must not be started yet. The check is retried later. */
   check?: () => Promise<void>;
 }>;
 
 const RESTART_FIRST_MS = 100;
 const RESTART_MOST_MS = 10_000;
-/** A process that ran this long was well: the next restart waits the first delay again. */
+/** After a process has run this long, the restart backoff is reset. */
 const WELL_AFTER_MS = 10_000;
 const POLL_MS = 250;
 const TRIM_PERIOD_MS = 600_000;
-/** After SIGKILL an end is a matter of the kernel; whoever waits for it has something to answer. */
+/** Maximum wait after SIGKILL. A process can be stuck in the kernel, and the caller must still be able to respond. */
 const KILL_WAIT_MS = 10_000;
 
 /**
- * Keeps one daemon running in a session of its own, so that it outlives this process; after a restart of this
- * process the running one is adopted by its pid file. Ends with the signal, and leaves the daemon alone then.
+ * Keeps a daemon running in its own session, so that it outlives this process. After a restart of this process, the
+ * running daemon is adopted through its PID file. Ending the supervision leaves the daemon running.
  */
 export class Supervisor {
   readonly #spec: ProcessSpec;
@@ -54,7 +54,7 @@ export class Supervisor {
     return this.#pid;
   }
 
-  /** How it ended last, as `code=1 signal=`; undefined as long as it has not. */
+  /** The last exit status in the form `code=1 signal=`, or undefined if the daemon has not exited. */
   get lastEnd(): string | undefined {
     return this.#lastEnd;
   }
@@ -66,13 +66,13 @@ export class Supervisor {
     });
   }
 
-  /** Stops supervising; the daemon goes on. */
+  /** Stops supervising and leaves the daemon running. */
   async release(): Promise<void> {
     this.#ending.abort(new Error('released'));
     await this.#loop;
   }
 
-  /** SIGTERM, after `graceMs` SIGKILL. Returns when it is gone, or stuck in the kernel. */
+  /** Sends SIGTERM, and SIGKILL after `graceMs`. Returns when the daemon has exited or is stuck in the kernel. */
   async stop(graceMs: number): Promise<void> {
     await this.release();
     const pid = this.#pid || readPid(this.#spec.pidFile);
@@ -134,7 +134,7 @@ export class Supervisor {
     }
   }
 
-  /** One life of the daemon. */
+  /** Starts the daemon and waits until it exits or the supervision ends. */
   async #once(ending: AbortSignal): Promise<void> {
     const { argv, env, pidFile, logFile, input } = this.#spec;
     mkdirSync(dirname(pidFile), { recursive: true });
@@ -156,7 +156,7 @@ export class Supervisor {
     if (child.pid !== undefined) {
       this.#pid = child.pid;
       try {
-        // Whole or not at all: half of it would have a second one started beside the first.
+        // Write atomically. A partial PID file would cause a second daemon to be started next to this one.
         replaceFileSync(pidFile, `${child.pid} ${startTime(child.pid)}\n`);
       } catch (error) {
         child.kill();
@@ -190,7 +190,7 @@ function openOutput(logFile: string): number | 'inherit' {
   }
 }
 
-/** Of the process the pid file names; 0 when that process is gone or another one has its number. */
+/** Returns the PID in the file, or 0 if that process has exited or its PID has been reused. */
 function readPid(pidFile: string): number {
   try {
     const [pid = '', started = ''] = readFileSync(pidFile, 'utf8').trim().split(' ');
@@ -201,7 +201,10 @@ function readPid(pidFile: string): number {
   }
 }
 
-/** Field 22 of /proc/PID/stat: with the pid it names a process for ever. Throws when there is none. */
+/**
+ * Returns field 22 of /proc/PID/stat, which together with the PID identifies a process. Throws if the process does not
+ * exist.
+ */
 function startTime(pid: number): string {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? '';

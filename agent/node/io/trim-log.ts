@@ -5,9 +5,9 @@ import { pipeline } from 'node:stream/promises';
 const LOG_MAX_BYTES = 8 << 20;
 
 /**
- * Keeps the log of a daemon that writes it by itself from growing for ever: past the limit its last part goes to
- * `FILE.1` and it begins anew. The daemon keeps the file open for appending, so it need not know; a line that it writes
- * in this very moment may be lost.
+ * Limits the size of a daemon's log file. Above the limit, the end of the file is copied to `FILE.1` and the file is
+ * truncated. The daemon has it open in append mode and needs no notification. A line that is written at that moment may
+ * be lost.
  */
 export async function trimLog(file: string, maxBytes = LOG_MAX_BYTES): Promise<void> {
   const size = await stat(file).then(

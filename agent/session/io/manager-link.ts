@@ -16,22 +16,27 @@ import { LinkClient } from '../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../shared/rpc/io/link-socket.ts';
 import type { ManagerLink, SessionStream } from '../link.ts';
 
-/** Or a connection to a host without power would be kept for the next one that asks for it. */
+/**
+ * Gives a channel its own connection. With gRPC's shared pool, a dead connection to a powered-off host would be reused.
+ */
 const OWN_CONNECTION = { 'grpc.use_local_subchannel_pool': 1 };
 
-/** A session has heartbeats of its own. */
+/** The interval can be long because a session has its own heartbeats. */
 const LINK_PING_MS = 30_000;
-/** The managers may be choosing a leader. */
+/** The deadline allows for a leader election. */
 const CALL: RpcOptions = { deadlineMs: 10_000, mutates: true };
 const LOCAL = 'unix://';
 
-/** Sessions over gRPC and mutual TLS to other hosts; to this host's own manager by a link, which costs less. */
+/**
+ * Returns a `ManagerLink` that uses gRPC with mutual TLS for remote managers and the cheaper link protocol for the
+ * local one.
+ */
 export function managerLink(identity: IdentitySource): ManagerLink {
   const credentials = clusterCredentials(identity);
   const channels = new Map<string, Channel>();
   const opened = new Set<Channel>();
-  // A connection lives by the certificate it began with, and managers look at it at each call. What goes on by the
-  // old one ends there by itself.
+  // A connection keeps the certificate that it was opened with, and managers check that certificate on every call.
+  // After a renewal, new calls therefore use new connections. Calls in progress finish on the old ones.
   let { certificatePem } = identity.current();
   const stopFollowing = identity.onChange((next) => {
     if (next.certificatePem !== certificatePem) channels.clear();
@@ -47,7 +52,7 @@ export function managerLink(identity: IdentitySource): ManagerLink {
     opened.add(channel);
     return channel;
   };
-  /** On a connection of its own: that of a session is cut when the manager is late to answer. */
+  /** Makes a call on its own connection, because a session's connection is closed when the manager responds slowly. */
   const ask = async <Req, Res>(
     target: string,
     method: Parameters<typeof unary<Req, Res>>[1],
@@ -60,7 +65,7 @@ export function managerLink(identity: IdentitySource): ManagerLink {
       channel.close();
     }
   };
-  /** A manager that an older shoald left running has sessions over gRPC only. */
+  /** Set if the local manager was left running by an older shoald and supports sessions only over gRPC. */
   let isOldManager = false;
   const openLocal = (target: string): SessionStream => {
     const path = linkPathOf(target.slice(LOCAL.length));
@@ -84,7 +89,7 @@ export function managerLink(identity: IdentitySource): ManagerLink {
         messages: call.responses,
         cancel: () => {
           call.cancel();
-          // A broken channel would back off for seconds; the next session dials anew.
+          // Close the channel so that the next session dials immediately. A broken channel would back off for seconds.
           channel.close();
           opened.delete(channel);
           if (channels.get(target) === channel) channels.delete(target);
@@ -92,8 +97,8 @@ export function managerLink(identity: IdentitySource): ManagerLink {
       };
     },
     async publish(target, publications, signal) {
-      // A connection of its own: that of a session is cut when the manager is late to answer, and heartbeats do not
-      // wait behind lines.
+      // Use a separate connection. A session's connection is closed when the manager responds slowly, and heartbeats
+      // must not queue behind log lines.
       const channel = openChannel(target, credentialsFor(target), OWN_CONNECTION);
       try {
         await clientStream(channel, DispatcherService.publishLogs, publications, { signal });

@@ -9,8 +9,8 @@ const OWN = '/etc/shoal/daemon.json';
 const DOCKER = '/etc/docker/daemon.json';
 
 /**
- * The host's settings from the file that is named, else from our own, else from Docker's; `path` is empty where there
- * is none. Throws ShoalError `invalid-argument` for a file that cannot be read.
+ * Reads the host's settings from the named file, or else from the first of Shoal's and Docker's default files that
+ * exists. `path` is empty if there is no file. Throws `invalid-argument` if the file cannot be read.
  */
 export async function readHostConfig(
   named: string | undefined,
@@ -23,7 +23,7 @@ export async function readHostConfig(
 }
 
 async function parseYaml(text: string, path: string): Promise<HostConfig> {
-  const { isMap, isScalar, LineCounter, parseDocument } = await import('yaml'); // most hosts have no such file
+  const { isMap, isScalar, LineCounter, parseDocument } = await import('yaml'); // Imported lazily, because most hosts have no YAML file.
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines });
   const [error] = document.errors;
