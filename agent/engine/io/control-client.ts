@@ -30,18 +30,18 @@ import type {
   WatchStart,
 } from '../types.ts';
 
-/** Managers answer or say why not well before; this is for one that hangs. */
+/** Timeout for a hung manager. A healthy manager responds or fails much sooner. */
 const ANSWER_WITHIN_MS = 30_000;
-/** For a moment after a promotion, a restart, or before a demotion is over. */
+/** Error for the short periods after a promotion or a restart, and during a demotion. */
 const NOT_UP =
   'the manager of this host is not up: it starts or stops. Try again in a moment; if this lasts, the log of shoald says why';
 
-/** The manager of this host, as each caller may use it. */
+/** Creates clients that call this host's manager on behalf of a caller. */
 export type ManagerControl = Readonly<{ by(caller: Caller): ControlClient; close(): void }>;
 
 /**
- * The manager of this host, on its unix sockets: a link for what is answered at once, gRPC for what
- * goes on. Connects when first used, and anew when it was lost.
+ * Returns a client factory for this host's manager, which listens on Unix sockets. Short calls use the link protocol,
+ * and long-lived streams use gRPC. Connections are opened on first use and reopened after a failure.
  */
 export function managerControl(socketPath: string): ManagerControl {
   const link = new LinkClient(() => connect(linkPathOf(socketPath)), { notConnected: NOT_UP });
@@ -170,7 +170,7 @@ function controlClient(
         signal,
         metadata,
       });
-      // A manager of before batches sends line by line.
+      // A manager that predates batching sends one line per message.
       for await (const message of messages) yield message.batch?.messages ?? [message];
     },
   };

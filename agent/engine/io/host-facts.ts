@@ -9,7 +9,7 @@ import type { HostFacts } from '../types.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 
-/** Reads what this host is. What cannot be read is left empty: it is shown and not decided on. */
+/** Collects the facts about this host. A value that cannot be read is left empty, because it is only displayed. */
 export async function hostFacts(
   known: Pick<
     HostFacts,

@@ -6,21 +6,24 @@ import { join } from 'node:path';
 import { LIB_FOLDER } from '../../../shared/io/lib-folder.ts';
 import { grantSocket } from './socket-access.ts';
 
-// A container that binds the engine's socket holds the file of that moment, and a file leads to the process that
-// listens on it: after a restart of shoald nobody would. So a process of a few hundred KiB keeps the listening socket
-// open, and each shoald takes it over from there. Connections that come in between wait.
+// A container that bind-mounts the engine's socket is tied to that socket's inode, so a socket that shoald recreated on
+// restart would be unreachable from it. A keeper process of a few hundred KiB therefore holds the listening socket
+// open, and each new shoald takes it over. Connections that arrive in between wait in the backlog.
 
-/** Ends within a minute once the socket's file is gone; $0 is its path. */
+/** The keeper's script. It exits within a minute after the socket file at $0 is removed. */
 const KEEPER = 'while [ -S "$0" ]; do sleep 60; done';
-/** The socket's number in the keeper. */
+/** The socket's file descriptor in the keeper. */
 const KEPT_FD = 3;
 
 export type KeeperOptions = Readonly<{
-  /** Puts the keeper where a restart of this daemon does not reach it. */
+  /** Wraps the keeper's command so that a restart of the daemon does not kill it. */
   place: (argv: readonly [string, ...string[]]) => readonly [string, ...string[]];
 }>;
 
-/** The listening socket at `path`, kept or new; undefined where the addon that takes it over could not be built. */
+/**
+ * Returns the descriptor of the listening socket at `path`, taking over the kept socket or creating one. Returns
+ * undefined if the addon that takes over descriptors is unavailable.
+ */
 export async function openKeptSocket(
   path: string,
   options: KeeperOptions,
@@ -42,7 +45,8 @@ export async function openKeptSocket(
   try {
     await grantSocket(made);
     const [program, ...args] = options.place(['sh', '-c', KEEPER, path]);
-    // Renamed first: the keeper ends without the file, and closing the server removes only what has the old name.
+    // Rename before starting the keeper, which exits if the file is missing. Closing the server then unlinks only the
+    // old name.
     await rename(made, path);
     const keeper = spawn(program, args, {
       detached: true,
@@ -63,7 +67,7 @@ export async function openKeptSocket(
   }
 }
 
-/** Node has no public name for it. */
+/** Returns a server's file descriptor, for which Node has no public API. */
 function descriptorOf(server: Server): number {
   const { _handle: handle } = server as Server & { _handle?: { fd?: number } };
   if (handle?.fd === undefined) throw new TypeError('a server without a descriptor');
@@ -72,7 +76,7 @@ function descriptorOf(server: Server): number {
 
 const pidFile = (path: string) => `${path}.pid`;
 
-/** Undefined when it has ended, or its number is another's. */
+/** Returns the keeper's pid, or undefined if it has exited or another process has reused the pid. */
 function keeperOf(path: string): number | undefined {
   if (!existsSync(path)) return undefined;
   try {
@@ -80,11 +84,14 @@ function keeperOf(path: string): number | undefined {
     const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
     return args.includes(KEEPER) && args.includes(path) ? pid : undefined;
   } catch {
-    return undefined; // no such file or process
+    return undefined; // The pid file or the process does not exist.
   }
 }
 
-/** Gives this process a descriptor of another one; negative when it cannot. */
+/**
+ * Loads a function that duplicates another process's file descriptor into this process. It returns a negative number on
+ * failure.
+ */
 function loadTakeDescriptor(): ((pid: number, fd: number) => number) | undefined {
   const addon: { exports: { takeDescriptor?: (pid: number, fd: number) => number } } = {
     exports: {},

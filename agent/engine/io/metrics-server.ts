@@ -4,15 +4,15 @@ import type { Log } from '../../../shared/log.ts';
 import type { Dispatch } from '../dispatch.ts';
 import type { TcpAddress } from '../tcp-host.ts';
 
-// See `server.ts`: an import of node:http would cost 1 MiB.
+// An import of node:http would cost 1 MiB. See `server.ts`.
 const { createServer } = process.getBuiltinModule('node:http');
 
 const MOST_CONNECTIONS = 64;
 const ANSWER_WITHIN_MS = 30_000;
 
 /**
- * Serves what monitoring may read, by plain HTTP: `dispatch` has these routes and no others. Resolves with how to end it.
- * Throws ShoalError `failed-precondition` when the address cannot be used.
+ * Serves the monitoring routes over plain HTTP. `dispatch` must contain no other routes. Resolves with a function that
+ * stops the server. Throws ShoalError `failed-precondition` if it cannot listen on the address.
  */
 export async function serveMetrics(
   dispatch: Dispatch,
@@ -23,7 +23,7 @@ export async function serveMetrics(
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client went away')));
     dispatch({
-      // The administrator has opened this address, for these routes.
+      // These routes need no authentication, because the administrator explicitly exposed them on this address.
       caller: SOCKET_CALLER,
       method: request.method ?? 'GET',
       target: request.url ?? '/',

@@ -2,9 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
-/** Ends the head of a request. A body may hold it too: it is then given in more pieces than needed. */
+/** Marks the end of a request's headers. If it also occurs in a body, the body is merely split into extra chunks. */
 const HEAD_END = Buffer.from('\r\n\r\n');
-/** What a client says first that speaks HTTP/2 without asking. */
+/** The first bytes from a client that starts HTTP/2 without an upgrade request. */
 const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\n');
 
 type Request = Pick<IncomingMessage, 'complete' | 'once'>;
@@ -12,43 +12,45 @@ type Response = Pick<ServerResponse, 'once'>;
 type Callback = (error?: Error | null) => void;
 
 /**
- * A client's connection that gives the HTTP parser one request at a time. Node reads on while an answer is made: a
- * client that sends thousands of requests and takes no answer would have all of them carried out at once. Here the next
- * one is given when the answer before it was taken; until then it stays in the socket, and the client has to wait.
+ * Wraps a client connection so that the HTTP parser receives one request at a time. Node keeps parsing while a response
+ * is pending, so a client that pipelined thousands of requests without reading would have all of them executed at once.
+ * This class passes on the next request only after the previous response was sent. Until then the data stays in the
+ * socket, which applies backpressure.
  */
 export class PacedConnection extends Duplex {
   readonly #socket: Socket;
   readonly #onHttp2: (() => void) | undefined;
-  /** Received, and not given yet: at most one chunk of the socket. */
+  /** Data that was received but not yet passed to the parser. It is at most one socket chunk. */
   #held: Buffer | undefined;
   #isWanted = false;
   #isFirst = true;
   #hasEnded = false;
-  /** The one that was given last, until its answer is taken. */
+  /** The current request, until its response has been sent. */
   #request: Request | undefined;
   #hasAnswered = false;
   #isRaw = false;
   #answered: Promise<void> = Promise.resolve();
 
-  /** `onHttp2` is called in place of the parser when the client begins with HTTP/2. */
+  /** If the client starts with the HTTP/2 preface, `onHttp2` is called and the parser receives nothing. */
   constructor(socket: Socket, onHttp2?: () => void) {
-    // Nothing is read ahead: whether the next request may be given is known when the parser asks for it.
+    // Disable read-ahead, because whether the next request can be passed on must be decided when the parser asks for
+    // it.
     super({ allowHalfOpen: true, readableHighWaterMark: 0 });
     this.#socket = socket;
     this.#onHttp2 = onHttp2;
     socket.on('data', this.#onData);
     socket.once('end', this.#onEnd);
     socket.on('timeout', () => this.emit('timeout'));
-    socket.on('error', (error) => this.destroy(error)); // TLS may have more than one
+    socket.on('error', (error) => this.destroy(error)); // A TLS socket can emit several errors.
     socket.once('close', () => this.destroy());
   }
 
-  /** An answer was taken, and no request has come since. */
+  /** Whether a response has been sent and no request has arrived since. */
   get isIdle(): boolean {
     return this.#hasAnswered && this.#request === undefined && !this.#isRaw;
   }
 
-  /** To be called as the parser gives a request. Resolves when the answers before it were taken. */
+  /** Registers a request that the parser emitted. Resolves when all earlier responses have been sent. */
   turn(request: Request, response: Response): Promise<void> {
     const before = this.#answered;
     this.#request = request;
@@ -63,37 +65,37 @@ export class PacedConnection extends Duplex {
     return before;
   }
 
-  /** From here on the bytes belong to no parser: they are given as they come. */
+  /** Disables pacing after a protocol upgrade. Data is then passed on as it arrives. */
   upgraded(): void {
     this.#isRaw = true;
     this.#give();
   }
 
   /**
-   * The client's own socket with all that was not given yet, for a protocol that is served faster without us. It takes this
-   * connection along when it closes.
+   * Returns the underlying socket with any unread data, for a protocol that runs faster without this wrapper. Closing
+   * the socket also destroys the wrapper.
    */
   release(): Socket {
-    this.#isRaw = true; // never idle again
+    this.#isRaw = true; // The connection must never count as idle again.
     const socket = this.#socket;
     socket.off('data', this.#onData);
     socket.off('end', this.#onEnd);
     socket.pause();
     socket.setTimeout(0);
-    socket.allowHalfOpen = false; // HTTP/2 has no use for one half: else it would not see the client go
+    socket.allowHalfOpen = false; // With a half-open socket, HTTP/2 would not notice that the client disconnected.
     if (this.#held !== undefined) socket.unshift(this.#held);
     this.#held = undefined;
     return socket;
   }
 
-  /** As of a socket: the HTTP server closes idle connections by it. */
+  /** Implements Socket.setTimeout, which the HTTP server uses to close idle connections. */
   setTimeout(timeoutMs: number, listener?: () => void): this {
     if (listener !== undefined) this.once('timeout', listener);
     this.#socket.setTimeout(timeoutMs);
     return this;
   }
 
-  /** Ends once all was written, also when the client does not end its half. */
+  /** Closes the connection after all data is written, even if the client keeps its side open. */
   destroySoon(): void {
     if (this.#request?.complete === false) {
       // Closing now would fail the client's next write before it reads the response. The server limits this wait.
@@ -143,7 +145,10 @@ export class PacedConnection extends Duplex {
     this.#give();
   };
 
-  /** The next piece, if it is wanted and may be given: it holds the end of one request's head at most. */
+  /**
+   * Passes the next chunk to the parser if it requested one and pacing allows it. A chunk never extends past the end of
+   * a request's headers.
+   */
   #give(): void {
     if (!this.#isWanted || this.destroyed) return;
     const held = this.#held;

@@ -4,14 +4,14 @@ import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ProcessRow, ProcessTable } from '../types.ts';
 
-/** USER_HZ: the kernel counts in it for every program on x86 and arm, whatever its own tick is. */
+/** USER_HZ. On x86 and ARM, the kernel reports times in this unit regardless of its internal tick rate. */
 const TICKS_PER_SECOND = 100;
 
 const PS_ENV = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C', COLUMNS: '4096' };
 const PS_MS = 10_000;
 const PS_BYTES = 16 * 1024 * 1024;
 
-/** Processes out of /proc. */
+/** Returns a process table that reads /proc. */
 export function processTable(): ProcessTable {
   return {
     async describe(pids) {
@@ -32,7 +32,7 @@ export function processTable(): ProcessTable {
     async print(psArgs, pids) {
       const ps = (args: readonly string[]) =>
         promisify(execFile)('ps', args, { env: PS_ENV, timeout: PS_MS, maxBuffer: PS_BYTES });
-      // Some options, such as f, cannot be used with a choice of processes: then of all.
+      // Some options, such as f, cannot be combined with a list of pids. In that case, list all processes.
       const { stdout } = await ps([...psArgs, `-q${pids.join(',')}`])
         .catch(() => ps(psArgs))
         .catch((error: Error & { code?: unknown; stderr?: string }) => {
@@ -59,12 +59,12 @@ async function describe(
     read('status'),
     read('cmdline'),
   ]);
-  if (stat === undefined || status === undefined) return undefined; // it has ended
-  // The name in parentheses may contain blanks and parentheses: fields are counted from behind it.
+  if (stat === undefined || status === undefined) return undefined; // The process has exited.
+  // The name in parentheses can contain spaces and parentheses, so count fields from the last closing one.
   const close = stat.lastIndexOf(')');
   const name = stat.slice(stat.indexOf('(') + 1, close);
   const fields = stat.slice(close + 2).split(' ');
-  const number = (field: number) => Number(fields[field - 3] ?? 0); // proc(5) counts from 1, state is 3
+  const number = (field: number) => Number(fields[field - 3] ?? 0); // proc(5) numbers fields from 1, and the state is field 3.
   const cpuSeconds = (number(14) + number(15)) / TICKS_PER_SECOND;
   const aliveSeconds = Math.max(upSeconds - number(22) / TICKS_PER_SECOND, 0.01);
   const uid = /^Uid:\s+(\d+)/m.exec(status)?.[1] ?? '';

@@ -24,81 +24,87 @@ import { readExactly, SocketInput } from './socket-input.ts';
 import { clientOf, openTcpListeners } from './tcp-listeners.ts';
 import { webSocketDuplex, webSocketHeaders } from './websocket.ts';
 
-// An import of node:http reads all its names, and so loads the whole of fetch and WebSocket: 1 MiB.
+// An ESM import of node:http evaluates all its exports, which loads fetch and WebSocket and costs 1 MiB.
 const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http');
 
 /** Serves clients that speak HTTP/2 (`buildkit/io/door.ts`). */
 export interface Http2Door {
-  /** Whether a request for this path, without its version, may become HTTP/2. */
+  /** Reports whether a request for this path, without its version prefix, can upgrade to HTTP/2. */
   serves(path: string): boolean;
-  /** `path` is undefined when the client began with HTTP/2. */
+  /** Takes over a connection. `path` is undefined if the client started with HTTP/2 instead of upgrading. */
   accept(
     path: string | undefined,
     headers: Readonly<Record<string, readonly string[] | undefined>>,
     socket: Socket,
   ): void;
-  /** Resolves when nothing is written any more. */
+  /** Resolves when all pending writes are done. */
   close(): Promise<void>;
 }
 
 export type EngineServerOptions = Readonly<{
-  /** Made with mode 0660; a socket left by a daemon that died is replaced. */
+  /** Path of the Unix socket, which is created with mode 0660. A stale socket from a dead daemon is replaced. */
   socketPath: string;
-  /** Descriptor of a second socket that listens already (`kept-socket.ts`). */
+  /** Descriptor of a second socket that is already listening (`kept-socket.ts`). */
   keptSocket?: number | undefined;
-  /** Served beside the socket. */
+  /** TCP addresses to serve in addition to the Unix socket. */
   tcpHosts?: readonly TcpHost[];
-  /** For clients with a certificate; left out, they are administrators, as those of the socket are. */
+  /**
+   * Identifies clients that present a certificate. Without it, they are administrators like clients of the Unix socket.
+   */
   identify?: Identify;
   log: Log;
   http2?: Http2Door;
-  /** Connections served at a time, and so requests: each has one under way. */
+  /** Maximum number of concurrent connections. This also limits requests, because each connection has one in flight. */
   mostConnections?: number;
-  /** Of answers that clients do not take and of bodies they do not end. */
+  /** Maximum memory for unread responses and incomplete request bodies. */
   mostHeldBytes?: number;
   clock?: Clock;
 }>;
 
-/** Each stream that is followed takes one; dashboards of large hosts have some hundred. */
+/** Every followed stream uses one connection, and a dashboard for a large host can use several hundred. */
 const MOST_CONNECTIONS = 1_024;
-/** Past the bound this many more are told why they are not served; the next are closed at once. */
+/**
+ * Number of connections beyond the limit that receive an error response. Further connections are closed immediately.
+ */
 const REFUSED_CONNECTIONS = 256;
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
-/** Of a request whose body has no length. */
+/** An empty body in chunked transfer encoding. */
 const EMPTY_BODY = Buffer.from('0\r\n\r\n');
 
-const KEEP_ALIVE_MS = 300_000; // SDKs keep connections for minutes
+const KEEP_ALIVE_MS = 300_000; // SDKs keep idle connections for minutes.
 const HEADERS_WITHIN_MS = 30_000;
-/** How long a client that has its whole answer may go on sending before it is cut off. */
+/** How long a client can keep sending after its response is complete, before the connection is closed. */
 const UNREAD_BODY_MS = 10_000;
 
-/** Made once: each request ends with it, and an error takes long to make. */
+/** Shared instance, because every request ends with this error and creating an error is expensive. */
 const CLIENT_GONE = new Error('the client went away');
 
 const COMMON_HEADERS = {
   'Api-Version': API_VERSION,
-  // Without it the docker client refuses `build --squash`.
+  // Without this header, the docker CLI rejects `build --squash`.
   'Docker-Experimental': 'true',
   Ostype: 'linux',
   Server: `Docker/${ENGINE_VERSION} (linux)`,
 } as const;
 
-/** Speaks HTTP on a unix socket, and by TCP, for a `Dispatch`: sockets and bytes, no decisions. */
+/**
+ * Serves a `Dispatch` over HTTP on a Unix socket and on TCP. It handles only the transport and contains no API logic.
+ */
 export class EngineServer {
   readonly #dispatch: Dispatch;
   readonly #options: EngineServerOptions;
   readonly #server: Server;
-  /** As HTTP's own server has it: a client may end its half first. */
+  /** Like Node's HTTP server, it allows clients to half-close the connection. */
   readonly #kept = createNetServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
   #tcp: Awaited<ReturnType<typeof openTcpListeners>> | undefined;
   readonly #upgraded = new Set<NodeDuplex>();
   readonly #mostConnections: number;
   readonly #held: HeldMemory;
   readonly #connections = new Set<PacedConnection>();
-  /** Of connections with a certificate. */
+  /** Identity of each connection that presented a certificate. */
   readonly #clients = new WeakMap<PacedConnection, Client>();
-  /** Came past the bound. */
+  /** Connections that arrived after the limit was reached. */
   readonly #extra = new WeakSet<PacedConnection>();
 
   constructor(dispatch: Dispatch, options: EngineServerOptions) {
@@ -108,7 +114,7 @@ export class EngineServer {
     this.#held = new HeldMemory(options.mostHeldBytes ?? MOST_HELD_BYTES);
     this.#server = createServer(
       {
-        requestTimeout: 0, // loads and imports take as long as they take, while they move (`moving-body.ts`)
+        requestTimeout: 0, // Loads and imports can take any time, as long as data keeps arriving (`moving-body.ts`).
         headersTimeout: HEADERS_WITHIN_MS,
         keepAliveTimeout: KEEP_ALIVE_MS,
         noDelay: true,
@@ -130,8 +136,8 @@ export class EngineServer {
   }
 
   /**
-   * Throws ShoalError `already-exists` when another daemon answers on the socket, `failed-precondition` when a port or a
-   * certificate cannot be used.
+   * Starts listening. Throws ShoalError `already-exists` if another daemon responds on the socket, and
+   * `failed-precondition` if a port or a certificate cannot be used.
    */
   async listen(): Promise<void> {
     const { socketPath } = this.#options;
@@ -170,12 +176,12 @@ export class EngineServer {
     await Promise.all([closed, this.#tcp?.close(), this.#options.http2?.close()]);
   }
 
-  /** From here on a connection is served in one way, wherever it came in. */
+  /** Serves a connection. Connections from all listeners are handled identically. */
   accept(socket: Socket): void {
     this.#server.emit('connection', socket);
   }
 
-  /** The HTTP server gets its connections from us and not from the socket: any Duplex is as good to it. */
+  /** Wraps each socket in a PacedConnection before it reaches the HTTP server, which accepts any Duplex. */
   #paceConnections(): void {
     const server = this.#server;
     const accept = server.listeners('connection');
@@ -190,7 +196,7 @@ export class EngineServer {
         http2 &&
         (() => {
           const raw = this.#release(paced);
-          paced.emit('close'); // so that the HTTP server lets go of it
+          paced.emit('close'); // Makes the HTTP server release the connection.
           const caller = this.#callerOf(paced, undefined);
           const accept = (by: Caller) => {
             if (this.#isFull() || !usesHosts(by)) {
@@ -210,7 +216,7 @@ export class EngineServer {
       socket.once('close', () => this.#connections.delete(paced));
       if (this.#isFull()) {
         this.#extra.add(paced);
-        // SDKs keep connections that they may never use again: the oldest makes room.
+        // Close the oldest idle connection to free a slot, because SDKs keep connections that they may never reuse.
         [...this.#connections].find(({ isIdle }) => isIdle)?.destroy();
       }
       for (const listener of accept) listener.call(server, paced);
@@ -221,7 +227,10 @@ export class EngineServer {
     return this.#connections.size > this.#mostConnections;
   }
 
-  /** At once for the socket: nothing of an upgraded connection is read meanwhile. Rejects, and never throws. */
+  /**
+   * Identifies the caller. For the Unix socket the result is synchronous, so that no data of an upgraded connection is
+   * read in between. Errors are returned as a rejected promise and never thrown.
+   */
   #callerOf(
     connection: PacedConnection,
     authorization: string | undefined,
@@ -255,7 +264,7 @@ export class EngineServer {
     });
   }
 
-  /** It came when there was no room, and there still is none. */
+  /** Reports whether the connection arrived after the limit was reached and the server is still full. */
   #isRefused(request: IncomingMessage): boolean {
     return this.#isFull() && this.#extra.has(pacedConnection(request));
   }
@@ -291,7 +300,7 @@ export class EngineServer {
     response.end(request.method === 'HEAD' ? undefined : body);
   }
 
-  /** Past the bound of connections only whether the daemon lives is answered. */
+  /** Authenticates and dispatches a request. Connections beyond the limit get 503 for everything except pings. */
   async #answer(
     request: IncomingMessage,
     body: () => AsyncIterable<Uint8Array>,
@@ -311,7 +320,7 @@ export class EngineServer {
       const moving = () => movingBody(body(), isJson ? JSON_PACE : STREAM_PACE, clock);
       return await this.#dispatch(rawRequest(caller, request, moving, signal, holding.grow));
     } catch (error) {
-      // Of the caller: `dispatch` never throws.
+      // The error comes from identifying the caller, because `dispatch` never throws.
       const { status, message } = errorAnswer(error);
       return { reply: json({ message }, status) };
     } finally {
@@ -333,7 +342,7 @@ export class EngineServer {
       }
       response.end();
     } catch (error) {
-      // An end without the last chunk is how a client sees that something is missing.
+      // Close the connection without the final chunk, so that the client can detect the truncated response.
       if (!response.destroyed) {
         this.#report(request, error);
         response.destroy();
@@ -341,7 +350,10 @@ export class EngineServer {
     }
   }
 
-  /** Clients that did not ask for an upgrade get the bytes until the connection closes, and cannot send any. */
+  /**
+   * Serves a hijack reply to a client that did not request an upgrade. It receives output until the connection closes,
+   * but cannot send input.
+   */
   async #hijackWithoutUpgrade(
     reply: Extract<Reply, { kind: 'hijack' }>,
     response: ServerResponse,
@@ -360,14 +372,17 @@ export class EngineServer {
 
   #release(connection: PacedConnection): Socket {
     const socket = connection.release();
-    // It ends with its socket, whose errors are told by whoever has that now.
+    // The wrapper is destroyed with its socket, whose new owner reports the errors.
     connection.on('error', () => undefined);
     this.#upgraded.add(socket);
     socket.once('close', () => this.#upgraded.delete(socket));
     return socket;
   }
 
-  /** True when the client asked for HTTP/2 and gets it. Who may not gets the answer of an ordinary request. */
+  /**
+   * Upgrades the connection to HTTP/2 if the client requested it and is allowed to. Returns false if the request must
+   * be handled as an ordinary one.
+   */
   #serveHttp2(request: IncomingMessage, head: Buffer, caller: Caller): boolean {
     const { http2 } = this.#options;
     if (request.headers.upgrade?.toLowerCase() !== 'h2c' || this.#isRefused(request)) return false;
@@ -398,12 +413,12 @@ export class EngineServer {
     );
     const found = this.#callerOf(pacedConnection(request), request.headers.authorization);
     const caller = found instanceof Promise ? await found.catch(() => undefined) : found;
-    // Its end was told already: what is served now would wait for it.
+    // The connection has already emitted `close`, so a handler would wait for that event forever.
     if (gone.signal.aborted) return;
     if (caller !== undefined && this.#serveHttp2(request, head, caller)) return;
     pacedConnection(request).upgraded();
     const input = new SocketInput(socket, head);
-    // The request's own body comes first; what follows it belongs to the stream.
+    // The request body comes first. Everything after it belongs to the raw stream.
     const length = Number(request.headers['content-length'] ?? '0');
     const body = readExactly(input, length);
     const { reply, error } = await this.#answer(request, () => body, gone.signal);
@@ -428,7 +443,8 @@ export class EngineServer {
       await reply.run(webSocket ?? duplex);
       await webSocket?.end();
     } finally {
-      // Closed with input on its way, a connection takes along output that the client has not read: so the client closes first.
+      // Let the client close first. Closing with unread input resets the connection and discards output that the client
+      // has not read.
       input.drop();
       socket.end(() => {
         if (socket.destroyed) return;
@@ -438,7 +454,9 @@ export class EngineServer {
     }
   }
 
-  /** The parser has let go of the connection: an ordinary answer is written by hand. */
+  /**
+   * Writes an ordinary HTTP response directly to the socket, because Node's HTTP server has released the connection.
+   */
   async #answerRaw(reply: Exclude<Reply, { kind: 'hijack' }>, socket: NodeDuplex): Promise<void> {
     const isStream = reply.kind === 'stream';
     const { status, body, headers } = isStream
@@ -474,7 +492,7 @@ async function* nothing(): AsyncGenerator<Uint8Array> {
   yield* [];
 }
 
-/** dockerode ends a body that it does not have, before it speaks HTTP/2. */
+/** Skips the empty chunked body that dockerode sends before it starts HTTP/2. */
 function dropEmptyBody(socket: Socket, then: () => void): void {
   const look = () => {
     const found: Buffer | null = socket.read(EMPTY_BODY.length);
@@ -486,7 +504,10 @@ function dropEmptyBody(socket: Socket, then: () => void): void {
   socket.on('readable', look);
 }
 
-/** Drops what no route has read of the request's body: dockerode sends one with an attach, which has no use for it. */
+/**
+ * Yields `input` after discarding the unread request body. dockerode sends a body with attach requests, which do not
+ * use one.
+ */
 async function* after(
   body: AsyncIterable<Uint8Array>,
   input: AsyncIterable<Uint8Array>,
@@ -495,7 +516,7 @@ async function* after(
   yield* input;
 }
 
-/** All connections are made by `paceConnections`. */
+/** The cast is safe because `#paceConnections` wraps every connection. */
 function pacedConnection(request: IncomingMessage): PacedConnection {
   return request.socket as unknown as PacedConnection;
 }
@@ -524,7 +545,7 @@ function rawRequest(
   };
 }
 
-/** An answer that is there as a whole. */
+/** Returns the status, headers and complete body of a non-streaming reply. */
 function flat(reply: Exclude<Reply, { kind: 'stream' | 'hijack' }>): {
   status: number;
   body: Buffer;
@@ -550,7 +571,7 @@ function flat(reply: Exclude<Reply, { kind: 'stream' | 'hijack' }>): {
       return { status: reply.status, body, headers };
     }
     default: {
-      // 204 and 304 have no body, and say nothing about its length either.
+      // 204 and 304 responses have neither a body nor a Content-Length.
       const hasLength = reply.status !== 204 && reply.status !== 304;
       const headers = { ...reply.headers, ...(hasLength && { 'Content-Length': 0 }) };
       return { status: reply.status, body: Buffer.alloc(0), headers };

@@ -1,14 +1,14 @@
 import { chmod, chown, readFile } from 'node:fs/promises';
 
-/** Whoever is in this group commands the host, as with Docker. */
+/** As with Docker, members of this group have full control of the host. */
 const GROUP = 'docker';
 
-/** Opens a socket to root and, where it exists, to the group `docker`. */
+/** Grants access to a socket to root and, if it exists, to the group `docker`. */
 export async function grantSocket(path: string): Promise<void> {
   const groups = await readFile('/etc/group', 'utf8').catch(() => '');
   const gid = groupId(groups, GROUP);
   if (gid !== undefined && process.getuid?.() === 0) await chown(path, 0, gid);
-  // Until now only root could write to it, for the umask leaves no write bit to others.
+  // Until this point only root could connect, because the umask removes the write permission for everyone else.
   await chmod(path, 0o660);
 }
 

@@ -1,11 +1,11 @@
 import type { Duplex as NodeDuplex } from 'node:stream';
 
-/** Chunks that wait to be read before the socket is paused. */
+/** Number of queued chunks at which the socket is paused. */
 const QUEUED_CHUNKS = 16;
 
 /**
- * What a client sends on a hijacked connection, until it closes its half. Node's own iterator would
- * destroy the socket at that point, and with it the half that still carries output.
+ * Reads a client's input on a hijacked connection until the client half-closes it. Node's built-in iterator would
+ * destroy the socket at that point, including the direction that still carries output.
  */
 export class SocketInput implements AsyncIterable<Uint8Array> {
   readonly #socket: NodeDuplex;
@@ -31,7 +31,7 @@ export class SocketInput implements AsyncIterable<Uint8Array> {
     socket.once('close', end);
   }
 
-  /** The next bytes; undefined at the end. One reader at a time. */
+  /** Returns the next chunk, or undefined at the end of the input. Supports only one reader at a time. */
   async take(): Promise<Uint8Array | undefined> {
     while (this.#queue.length === 0) {
       if (this.#ended) return undefined;
@@ -49,7 +49,7 @@ export class SocketInput implements AsyncIterable<Uint8Array> {
     if (chunk.length > 0) this.#queue.unshift(chunk);
   }
 
-  /** Throws away what was not taken, and all that comes. */
+  /** Discards all queued and future input. */
   drop(): void {
     this.#isDropped = true;
     this.#queue.length = 0;
@@ -65,7 +65,7 @@ export class SocketInput implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** The next `length` bytes; the rest of the last chunk goes back. */
+/** Yields the next `length` bytes, and puts the remainder of the last chunk back. */
 export async function* readExactly(input: SocketInput, length: number): AsyncGenerator<Uint8Array> {
   let left = length;
   while (left > 0) {

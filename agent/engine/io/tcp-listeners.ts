@@ -9,26 +9,31 @@ import { readTlsCredentials, tlsFilesVersion } from './tls-credentials.ts';
 
 export type TcpListenersOptions = Readonly<{
   hosts: readonly TcpHost[];
-  /** Gets each connection; with TLS those whose client has shown a valid certificate. */
+  /** Called for each connection. With TLS, it is called only after the client has presented a valid certificate. */
   accept: (socket: Socket) => void;
-  /** Of each host, also those that have not shown a certificate yet; the next are closed at once. */
+  /**
+   * Connection limit per listener, including connections that are still in the handshake. Further ones are closed
+   * immediately.
+   */
   mostConnections: number;
   log: Log;
 }>;
 
-/** A client that has not ended the handshake by then is cut off. */
+/** Timeout for the TLS handshake. */
 const HANDSHAKE_WITHIN_MS = 10_000;
-/** A peer that lost its power says no goodbye: without this `docker logs -f` would hold its connection for good. */
+/** TCP keep-alive delay. Without it, `docker logs -f` from a peer that lost power would hold its connection forever. */
 const KEEP_ALIVE_AFTER_MS = 30_000;
 
 const SOCKET_OPTIONS = {
-  allowHalfOpen: true, // as HTTP's own server has it: a client may end its half first
+  allowHalfOpen: true, // Like Node's HTTP server, allow clients to half-close the connection.
   noDelay: true,
   keepAlive: true,
   keepAliveInitialDelay: KEEP_ALIVE_AFTER_MS,
 } as const;
 
-/** Listens on all hosts or on none. Throws ShoalError `failed-precondition` with the host or file that is to blame. */
+/**
+ * Opens all listeners, or none if one fails. Throws ShoalError `failed-precondition`, which names the address or file.
+ */
 export async function openTcpListeners(options: TcpListenersOptions): Promise<TcpListeners> {
   const listeners = new TcpListeners(options);
   try {
@@ -40,14 +45,17 @@ export async function openTcpListeners(options: TcpListenersOptions): Promise<Tc
   return listeners;
 }
 
-/** Finds out before anything is started what would keep the API from being served. */
+/** Checks that the listeners can be opened, so that the daemon can fail before it starts anything. */
 export async function checkTcpHosts(hosts: readonly TcpHost[], log: Log): Promise<void> {
   const accept = (socket: Socket) => socket.destroy();
   const listeners = await openTcpListeners({ hosts, accept, mostConnections: 1, log });
   await listeners.close();
 }
 
-/** Undefined without TLS: on sockets of this host, and on loopback. */
+/**
+ * Returns the identity in a connection's client certificate. Returns undefined without TLS, as on Unix sockets and
+ * loopback.
+ */
 export function clientOf(socket: Socket): Client | undefined {
   if (!(socket instanceof TLSSocket)) return undefined;
   const { subject, valid_to: validTo } = socket.getPeerCertificate();
@@ -107,7 +115,7 @@ class TcpListeners {
       },
       accept,
     );
-    // Before the listener of TLS itself, so that this connection gets the new certificate.
+    // Run before the TLS server's own listener, so that this connection already uses the new certificate.
     server.prependListener('connection', () => {
       const found = tlsFilesVersion(files);
       if (found === version) return;
@@ -116,7 +124,7 @@ class TcpListeners {
         server.setSecureContext(contextOptions(files));
         log.info('the certificates of the API are read again', { certificate: files.cert });
       } catch (error) {
-        // Perhaps half of them are replaced: the ones from before are good until the other half is.
+        // Only some of the files may have been replaced so far. Keep the old credentials until the rest follow.
         log.warn('new certificates of the API are not used', { error: messageOf(error) });
       }
     });
@@ -134,7 +142,7 @@ function contextOptions(files: TlsFiles): SecureContextOptions {
   return {
     ...readTlsCredentials(files),
     minVersion: 'TLSv1.2',
-    // A session that is resumed would not be asked for its certificate, which may have expired since.
+    // Disable session resumption, which would skip verifying a client certificate that may have expired since.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
 }

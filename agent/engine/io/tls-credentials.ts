@@ -6,15 +6,18 @@ import type { TlsFiles } from '../tcp-host.ts';
 
 export type TlsCredentials = Readonly<{ ca: Buffer; cert: Buffer; key: Buffer }>;
 
-/** Throws ShoalError `failed-precondition` with the file that is missing, is unreadable or does not fit. */
+/**
+ * Reads and validates the TLS files. Throws ShoalError `failed-precondition`, which names the missing, unreadable or
+ * mismatched file.
+ */
 export function readTlsCredentials(files: TlsFiles): TlsCredentials {
   const ca = read(files.ca);
-  // TLS itself would take a file without a certificate for no file, and trust the public authorities.
+  // Node's TLS would treat a CA file without a certificate as unset, and then trust the public CAs.
   parse(files.ca, 'certificate', () => new X509Certificate(ca));
   return { ca, ...readServerCredentials(files) };
 }
 
-/** Throws as `readTlsCredentials` does. */
+/** Reads and validates the certificate and key. Throws like `readTlsCredentials`. */
 export function readServerCredentials(
   files: Pick<TlsFiles, 'cert' | 'key'>,
 ): Omit<TlsCredentials, 'ca'> {
@@ -28,12 +31,12 @@ export function readServerCredentials(
   return { cert, key };
 }
 
-/** Differs once one of the files was written or replaced. */
+/** Returns a string that changes whenever one of the TLS files is modified or replaced. */
 export function tlsFilesVersion({ ca, cert, key }: TlsFiles): string {
   return filesVersion([ca, cert, key]);
 }
 
-/** Differs once one of the files was written or replaced. */
+/** Returns a string that changes whenever one of the files is modified or replaced. */
 export function filesVersion(paths: readonly string[]): string {
   return paths
     .map((path) => {

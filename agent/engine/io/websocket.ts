@@ -3,10 +3,10 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from '../http.ts';
 import { ClientFrames, closeFrame, dataFrame } from '../websocket-frames.ts';
 
-/** Of RFC 6455: shows a client that it speaks to a server of WebSockets. */
+/** The GUID from RFC 6455 with which a server proves that it understood the WebSocket handshake. */
 const MAGIC = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 
-/** The headers that answer a client's handshake; undefined where it asked for another protocol. */
+/** Returns the response headers for a WebSocket handshake, or undefined if the client requested another protocol. */
 export function webSocketHeaders({ headers }: IncomingMessage): string | undefined {
   const key = headers['sec-websocket-key'];
   if (headers.upgrade?.toLowerCase() !== 'websocket' || key === undefined) return undefined;
@@ -14,7 +14,7 @@ export function webSocketHeaders({ headers }: IncomingMessage): string | undefin
   return `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ${accept}\r\n`;
 }
 
-/** The same bytes both ways in frames. `end` says goodbye. */
+/** Wraps a raw connection in WebSocket framing. `end` sends a close frame. */
 export function webSocketDuplex(raw: Duplex): Duplex & { end(): Promise<void> } {
   return {
     async *input() {

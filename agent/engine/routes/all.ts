@@ -35,7 +35,7 @@ import { unsupportedRoutes } from './unsupported.ts';
 import { userRoutes } from './users.ts';
 import { volumeRoutes } from './volumes.ts';
 
-/** The whole API. */
+/** Returns all routes of the Engine API, in the order in which they are matched. */
 export function engineRoutes(deps: EngineDeps): Route[] {
   const execs = new ExecTable(deps.random);
   const routes = [

@@ -10,7 +10,10 @@ import { findContainer } from './find-container.ts';
 
 type FileDeps = Pick<EngineDeps, 'runtime' | 'files' | 'events'>;
 
-/** `docker cp`: each way one request, after one or two that only look. */
+/**
+ * Routes for `docker cp`. The CLI sends one or two HEAD requests, and then one GET or PUT request that transfers the
+ * files.
+ */
 export function archiveRoutes(deps: FileDeps): Route[] {
   return [
     ['HEAD /containers/{id}/archive', (call) => look(deps, call)],

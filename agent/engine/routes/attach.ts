@@ -19,11 +19,11 @@ import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 import { containerChunks } from './logs.ts';
 
-/** The streams of containers' first processes. */
+/** Routes for attaching to a container's main process and resizing its terminal. */
 export function attachRoutes(deps: EngineDeps): Route[] {
   return [
     ['POST /containers/{id}/attach', (call) => attach(deps, call, true)],
-    // In WebSocket's own frames: both outputs are one stream.
+    // WebSocket has its own framing, so stdout and stderr are merged into one stream.
     ['GET /containers/{id}/attach/ws', (call) => attach(deps, call, false)],
     ['POST /containers/{id}/resize', (call) => resize(deps, call)],
   ];
@@ -32,12 +32,12 @@ export function attachRoutes(deps: EngineDeps): Route[] {
 type Session = Readonly<{
   config: ContainerConfig;
   isFramed: boolean;
-  /** What was printed before comes first. */
+  /** Whether to send the existing log before the live output. */
   logs: boolean;
   streams: AttachedStreams | undefined;
   choice: StreamChoice;
   keys: readonly number[];
-  /** Ends when the client goes, or is done. */
+  /** Aborted when the client detaches or the session ends. */
   leaving: AbortController;
 }>;
 
@@ -60,7 +60,7 @@ async function attach(deps: EngineDeps, call: Call, mayFrame: boolean): Promise<
   };
   const leaving = new AbortController();
   const signal = AbortSignal.any([call.signal, leaving.signal]);
-  // Before the answer: the client starts the container once it has it.
+  // Attach before responding, because the client starts the container as soon as it has the response.
   const streams = flag('stream') ? await deps.runtime.attach(config.id, choice, signal) : undefined;
   deps.events.publish(containerEvent(config, 'attach', doneBy(call.caller)));
   const isFramed = mayFrame && !config.tty;
@@ -111,7 +111,10 @@ async function printLog(
   }
 }
 
-/** Until the client ends or detaches. Its end is the process's where it alone feeds it; else only its own. */
+/**
+ * Forwards the client's input until it ends or the client detaches. With StdinOnce, the end of the input closes the
+ * process's stdin. Otherwise it only ends this client's session.
+ */
 async function type(
   deps: EngineDeps,
   { config, choice, keys, leaving }: Session,
@@ -124,7 +127,10 @@ async function type(
   else leaving.abort();
 }
 
-/** Docker also refuses a resize before the first start. Shoal keeps that size, so that the terminal begins with it. */
+/**
+ * Docker also rejects a resize before the first start. Shoal stores that size and uses it as the terminal's initial
+ * size.
+ */
 async function resize(deps: EngineDeps, call: Call): Promise<Reply> {
   const { config, state } = await findContainer(deps.runtime, call.params.id ?? '');
   if (state.status === 'exited') throw new HttpError(409, `container ${config.id} is not running`);

@@ -22,7 +22,7 @@ const credentials = struct<Credentials>({
 
 const LOGIN_MS = 60_000;
 
-/** `docker login`: asks the registry whether it accepts these credentials; nothing is kept here. */
+/** Implements `docker login` by checking the credentials with the registry. Nothing is stored on this host. */
 export async function authenticate(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = credentials.decode(await call.json(), '');
   const { address, username, identityToken, registryToken } = given;
@@ -32,7 +32,7 @@ export async function authenticate(deps: EngineDeps, call: Call): Promise<Reply>
   const accepted = await withDeadline(deps.clock, LOGIN_MS, call.signal, (signal) =>
     deps.images.login(address, given, signal),
   ).catch((error: unknown) => {
-    // A registry that is away is the server's error, not one of this host.
+    // Report an unreachable registry as 500, because 503 would mean that this host is unavailable.
     throw isShoalError(error, 'unavailable')
       ? new HttpError(500, error.message, { cause: error })
       : error;

@@ -14,10 +14,13 @@ import { autoscaleSpec } from '../json/autoscale.ts';
 import { autoscalingJson } from '../json/autoscaling.ts';
 import type { Route } from '../router.ts';
 
-/** Beside the autoscaler itself, which writes once a second at most, hardly anybody changes a service at a time. */
+/**
+ * Attempts for an update that loses a version race. Conflicts are rare, because the autoscaler writes at most once a
+ * second.
+ */
 const ATTEMPTS = 5;
 
-/** How services follow their load: shown, and changed without sending a whole spec. */
+/** Routes that show a service's autoscaling state, and change its settings without sending the whole spec. */
 export function autoscaleRoutes(deps: EngineDeps): Route[] {
   return [
     ['GET /autoscale', (call) => list(deps, call)],
@@ -42,7 +45,10 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(autoscalingJson(only));
 }
 
-/** Either the whole field (null: take it away), or settings to set and to unset in what the service says now. */
+/**
+ * The request has either the whole `Autoscale` field (null removes it), or settings to set and unset in the current
+ * configuration.
+ */
 const changeRequest = exact<{
   autoscale: AutoscaleSpec | undefined;
   set: { [key: string]: string };
@@ -82,7 +88,7 @@ async function change(deps: EngineDeps, call: Call): Promise<Reply> {
       const after = updated.kind?.$case === 'service' ? updated.kind.value : service;
       return json({ Warnings: autoscaleWarnings(spec, service, after) });
     } catch (error) {
-      // The autoscaler changed the count meanwhile, or somebody the service: it is read anew.
+      // The autoscaler or another client changed the service in the meantime, so read it again and retry.
       const cause = error instanceof Error ? error.cause : undefined;
       if (!isShoalError(cause, 'out-of-sequence') || attempt === ATTEMPTS) throw error;
     }
@@ -94,7 +100,7 @@ function withChanges(
   set: Readonly<Record<string, string>>,
   unset: readonly string[],
 ): AutoscaleSpec | undefined {
-  // Nothing is said any more: what labels say holds again.
+  // Unsetting everything removes the field, so that the service's labels apply again.
   if (unset.includes('*') && Object.keys(set).length === 0) return undefined;
   const unknown = unset.find((key) => key !== '*' && !isKnownPrefix(key));
   if (unknown !== undefined) {
@@ -115,7 +121,7 @@ function withChanges(
   throw new ShoalError('invalid-argument', `autoscale: ${problems.join('; ')}`);
 }
 
-/** What settings cannot say would be gone after any change of another one. */
+/** Throws if the spec cannot be expressed as settings, because changing any setting would then lose part of it. */
 function checkInSettings(spec: AutoscaleSpec): void {
   const said = parseSettings(settingsOf(spec));
   if (said.ok && said.spec.metrics.length < spec.metrics.length) {

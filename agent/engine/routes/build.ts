@@ -27,9 +27,9 @@ type Job = Readonly<{ builder: Builder; query: BuildQuery; call: Call; signal: A
 type OnEvent = (event: BuildEvent) => void;
 type Inputs = Readonly<{ request: BuildRequest; close: () => Promise<void> }>;
 
-/** `docker build` without buildx, SDKs, and the cache of all builds. */
+/** Routes for builds without buildx (the classic `docker build` and the SDKs), and for pruning the build cache. */
 export function buildRoutes(deps: BuildDeps): Route[] {
-  /** By the ids that clients gave them. */
+  /** Running builds, keyed by the build id that the client chose. */
   const running = new Map<string, AbortController>();
   return [
     ['POST /build', (call) => build(deps, running, call)],
@@ -38,7 +38,7 @@ export function buildRoutes(deps: BuildDeps): Route[] {
       ({ query }) => {
         const id = query.get('id') ?? '';
         if (id === '') throw new HttpError(400, 'build ID not specified');
-        // One that is not known may just be over.
+        // An unknown id is not an error, because the build may have just finished.
         running.get(id)?.abort(new ShoalError('cancelled', 'the build was cancelled'));
         return empty(200);
       },
@@ -62,16 +62,16 @@ async function build(
   };
   const job = { builder, query, call, signal: AbortSignal.any([call.signal, stop.signal]) };
   const lines = query.version === 2 ? traced(deps, job, forget) : told(deps, job, forget);
-  // Until there is something to tell a failure has a status of its own.
+  // Wait for the first line, so that an earlier failure is returned with an HTTP error status.
   return progress(await primed(lines), deps.disk);
 }
 
-/** For clients that read text, and look for the id in it. */
+/** Runs a build with classic text output, from which clients parse the image id. */
 function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<string> {
   const { names, isQuiet } = job.query;
   const lines = new OutputLines();
   const steps = new StepLines();
-  // What a quiet build has to tell is told only when it fails.
+  // A quiet build buffers its output and sends it only if the build fails.
   const shown = isQuiet ? new OutputLines() : lines;
   const tell = (each: readonly StepLine[]) => {
     for (const { line: content, isOutput } of each) {
@@ -98,14 +98,14 @@ function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<strin
   return lines;
 }
 
-/** For clients that draw the steps themselves, as those of BuildKit do. */
+/** Runs a build with BuildKit's progress stream, for clients that render the steps themselves. */
 async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGenerator<string> {
   const log = new ProgressLog(deps.clock);
   const work = make(deps, job, (event) => log.add(event)).finally(() => {
     log.end();
     onEnd();
   });
-  work.catch(() => undefined); // told below
+  work.catch(() => undefined); // The `await` below rethrows the error.
   for await (const status of log.watch(job.signal)) {
     const aux = Buffer.from(StatusResponse.encode(status).finish()).toString('base64');
     yield line({ id: 'moby.buildkit.trace', aux });
@@ -113,7 +113,7 @@ async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGener
   yield line({ id: 'moby.image.id', aux: { ID: await work } });
 }
 
-/** Builds, and names the image. Returns its id. */
+/** Builds and tags the image. Returns its id. */
 async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string> {
   const { builder, query, signal } = job;
   const { request, close } = await inputsOf(deps, job, onEvent);
@@ -127,14 +127,17 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
       await built.close();
     }
   } finally {
-    // The client does not wait for it.
+    // Clean up in the background, so that the client does not wait.
     close().catch((error: unknown) => {
       deps.log.warn('files of a build stay until the next start', { error: messageOf(error) });
     });
   }
 }
 
-/** These clients draw no excerpt. Failed commands and errors of form keep Docker's words, which scripts look for. */
+/**
+ * Adds the Dockerfile line to an error, because these clients display no excerpt. Failed commands and parse errors keep
+ * Docker's exact message, which scripts match on.
+ */
 function throwWithLine(error: unknown): never {
   if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;
   const { name, firstLine } = error.source;
@@ -147,7 +150,7 @@ async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<In
   const { query, call, signal } = job;
   const { remote, dockerfile } = query;
   if (remote === 'client-session') {
-    // Clients open it at the same time as the build.
+    // Clients open the session concurrently with the build request.
     const session = await sessions.wait(query.session, signal);
     const options = {
       ...query,
@@ -233,7 +236,7 @@ async function dockerfileIn(
   throw new HttpError(400, `Cannot locate specified Dockerfile: ${named || 'Dockerfile'}`);
 }
 
-/** All that a request can bring: the rest takes a session. */
+/** Returns the registry credentials from the request's headers. Secrets and SSH agents require a session. */
 function secretsOf({ headers }: Call): ClientSecrets {
   const auths = registryAuths(headers['x-registry-config']);
   return {

@@ -59,7 +59,9 @@ const statusJson = struct<BackupStatus>({
   error: ['Error', text],
 });
 
-/** What Docker has no word for: the state of the whole cluster, out and in. */
+/**
+ * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy and the host pool.
+ */
 export function clusterRoutes(deps: EngineDeps): Route[] {
   return [
     ['GET /cluster/load', (call) => load(deps, call)],
@@ -75,7 +77,7 @@ export function clusterRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-/** Shares that nodes use of their CPUs and memory. */
+/** Returns the fraction of CPU and memory that each node uses. */
 async function load(deps: EngineDeps, call: Call): Promise<Reply> {
   const loads = await deps.access.control(call.caller).nodeLoads(call.signal);
   return json(
@@ -88,9 +90,9 @@ async function load(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function backup(deps: EngineDeps, call: Call): Promise<Reply> {
-  deps.access.control(call.caller); // refuses where this host is no manager
+  deps.access.control(call.caller); // Throws if this host is not a manager.
   const messages = deps.membership.backup(call.signal)[Symbol.asyncIterator]();
-  // Taken before the headers leave: what goes wrong at once is an error that can be read.
+  // Read the first message before sending the headers, so that an immediate failure becomes a normal error response.
   const first = await messages.next().catch(asCluster);
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for (let next = first; !next.done; next = await messages.next()) yield backupFrame(next.value);
@@ -119,7 +121,7 @@ async function imagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(policyJson.encode(cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({})));
 }
 
-/** Without keys the cluster has none. */
+/** Sets the cluster's image policy. An empty key list disables signature checks. */
 async function setImagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = policyJson.decode(await call.json(), '');
   for (const key of given.keysPem) publicKey(key);
@@ -134,7 +136,7 @@ async function backupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ ...(scheduleJson.encode(schedule) as object), Status: statusJson.encode(status) });
 }
 
-/** Without a target there are none. */
+/** Sets the backup schedule. An empty target disables scheduled backups. */
 async function setBackupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = scheduleJson.decode(await call.json(), '');
   if (usesS3Options(given)) await requireS3Options(deps, call);
@@ -152,7 +154,10 @@ async function requireS3Options(deps: EngineDeps, call: Call): Promise<void> {
   throw new HttpError(400, `manager ${manager} does not support ${S3_OPTIONS}: upgrade it first`);
 }
 
-/** Answers with the number that the status has once the backup is made or failed. */
+/**
+ * Requests a backup. Returns the value that the status's `Requests` counter reaches once the backup has succeeded or
+ * failed.
+ */
 async function runBackup(deps: EngineDeps, call: Call): Promise<Reply> {
   let requests = 0;
   await changeCluster(deps, call, ({ backupSchedule: before }) => {
@@ -177,7 +182,7 @@ async function changeCluster(
   );
 }
 
-/** Fields that are left out stay as they are. */
+/** Updates the host pool's settings. Omitted fields keep their values. */
 async function setHostPool(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = await call.json();
   await changeCluster(deps, call, ({ hostPool = DEFAULT_HOST_POOL }) => {

@@ -52,7 +52,7 @@ async function commit(deps: CommitDeps, call: Call): Promise<Reply> {
   return json({ Id: made.id }, 201);
 }
 
-/** So that files belong together that are written one after the other. */
+/** Pauses the container during `work`, so that the commit captures a consistent set of files. */
 async function whilePaused<T>(
   { runtime, log }: CommitDeps,
   id: string,
@@ -61,7 +61,7 @@ async function whilePaused<T>(
   try {
     await runtime.pause(id);
   } catch (error) {
-    // It has ended since it was looked at: its files are at rest.
+    // The container has exited in the meantime, so its files no longer change.
     if (isShoalError(error, 'failed-precondition')) return work();
     throw error;
   }
@@ -69,7 +69,7 @@ async function whilePaused<T>(
     return await work();
   } finally {
     await runtime.unpause(id).catch((error: unknown) => {
-      // Somebody else has woken, ended or removed it meanwhile.
+      // Another client has unpaused, stopped or removed the container in the meantime.
       const isOver = isShoalError(error, 'failed-precondition') || isShoalError(error, 'not-found');
       if (!isOver)
         log.warn('container stays paused after its commit', { id, error: String(error) });

@@ -1,7 +1,9 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { type Call, HttpError } from '../http.ts';
 
-/** The `version` that an update must name. Throws HttpError 400 in the words that clients know. */
+/**
+ * Returns the `version` parameter that an update requires. Throws HttpError 400 with Docker's message if it is invalid.
+ */
 export function versionOf(call: Call, kind: string): number {
   const raw = call.query.get('version') ?? '';
   const version = /^\d+$/.test(raw) ? Number(raw) : Number.NaN;
@@ -29,14 +31,14 @@ export async function withDeadline<T>(
   const limited = AbortSignal.any([signal, controller.signal]);
   try {
     return await new Promise<T>((resolve, reject) => {
-      // The work may be slow to notice: whoever waits is let go at once.
+      // Reject immediately, because `work` may be slow to react to the signal.
       limited.addEventListener('abort', () => reject(limited.reason), { once: true });
       if (limited.aborted) reject(limited.reason);
       work(limited).then(resolve, reject);
     });
   } finally {
     timer.cancel();
-    // Or a signal that outlives the call would keep all that listens to this one.
+    // Abort so that a longer-lived `signal` does not retain the listeners of the derived signal.
     controller.abort();
   }
 }

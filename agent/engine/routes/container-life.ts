@@ -6,7 +6,7 @@ import { orNull } from '../json/meta.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
-/** What changes containers of this host; those of tasks can be ended, which their service then answers. */
+/** Routes that change local containers. A task's container can also be stopped, and its service then reacts to that. */
 export function containerLifeRoutes(deps: EngineDeps): Route[] {
   const find = (call: Call) => findContainer(deps.runtime, call.params.id ?? '');
   return [

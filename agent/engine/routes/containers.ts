@@ -61,7 +61,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const limit = Number(call.query.get('limit') ?? '0');
   if (!Number.isInteger(limit))
     throw new HttpError(400, 'invalid value for "limit": use a whole number');
-  // Asking for the last ones or for a status shows containers that have ended, too.
+  // A limit or a status filter implies `all`, so stopped containers are included.
   const all =
     isTrue(call.query.get('all')) || limit > 0 || filters.has('status') || filters.has('exited');
   const bound = (name: string) => {
@@ -105,10 +105,12 @@ function checkValues(filters: Filters, name: string, accepts: (value: string) =>
   if (wrong !== undefined) throw new HttpError(400, `invalid filter '${name}=${wrong}'`);
 }
 
-/** What `docker ps` shows of itself. */
+/** States that `docker ps` shows by default. */
 const UP = ['running', 'paused', 'restarting'];
 
-/** One that has ended and waits to be started again is neither running nor over. */
+/**
+ * Returns the container as clients see it. An exited container that is waiting to restart has the status `restarting`.
+ */
 function shown({ lifecycle }: EngineDeps, { config, state }: Container): ShownContainer {
   const isRestarting = state.status === 'exited' && lifecycle.isRestarting(config.id);
   return { config, state: isRestarting ? { ...state, status: 'restarting' } : state };
@@ -161,7 +163,7 @@ function matches(
 
 async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
-  // The image may have been removed by force: its part is left out then.
+  // The image may have been force-removed. The fields that come from it are then omitted.
   const image = await deps.images.get(container.config.imageId).catch(() => undefined);
   return json({
     ...containerJson(shown(deps, container), image?.config, {
@@ -201,14 +203,15 @@ async function wait(deps: EngineDeps, call: Call): Promise<Reply> {
   const condition = call.query.get('condition') ?? '';
   checkCondition(condition);
   const container = await findContainer(deps.runtime, call.params.id ?? '');
-  // From now on, and not when the client reads: it starts the container once it has the headers.
+  // Start waiting now instead of when the client reads, because the client starts the container as soon as it has the
+  // headers.
   const waiting = untilCondition(deps, container, condition, call.signal).then(async (code) => {
-    // Its ports are free again by then, for the next one.
+    // Wait for the cleanup, so that the container's ports are free for the next container.
     await deps.lifecycle.settle(container.config.id);
     return code;
   });
   waiting.catch(() => undefined);
-  // Headers go out at once: clients wait for them before they go on.
+  // Send the headers immediately, because clients wait for them before they continue.
   const chunks = (async function* () {
     yield '';
     yield `${JSON.stringify({ StatusCode: await waiting })}\n`;

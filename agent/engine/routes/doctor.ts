@@ -7,7 +7,7 @@ import { withDeadline } from './common.ts';
 
 const WITHIN_MS = 20_000;
 
-/** `shoal doctor`; Docker has nothing like it. */
+/** Route for `shoal doctor`. Docker has no equivalent. */
 export function doctorRoutes({ clock, examine, disk }: EngineDeps): Route[] {
   return [
     [

@@ -29,7 +29,7 @@ const EVENT_FILTERS = [
   'daemon',
   'plugin',
 ];
-/** Values of filters that take certain words only. */
+/** Allowed values of the filters that accept only a fixed set. */
 const EVENT_WORDS = {
   type: [
     ...['container', 'image', 'volume', 'network', 'plugin', 'daemon', 'builder'],
@@ -37,12 +37,12 @@ const EVENT_WORDS = {
   ],
   scope: ['local', 'swarm'],
 };
-/** A reader that is further behind is cut off: it can resume with `since`. */
+/** Maximum number of queued events. A reader that falls further behind is disconnected, and can resume with `since`. */
 const QUEUED_EVENTS = 1024;
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
-/** Between two tries to watch the cluster while its manager is away. */
+/** Delay between attempts to watch the cluster while the manager is unavailable. */
 const RETRY_MS = 1000;
-/** How long the past waits for this host's manager. */
+/** How long to wait for past cluster events from this host's manager. */
 const CLUSTER_PAST_MS = 3000;
 
 export function eventRoutes(deps: EngineDeps): Route[] {
@@ -53,7 +53,7 @@ function events(deps: EngineDeps, call: Call): Reply {
   const filters = parseFilters(call.query, EVENT_FILTERS);
   for (const [name, words] of Object.entries(EVENT_WORDS)) {
     const bad = valuesIn(filters, name).find((value) => !words.includes(value));
-    // Docker would say nothing, for ever.
+    // Docker accepts an invalid value and then never sends an event.
     if (bad !== undefined) throw new HttpError(400, `invalid filter '${name}=[${bad}]'`);
   }
   const range = timeRange(call.query, deps.clock.now());
@@ -77,7 +77,10 @@ type Query = Readonly<{
   untilMs: number | undefined;
 }>;
 
-/** Listens from the call on, and not only from when it is read: what follows the answer's head is told. */
+/**
+ * Returns the event stream. It subscribes immediately instead of on the first read, so that no event after the response
+ * headers is missed.
+ */
 function eventStream(
   deps: EngineDeps,
   query: Query,
@@ -104,7 +107,7 @@ function eventStream(
     }
   })();
 
-  /** A manager that does not answer leaves its part of the past out. */
+  /** Returns the past cluster events, or none if the manager does not respond in time. */
   function inTime(past: Promise<readonly EngineEvent[]>): Promise<readonly EngineEvent[]> {
     const late = sleep(clock, CLUSTER_PAST_MS, signal).then(
       () => [],
@@ -115,8 +118,8 @@ function eventStream(
 }
 
 /**
- * This host's events and the cluster's into the channel, until the signal aborts or `until` has come. Resolves
- * with the cluster's events of the past, when they are asked for.
+ * Forwards local and cluster events to the channel until the signal aborts or `until` is reached. Resolves with the
+ * past cluster events if `since` is set.
  */
 function listen(
   deps: EngineDeps,
@@ -138,11 +141,11 @@ function listen(
   if (untilMs !== undefined) {
     sleepUntil(deps.clock, untilMs, signal).then(
       () => channel.close(),
-      () => undefined, // the reader is gone
+      () => undefined, // The client has disconnected.
     );
   }
   const past = Promise.withResolvers<readonly EngineEvent[]>();
-  // Times in the cluster are whole milliseconds; 0 would mean no past at all.
+  // Cluster times are whole milliseconds, and 0 would disable past events.
   const fromMs = sinceMs === undefined ? 0 : Math.max(1, Math.floor(sinceMs));
   watch(deps, caller, fromMs, { past: past.resolve, push }, signal).catch((error: unknown) =>
     channel.fail(error),
@@ -150,7 +153,7 @@ function listen(
   return past.promise;
 }
 
-/** Timers count milliseconds in 31 bits: the way to a far end is gone in steps. */
+/** Sleeps in steps, because timers support only 31-bit delays. */
 async function sleepUntil(clock: Clock, atMs: number, signal: AbortSignal): Promise<void> {
   while (clock.now() < atMs) {
     await sleep(clock, Math.min(atMs - clock.now(), LONGEST_TIMER_MS), signal);
@@ -158,14 +161,14 @@ async function sleepUntil(clock: Clock, atMs: number, signal: AbortSignal): Prom
 }
 
 type Told = Readonly<{
-  /** Once: what happened before; nothing when this host is no manager or its manager is away. */
+  /** Receives the past events. Only the first call counts. The list is empty if this host has no available manager. */
   past: (events: readonly EngineEvent[]) => void;
   push: (event: EngineEvent) => void;
 }>;
 
 const OLD_KINDS = EVENT_KINDS.filter((kind) => kind !== 'cluster');
 
-/** Tells the cluster's changes while this host is a manager; waits while it is not. Never throws. */
+/** Reports the cluster's changes while this host is a manager, and keeps retrying while it is not. Never throws. */
 async function watch(
   { access, clock, log, membership }: EngineDeps,
   caller: Caller,
@@ -180,7 +183,7 @@ async function watch(
   while (!signal.aborted) {
     const before = clusterId;
     clusterId = membership.standing().clusterId;
-    if (clusterId !== before) start = 'now'; // another cluster counts for itself
+    if (clusterId !== before) start = 'now'; // A different cluster has unrelated indexes.
     const past: EngineEvent[] = [];
     let isPast = sinceMs > 0 && start !== 'now' && start.kind === 'since';
     try {
@@ -191,7 +194,8 @@ async function watch(
           told.past(past);
           isPast = false;
         }
-        // What happens while the manager is away is told when it is back.
+        // Remember the index, so that events that happen while the manager is unavailable are delivered after it
+        // returns.
         if (!isPast) start = { kind: 'after', index };
         for (const change of events) {
           for (const event of swarmEvents(change)) {
@@ -206,9 +210,9 @@ async function watch(
       if (!signal.aborted) log.debug('watching the cluster ended', { error: messageOf(error) });
       const isLost =
         isShoalError(error, 'failed-precondition') || isShoalError(error, 'invalid-argument');
-      // A manager that runs on from an earlier version knows fewer kinds.
+      // A manager that still runs an earlier version supports fewer kinds.
       if (isShoalError(error, 'invalid-argument')) kinds = OLD_KINDS;
-      if (isLost) start = 'now'; // no longer kept, or of a state that was given up
+      if (isLost) start = 'now'; // The index is no longer retained, or belongs to a discarded state.
     }
     told.past(past);
     if (isPast) start = 'now';

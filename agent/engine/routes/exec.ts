@@ -36,13 +36,13 @@ import type { Route } from '../router.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 
-/** Docker's for a process that could not be started, whatever else the reason. */
+/** Docker's default exit code for a process that could not be started. */
 const NOT_EXECUTABLE = 126;
 const SIGHUP = 1;
-/** Time for a shell to save its history when its terminal goes. */
+/** Time for a shell to save its history after its terminal is closed. */
 const HANG_UP_MS = 10_000;
 
-/** Go's StrSlice: one string is a list of one. */
+/** Like Go's StrSlice, it accepts a single string as a list with one element. */
 const command: Codec<string[]> = {
   decode: (value, path) => (typeof value === 'string' ? [value] : texts.decode(value, path)),
   encode: texts.encode,
@@ -80,7 +80,7 @@ export function execRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
   return [
     ['POST /containers/{id}/exec', (call) => create(deps, execs, call)],
     ['POST /exec/{id}/start', async (call) => start(deps, execs, call, await startOptions(call))],
-    // Beyond Docker's API: browsers join streams by WebSocket alone.
+    // Not in Docker's API. Browsers can attach to streams only over WebSocket.
     [
       'GET /exec/{id}/ws',
       (call) =>
@@ -129,8 +129,8 @@ type StartOptions = Readonly<{
   tty: boolean;
   size: Size;
   /**
-   * Ends the process with its client, unless that detaches by keys. Docker has no such option: its client looks for the keys
-   * itself and then just disconnects, so its processes stay.
+   * Terminates the process when its client disconnects, unless the client detaches with the key sequence. Docker has no
+   * such option. Its CLI detects the sequence itself and then simply disconnects, so its processes keep running.
    */
   hangsUp: boolean;
 }>;
@@ -176,7 +176,7 @@ async function start(
     );
   if (options.detach) {
     await begin(deps, exec);
-    // Nobody reads it, but output that is not taken would stop the process.
+    // Drain the output, because the process would block if nothing read it.
     drain(exec)
       .catch((error: unknown) =>
         deps.log.warn('detached exec broke', { exec: exec.id, error: messageOf(error) }),
@@ -194,7 +194,7 @@ async function start(
   };
 }
 
-/** Starts the process; on failure the exec has ended with a shell's code for it. */
+/** Starts the process. On failure, marks the exec as ended with the exit code that a shell would use. */
 async function begin(deps: EngineDeps, exec: Exec): Promise<ExecProcess> {
   const { containerId, config } = exec;
   let process: ExecProcess;
@@ -207,9 +207,9 @@ async function begin(deps: EngineDeps, exec: Exec): Promise<ExecProcess> {
   }
   exec.process = process;
   exec.state = 'running';
-  // A client without a terminal of its own says 0 by 0.
+  // A client without a terminal sends a size of 0 by 0.
   if (config.tty && exec.size !== undefined && exec.size.width > 0) {
-    // Not waited for: a short command may have ended before, and its output is what counts.
+    // Do not wait or fail, because a short command may already have exited and its output must still be delivered.
     process.resize(exec.size.width, exec.size.height).catch((error: unknown) => {
       deps.log.debug('exec not resized', { exec: exec.id, error: messageOf(error) });
     });
@@ -230,8 +230,8 @@ async function finish(exec: Exec, process: ExecProcess): Promise<void> {
 }
 
 /**
- * Bytes both ways until the process has ended, or its client detached. Its exit code is known before the connection closes.
- * `gone` aborts with the connection of a client whose terminal the process is to end with.
+ * Copies data in both directions until the process exits or the client detaches. The exit code is recorded before the
+ * connection closes. If `gone` is set, it aborts when the client disconnects, and the process is then hung up.
  */
 async function converse(
   deps: EngineDeps,
@@ -247,7 +247,7 @@ async function converse(
   try {
     process = await begin(deps, exec);
   } catch (error) {
-    // The answer has begun; the CLI shows this text and takes the exit code from inspect.
+    // The response has already started. The CLI prints this text and gets the exit code from inspect.
     const reason = messageOf(error);
     const told = reason.startsWith('OCI runtime exec failed')
       ? reason
@@ -268,7 +268,8 @@ async function converse(
       deps.log.debug('stdin of an exec ended', { exec: exec.id, error: messageOf(error) }),
   );
   if (gone !== undefined) {
-    // Input of a terminal ends only with its client. While the process takes none, only the closed connection is seen.
+    // A terminal's input ends only when its client leaves. If the process is not reading input, only `gone` reveals the
+    // disconnect.
     Promise.race(attachStdin ? [told, aborted(gone)] : [aborted(gone)])
       .then(() => (isDetached || exec.state === 'ended' ? undefined : hangUp(deps, process)))
       .catch((error: unknown) =>
@@ -280,7 +281,7 @@ async function converse(
   }
   const copy = async () => {
     for await (const { stream, data } of process.output()) {
-      // It runs on, and what it prints is thrown away.
+      // The process keeps running, and its output is discarded.
       if (isDetached) break;
       if (stream === 1 ? attachStdout : attachStderr) await send(stream, data);
     }
@@ -290,20 +291,21 @@ async function converse(
     exec.state = 'ended';
     ended();
   });
-  // The process also goes on when its client leaves: the docker CLI looks for the keys by itself, and just hangs up.
+  // The process also keeps running if the client disconnects, because the docker CLI detaches by simply closing the
+  // connection.
   await Promise.race([copied, detached.promise]);
 }
 
-/** True when the client's keys detached it. */
+/** Forwards the client's input to the process. Returns true if the client detached with the key sequence. */
 async function feed(exec: Exec, process: ExecProcess, duplex: Duplex): Promise<boolean> {
   const keys = detachKeysOf(exec.detachKeys, exec.config.tty);
   if (await typeInto(process, duplex.input(), keys)) return true;
-  // The end of a terminal's input would close the terminal.
+  // Closing the input of a terminal would close the terminal itself.
   if (!exec.config.tty) await process.closeStdin();
   return false;
 }
 
-/** Sends the signal of a closed terminal, and kills a process that ignores it. */
+/** Sends SIGHUP as a closed terminal does, and kills the process if it ignores the signal. */
 async function hangUp({ clock }: EngineDeps, process: ExecProcess): Promise<void> {
   const over = new AbortController();
   const end = process.wait().finally(() => over.abort());
@@ -327,7 +329,7 @@ async function resize(execs: ExecTable, call: Call): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
   const wanted = terminalSize(call.query);
   exec.size = wanted;
-  // The CLI sends the size beside the start: what comes too early is kept for it.
+  // The CLI sends the resize concurrently with the start. If it arrives first, the stored size is applied at the start.
   if (exec.state === 'running') await exec.process?.resize(wanted.width, wanted.height);
   return empty(200);
 }
@@ -342,7 +344,8 @@ function execJson(exec: Exec) {
   const [entrypoint = '', ...args] = exec.config.cmd;
   return {
     ID: exec.id,
-    // Clients poll from the moment that the start is answered, and take false to mean that the process has exited.
+    // Clients start polling as soon as the start request returns, and treat false as meaning that the process has
+    // exited.
     Running: exec.state === 'starting' || exec.state === 'running',
     ExitCode: exec.exitCode ?? null,
     ProcessConfig: {

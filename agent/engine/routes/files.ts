@@ -8,7 +8,7 @@ import type { Route } from '../router.ts';
 import type { Reads } from '../types.ts';
 import { versionOf } from './common.ts';
 
-/** Secrets and configs: the same verbs on both. */
+/** Routes for secrets and configs, which support the same operations. */
 export function fileRoutes(deps: EngineDeps): Route[] {
   return [
     ...routesOf(deps, {
@@ -78,7 +78,7 @@ function routesOf(deps: EngineDeps, type: Kind): Route[] {
 
   async function update(call: Call): Promise<Reply> {
     const body = await call.json();
-    type.fromBody(body, ''); // a broken body is told before a missing object
+    type.fromBody(body, ''); // Report an invalid body before a missing object.
     const version = versionOf(call, kind);
     const { id } = await find(call);
     const object = { kind: type.fromBody(body, id) };

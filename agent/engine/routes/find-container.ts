@@ -1,7 +1,10 @@
 import type { Container, Runtime } from '../../runtime/types.ts';
 import { HttpError } from '../http.ts';
 
-/** By full id, exact name (with or without its slash), or unique id prefix. Throws HttpError 404 or 400. */
+/**
+ * Finds a container by full id, exact name (with or without the leading slash) or unique id prefix. Throws HttpError
+ * 404, or 400 for an ambiguous prefix.
+ */
 export async function findContainer(
   runtime: Pick<Runtime, 'get' | 'list'>,
   nameOrId: string,

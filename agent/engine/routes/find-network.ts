@@ -8,10 +8,10 @@ import type { ControlClient } from '../types.ts';
 
 export type FoundNetwork =
   | Readonly<{ kind: 'host'; network: HostNetwork }>
-  /** Without `control` on a worker, which sees those that concern it. */
+  /** `control` is undefined on a worker, which sees only the networks that it uses. */
   | Readonly<{ kind: 'overlay'; network: Network; control: ControlClient | undefined }>;
 
-/** The cluster's networks: on a manager all, on a worker those that its tasks and containers are on. */
+/** Returns all cluster networks on a manager. On a worker, returns the networks that its tasks and containers use. */
 export async function clusterNetworks(
   deps: EngineDeps,
   call: Pick<Call, 'caller' | 'reads' | 'signal'>,
@@ -21,12 +21,15 @@ export async function clusterNetworks(
   return (await control.list('network', {}, call.signal)).objects;
 }
 
-/** No manager judges these calls: they are for those who may use the host. */
+/**
+ * Returns the cluster networks that this host uses. No manager authorizes this read, so it requires permission to use
+ * hosts.
+ */
 function knownHere({ membership }: EngineDeps, { caller }: Pick<Call, 'caller'>) {
   return usesHosts(caller) ? membership.networks() : [];
 }
 
-/** Among the networks of this host and of its cluster: by full id or name, else by a beginning that only one id has. */
+/** Finds a host-local or cluster network by full id or name, or else by unique id prefix. */
 export async function findNetwork(
   deps: EngineDeps,
   wanted: string,

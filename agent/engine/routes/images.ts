@@ -48,7 +48,7 @@ export function imageRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-/** Returns the `platform` parameter, which older API versions than `since` ignore. */
+/** Returns the `platform` parameter. API versions before `since` ignore it. */
 function platformOf({ api, query }: Call, since: number): Platform | undefined {
   return api >= since ? parsePlatformQuery(query.get('platform')) : undefined;
 }
@@ -106,7 +106,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(call.api >= 43 ? shown : shown.map(withNoneNames));
 }
 
-/** Before API 1.43 an image without names had these for them. */
+/** Adds the `<none>` placeholders that API versions before 1.43 return for an image without names. */
 function withNoneNames(image: ReturnType<typeof imageSummaryJson>) {
   return {
     ...image,
@@ -119,7 +119,7 @@ function withNoneNames(image: ReturnType<typeof imageSummaryJson>) {
 async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   const source = call.query.get('fromSrc') ?? '';
   if (source !== '') return importImage(deps, call, source);
-  // `docker pull -a` of old clients leaves a colon at the end.
+  // Old clients leave a trailing colon for `docker pull -a`.
   const name = (call.query.get('fromImage') ?? '').replace(/:$/, '');
   if (name === '') throw new HttpError(400, 'fromImage or fromSrc is required');
   const tagOrDigest = call.query.get('tag') ?? '';
@@ -128,7 +128,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   const auth = registryAuth(call.headers['x-registry-auth']);
   const { tag, digest } = parseReference(reference);
   if (tag !== undefined || digest !== undefined) return pull(deps, call, auth, [reference]);
-  // Without a tag all are meant: the CLI says `latest` where the user says nothing.
+  // No tag means all tags. The CLI sends `latest` explicitly if the user gives no tag.
   const tags = await deps.images.tags(reference, auth, call.signal).catch((error: unknown) => {
     throw pullError(error);
   });
@@ -170,7 +170,7 @@ async function pull(
     () => lines.close(),
     (error: unknown) => lines.fail(error),
   );
-  // A registry answers before the first line: until then a failure has a status of its own.
+  // The registry responds before the first progress line, so an earlier failure can still use an HTTP error status.
   const chunks = await primed(lines).catch((error: unknown) => {
     throw pullError(error);
   });
@@ -178,8 +178,8 @@ async function pull(
 }
 
 /**
- * Errors of a registry, with dockerd's status. One that is away must not be taken for "ask again, not a manager"; and
- * after a 401 the docker CLI asks for a user name, where scripts wait for ever.
+ * Maps registry errors to status 500, as dockerd does. Clients would read 503 as "not a manager, try again". After a
+ * 401, the docker CLI prompts for a user name, which makes scripts hang.
  */
 function pullError(error: unknown): unknown {
   if (isShoalError(error, 'unavailable') || isShoalError(error, 'unauthenticated')) {
@@ -189,7 +189,7 @@ function pullError(error: unknown): unknown {
 }
 
 async function importImage(deps: EngineDeps, call: Call, source: string): Promise<Reply> {
-  // The CLI sends the files of its own host; a URL is for this one to fetch.
+  // The CLI uploads local files in the body. Any other source is a URL that this host downloads.
   const url = source.includes('://') ? source : `http://${source}`;
   const body = source === '-' ? call.body() : deps.images.download(url, call.signal);
   const platform = call.query.get('platform') ?? '';
@@ -236,7 +236,7 @@ async function save(deps: EngineDeps, call: Call, names: readonly string[]): Pro
   return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks };
 }
 
-/** What is installed in an image, as SPDX; Docker has nothing like it. */
+/** Returns an SPDX document of the packages in an image. Docker has no equivalent. */
 async function sbom(deps: EngineDeps, { params, signal }: Call): Promise<Reply> {
   const name = params.name ?? '';
   const image = await deps.images.get(name);
@@ -268,7 +268,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(removedJson(removed));
 }
 
-/** An image is removed as a whole, so `platforms` must name every platform that this host has of it. */
+/** An image is removed as a whole, so `platforms` must include every platform of it that this host has. */
 async function checkRemovedPlatforms(deps: EngineDeps, { params, query }: Call): Promise<void> {
   const name = params.name ?? '';
   const platforms = query.getAll('platforms').flatMap((raw) => parsePlatformQuery(raw) ?? []);
@@ -318,7 +318,7 @@ async function search(deps: EngineDeps, call: Call): Promise<Reply> {
   const limit = searchLimit(call.query.get('limit'));
   const term = call.query.get('term') ?? '';
   if (term === '') throw new HttpError(400, 'term is required');
-  // Wrong values are refused before anybody is asked.
+  // Validate the filter values before querying the registry.
   filterFound([], filters);
   const auth = registryAuth(call.headers['x-registry-auth']);
   const found = await deps.images.search(term, limit, auth, call.signal).catch((error: unknown) => {
@@ -335,7 +335,7 @@ async function search(deps: EngineDeps, call: Call): Promise<Reply> {
   );
 }
 
-/** The CLI sends `docker.io/library/x` where it was told `x`. */
+/** Shortens a repository name. The CLI sends `docker.io/library/x` when the user typed `x`. */
 function familiar(repository: string): string {
   return repository.replace(/^docker\.io\/(library\/)?/, '');
 }

@@ -41,7 +41,7 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
     stdout,
     stderr,
     follow: flag('follow'),
-    tail: /^\d+$/.test(tail) ? Number(tail) : -1, // words that are no number mean all, as in Docker
+    tail: /^\d+$/.test(tail) ? Number(tail) : -1, // As in Docker, any non-numeric value means all lines.
     // Readers compare milliseconds, so their bounds are rounded outward. `within` applies the exact ones.
     sinceMs: Number((range.sinceNs ?? 0n) / 1_000_000n),
     untilMs: range.untilNs === undefined ? 0 : Number(range.untilNs / 1_000_000n) + 1,
@@ -78,7 +78,7 @@ async function containerLogs(deps: EngineDeps, call: Call): Promise<Reply> {
   return answer(call, config.tty, chunks);
 }
 
-/** Lines as a client prints them, in frames unless there is a terminal. */
+/** Formats log lines for the client. Without a TTY, each line is wrapped in a multiplexing frame. */
 export async function* containerChunks(
   batches: AsyncIterable<readonly LogLine[]>,
   options: Readonly<{ timestamps: boolean; details: string }>,
@@ -87,7 +87,7 @@ export async function* containerChunks(
 ): AsyncGenerator<Uint8Array> {
   let continues = false;
   const chunkOf = (line: LogLine) => {
-    // Time and details stand at the head of a line, not of each part of a long one.
+    // Only the first part of a long line gets the timestamp and details.
     const time = options.timestamps ? `${line.at} ` : '';
     const head = continues ? '' : `${time}${options.details}`;
     const payload = withText(head, line.data, line.partial || line.isOpen ? '' : '\n');
@@ -102,8 +102,8 @@ export async function* containerChunks(
 }
 
 /**
- * The answer has begun: an error can only be told inside it, in Docker's words. Stream 3 is the server's own voice, at
- * which the CLI ends with an error. A terminal's log has no streams.
+ * Formats an error with Docker's wording for a response that has already started. Stream 3 carries daemon errors and
+ * makes the CLI exit with an error. A TTY log is not multiplexed, so it gets plain text.
  */
 function failure(error: unknown, tty: boolean): Uint8Array {
   const text = encoder.encode(`Error grabbing logs: ${messageOf(error)}\n`);
@@ -167,7 +167,10 @@ async function* clusterChunks(
   }
 }
 
-/** Where a line comes from, as the CLI cuts it off again; without it the CLI gives up. */
+/**
+ * Returns the details prefix that identifies a line's origin. The CLI parses and strips this prefix, and fails without
+ * it.
+ */
 export function messageDetails(message: LogMessage): string {
   return [
     `com.docker.swarm.node.id=${encodeURIComponent(message.nodeId)}`,

@@ -8,11 +8,11 @@ import type { Call, Reply } from '../http.ts';
 import type { Route } from '../router.ts';
 import { withDeadline } from './common.ts';
 
-/** Prometheus gives up after ten seconds. */
+/** Must be shorter than Prometheus's default scrape timeout of 10 s. */
 const MANAGER_WITHIN_MS = 5_000;
 const READY_WITHIN_MS = 3_000;
 
-/** What monitoring asks for; all of it is also served at `metrics-addr`. */
+/** Monitoring routes. They are also served at `metrics-addr`. */
 export function metricsRoutes(deps: EngineDeps): Route[] {
   return [
     ['GET /metrics', (call) => metrics(deps, call)],
@@ -44,7 +44,10 @@ async function metrics(deps: EngineDeps, call: Call): Promise<Reply> {
   return { kind: 'text', status: 200, body, contentType };
 }
 
-/** None where this host is no manager. One that does not answer is missed by its metrics being absent. */
+/**
+ * Returns the manager's metrics. Returns none if this host is not a manager or the manager does not respond, which
+ * monitoring can detect by their absence.
+ */
 async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Metric[]> {
   const control = deps.access.controlIfManager(call.caller);
   if (control === undefined) return [];
@@ -58,7 +61,7 @@ async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Me
   }
 }
 
-/** Whether this host does its work: for load balancers, and for scripts that wait for it. */
+/** Readiness check for load balancers and for scripts that wait for this host. */
 async function ready(deps: EngineDeps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.standing();
   if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');

@@ -23,13 +23,16 @@ const connectBody = struct<{ container: string; settings: EndpointConfig }>({
   container: ['Container', text],
   settings: ['EndpointConfig', endpointConfig],
 });
-/** By force is as without it: there are no ends of containers that have gone. */
+/** `Force` has no effect, because removed containers never leave stale endpoints. */
 const disconnectBody = struct<{ container: string; force: boolean }>({
   container: ['Container', text],
   force: ['Force', flag],
 });
 
-/** Containers that join and leave networks of this host. One that does not run does so at its next start. */
+/**
+ * Routes that connect and disconnect local containers. For a stopped container, the change takes effect at its next
+ * start.
+ */
 export function networkMemberRoutes(deps: EngineDeps): Route[] {
   return [
     ['POST /networks/{id}/connect', (call) => connect(deps, call)],
@@ -109,13 +112,13 @@ async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty(200);
 }
 
-/** What a container's configuration calls the network, and what its host finds it by. */
+/** The id and name by which a container's configuration and its host identify a network. */
 type Joinable = Readonly<{ id: string; name: string }>;
 
 async function joinable(deps: EngineDeps, call: Call): Promise<Joinable> {
   const wanted = call.params.id ?? '';
   const found = await findNetwork(deps, wanted, '', call).catch((error: unknown) => {
-    // A worker does not know the networks of its cluster: whoever attaches the container asks the managers.
+    // A worker cannot list the cluster's networks, so the managers resolve the name when the container is attached.
     const { localState, isManager } = deps.membership.standing();
     const isTheirs = error instanceof HttpError && error.status === 404;
     if (isTheirs && localState === 'active' && !isManager) return undefined;
@@ -158,7 +161,10 @@ function isOn(config: ContainerConfig, record: StandaloneRecord, { id, name }: J
   return endpoints.some(({ network }) => network === id || network === name);
 }
 
-/** Its next start, and whoever looks at it, finds the networks of now. Others may have joined or left meanwhile. */
+/**
+ * Stores the container's current networks, for inspect and for its next start. It uses the latest record, because
+ * concurrent requests may have connected or disconnected other networks.
+ */
 async function keep(
   deps: EngineDeps,
   { id, network: namespace }: ContainerConfig,

@@ -48,7 +48,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const badType = valuesIn(filters, 'type').find((type) => type !== 'builtin' && type !== 'custom');
   if (badType !== undefined) throw new HttpError(400, `invalid filter: 'type'='${badType}'`);
   const control = deps.access.controlIfManager(call.caller, call.reads);
-  // Members are for inspect only: a list would have to go through all containers for each network.
+  // Only inspect shows members, because a list would have to scan all containers for each network.
   const overlays = await clusterNetworks(deps, call);
   const own = usesHosts(call.caller) ? deps.networks.list() : [];
   const all: NetworkView[] = [
@@ -78,7 +78,9 @@ function danglingIn(filters: Filters): boolean | undefined {
   );
 }
 
-/** Networks that a service, or a container of this host, is on; the ingress network is in use as such. */
+/**
+ * Returns the ids of the networks that a service or a local container uses. The ingress network always counts as used.
+ */
 async function usedNetworks(
   deps: EngineDeps,
   control: ControlClient | undefined,
@@ -128,7 +130,10 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ ...shown, ...networkServicesJson(network.id, users) });
 }
 
-/** Services on the network with their running tasks: all of the cluster, so for the verbose view only. */
+/**
+ * Returns the services on a network with their running tasks. This reads the whole cluster, so only verbose inspect
+ * uses it.
+ */
 async function usersOf(
   control: ControlClient,
   networkId: string,
@@ -187,7 +192,7 @@ async function createHere(deps: EngineDeps, spec: HostNetworkSpec, call: Call): 
   return created(deps, network.id, spec.name, [warning, ...overlaps]);
 }
 
-/** Throws now for options that each host would refuse later. */
+/** Returns the warnings for a node-local cluster network. Throws now for options that every host would reject later. */
 function nodeLocalWarning(request: NetworkRequest, driver: LocalDriver): string {
   const spec = hostNetworkSpec({ ...request, scope: '', ingress: false }, driver);
   if (spec.configFrom !== undefined) return '';
@@ -218,8 +223,8 @@ async function createInCluster(
     .control(call.caller)
     .create({ kind: { $case: 'network', value: Network.fromPartial({ spec }) } })
     .catch((error: unknown) => {
-      // Docker tells a taken name in the words of its own networks, not in the control plane's.
-      // A second ingress network is refused with the same code, whatever its name.
+      // Docker reports a duplicate name with its local networks' message instead of the control plane's. A second
+      // ingress network fails with the same error code regardless of its name, so it keeps the original error.
       if (
         !spec.ingress &&
         error instanceof HttpError &&
@@ -235,7 +240,7 @@ async function createInCluster(
 
 function created(deps: EngineDeps, id: string, name: string, warnings: readonly string[]): Reply {
   const warning = warnings.filter(Boolean).join('; ');
-  // The docker CLI shows it to nobody.
+  // Log the warning, because the docker CLI does not display it.
   if (warning !== '') deps.log.warn('network created', { network: name, warning });
   return json({ Id: id, Warning: warning }, 201);
 }
@@ -255,7 +260,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty(204);
 }
 
-/** Containers of this host on an overlay. */
+/** Returns the local containers on an overlay network. */
 function membersOn(containers: readonly Container[], networkId: string): NetworkMember[] {
   return containers.flatMap(({ config, state }) =>
     state.status !== 'running'
@@ -273,7 +278,7 @@ function membersOn(containers: readonly Container[], networkId: string): Network
   );
 }
 
-/** Containers of this host on a network of its own. */
+/** Returns the containers on a host-local network. */
 async function membersOf(deps: EngineDeps, network: HostNetwork): Promise<NetworkMember[]> {
   if (network.driver !== 'host' && network.driver !== 'null') {
     return deps.networks.members(network.id).map(({ containerId, name, endpoint }) => ({

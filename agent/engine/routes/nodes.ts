@@ -9,7 +9,10 @@ import type { Route } from '../router.ts';
 import { versionOf } from './common.ts';
 
 const NODE_FILTERS = ['id', 'label', 'node.label', 'membership', 'name', 'role'];
-/** The root changes when it is rotated; pollers of `GET /nodes` come five times a second. */
+/**
+ * Lifetime of the cached TLS information. It changes during a root rotation, and clients poll `GET /nodes` five times a
+ * second.
+ */
 const TLS_INFO_MS = 1000;
 
 export function nodeRoutes(deps: EngineDeps): Route[] {
@@ -32,7 +35,7 @@ export function nodeRoutes(deps: EngineDeps): Route[] {
 async function list(deps: EngineDeps, call: Call, tls: TlsReader): Promise<Reply> {
   const filters = parseFilters(call.query, NODE_FILTERS);
   const control = deps.access.control(call.caller, call.reads);
-  // Every node here is accepted: a join without a token is refused.
+  // No node is ever pending, because a join without a token is rejected.
   const membership = wordsIn(filters, 'membership', ['accepted', 'pending']);
   if (membership.length > 0 && !membership.includes('accepted')) return json([]);
   const { objects } = await control.list('node', nodeListRequest(filters), call.signal);
@@ -76,7 +79,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
 
 type TlsReader = (call: Pick<Call, 'caller' | 'reads' | 'signal'>) => Promise<ClusterTls>;
 
-/** The cluster's root as each node shows it, asked for at most once in a while. */
+/** Returns a reader for the cluster's TLS information that caches it for `TLS_INFO_MS`. */
 function rememberedTls(deps: EngineDeps): TlsReader {
   let known: { tls: ClusterTls; atMs: number } | undefined;
   return async ({ caller, reads, signal }) => {
@@ -88,7 +91,7 @@ function rememberedTls(deps: EngineDeps): TlsReader {
       rootDigest: info.rootDigest,
       issuerDigest: info.signingRootDigest,
     };
-    // A stale one may be of any age.
+    // Do not cache a stale read, which can be arbitrarily old.
     if (!reads.stale) known = { tls, atMs: nowMs };
     return tls;
   };

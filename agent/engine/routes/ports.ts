@@ -4,7 +4,7 @@ import { type Call, HttpError, RAW_STREAM, type Reply } from '../http.ts';
 import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
-/** Connections to servers in containers, published or not. Docker's API has none. */
+/** Route that connects to a port in a container, whether or not it is published. Docker has no equivalent. */
 export function portRoutes(deps: EngineDeps): Route[] {
   return [['GET /containers/{id}/ports/{port}', (call) => link(deps, call)]];
 }
@@ -28,7 +28,8 @@ async function link(deps: EngineDeps, { params, signal }: Call): Promise<Reply> 
         server.end();
       })();
       sent.catch(() => server.close());
-      // Its input ends as that of a client that still reads: the server would go on for nobody.
+      // In the input, a disconnect looks the same as a half-close. Close explicitly so that the server does not keep
+      // sending.
       aborted(signal).then(() => server.close());
       try {
         for await (const data of server.output()) await client.write(data);

@@ -6,10 +6,10 @@ import type { ImageProgress } from '../../image/types.ts';
 import type { Reply } from '../http.ts';
 import { progressBar } from '../json/human.ts';
 
-/** Lines that a slow reader may be behind; progress beyond that is dropped, results are not. */
+/** Maximum number of lines queued for a slow reader. Further progress lines are dropped, but results never are. */
 export const QUEUED_LINES = 512;
 
-/** `aux` is for programs: the CLI does not print it. */
+/** `aux` carries machine-readable data, which the CLI does not print. */
 export type ProgressLine = ImageProgress | Readonly<{ aux: object }>;
 export type ProgressLines = Channel<ProgressLine>;
 
@@ -33,7 +33,7 @@ export async function* progressLines(lines: AsyncIterable<ProgressLine>): AsyncG
 
 export const line = (value: unknown) => `${JSON.stringify(value)}\r\n`;
 
-/** What goes wrong after the answer has begun is its last line. */
+/** Reports an error that occurs after the response has started as its last line. */
 async function* withLastError(
   lines: AsyncIterable<string>,
   disk: DiskMonitor | undefined,
@@ -45,7 +45,9 @@ async function* withLastError(
   }
 }
 
-/** A command of a build that failed is told with its code, by which the docker CLI ends. */
+/**
+ * Returns the error line. For a failed build command it includes the exit code, which the docker CLI then exits with.
+ */
 function errorLine(error: unknown, disk: DiskMonitor | undefined): object {
   const { exitCode: code, command } = error instanceof BuildError ? error : {};
   const isCommand = code !== undefined && command !== undefined;

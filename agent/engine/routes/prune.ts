@@ -11,7 +11,10 @@ import { parseTime } from '../times.ts';
 import { publishRemoved, type Removed, removedJson } from './images.ts';
 import { volumeUsers } from './volumes.ts';
 
-/** Takes away what nothing uses. Each item stands for itself: one that is used by now is left. */
+/**
+ * Routes that remove unused objects. Each object is removed independently, and one that has come into use meanwhile is
+ * skipped.
+ */
 export function pruneRoutes(deps: EngineDeps): Route[] {
   return [
     ['POST /containers/prune', (call) => pruneContainers(deps, call)],
@@ -26,7 +29,10 @@ type Wanted = (labels: Labels, createdAtMs: number) => boolean;
 
 const COMMON_FILTERS = ['label', 'label!', 'until'];
 
-/** `until` takes what was made before a time; `label!` leaves what has any of the labels. */
+/**
+ * Returns the prune predicate. `until` selects objects created before a time, and `label!` excludes objects with any of
+ * the labels.
+ */
 function wantedBy(filters: Filters, nowMs: number): Wanted {
   const untils = valuesIn(filters, 'until');
   if (untils.length > 1) throw new HttpError(400, 'more than one until filter specified');
@@ -38,7 +44,7 @@ function wantedBy(filters: Filters, nowMs: number): Wanted {
     !refused.some((one) => labelsMatch(one, labels));
 }
 
-/** Containers that do not run; a task's that was only made is about to be started. */
+/** Removes stopped containers. A task's container in the `created` state is kept, because it is about to start. */
 async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
   const { runtime, clock } = deps;
   const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), clock.now());
@@ -59,7 +65,7 @@ async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
   return answer(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
 }
 
-/** Without a filter only images that have no name; `dangling=false`: all that no container uses. */
+/** Removes dangling images. With `dangling=false`, removes all images that no container uses. */
 async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
   const { images, clock } = deps;
   const filters = parseFilters(call.query, [...COMMON_FILTERS, 'dangling']);
@@ -70,7 +76,7 @@ async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
   for (const image of before) {
     if (onlyDangling && image.tags.length > 0) continue;
     if (!isWanted(image.config.labels, Date.parse(image.createdAt) || 0)) continue;
-    // Asked for each: removals take a while, in which containers are made.
+    // Check again for each image, because removals take time and containers can be created meanwhile.
     const inUse = await imageUsers(deps.runtime);
     if (inUse(image.id) !== undefined) continue;
     await unlessUsed(deps, image.id, async () => {
@@ -85,7 +91,7 @@ async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
   return answer(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
 }
 
-/** Volumes that no container has: since API 1.42 those without a name, unless all are asked for. */
+/** Removes unused volumes. Since API 1.42, only anonymous volumes are removed unless the `all` filter is set. */
 async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
   const { runtime, volumes, clock } = deps;
   const filters = parseFilters(call.query, ['label', 'label!', 'all']);
@@ -95,15 +101,15 @@ async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
   let reclaimedBytes = 0;
   for (const volume of await volumes.list()) {
     const { name, driver, labels, options, createdAtMs, anonymous } = volume;
-    // Its labels and its driver are unknown.
+    // Skip a damaged volume, because its labels and driver are unknown.
     if (volume.damage !== undefined) continue;
-    // As in Docker: there is no room to gain from what is elsewhere.
+    // As in Docker, skip volumes whose data may be stored elsewhere, because removing them frees no space.
     if (driver !== 'local' || Object.keys(options).length > 0) continue;
     if (!(all || anonymous) || !isWanted(labels, createdAtMs)) continue;
     if (volumeUsers(await runtime.list(), deps, name).length > 0) continue;
     await unlessUsed(deps, name, async () => {
       const bytes = await volumes.sizeBytes(name);
-      // Again: counting takes long in a large one, and a container may have been made with it.
+      // Check again, because measuring a large volume is slow and a container may have started using it.
       const users = volumeUsers(await runtime.list(), deps, name);
       await volumes.remove(name, { force: false, users });
       removed.push(name);
@@ -113,7 +119,10 @@ async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
   return answer(deps, 'volume', 'VolumesDeleted', removed, reclaimedBytes);
 }
 
-/** Networks of this host without containers, and of the cluster without services and tasks; a worker sees none of those. */
+/**
+ * Removes host-local networks without containers, and cluster networks without services or tasks. Workers remove only
+ * the former.
+ */
 async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
   const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), deps.clock.now());
   const control = deps.access.controlIfManager(call.caller);
@@ -122,7 +131,7 @@ async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
   for (const network of deps.networks.list()) {
     const { id, name, labels, createdAtMs } = network;
     if (isPredefined(network) || !isWanted(labels, createdAtMs)) continue;
-    // A configuration waits for tasks that may come at any time.
+    // Keep config-only networks, because tasks that need them can arrive at any time.
     if (network.configOnly || deps.networks.members(id).length > 0) continue;
     await unlessUsed(deps, id, async () => {
       await deps.networks.remove(id);
@@ -146,7 +155,7 @@ async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ NetworksDeleted: orNull(removed) });
 }
 
-/** What is used, or was removed by another meanwhile, is none of a prune's business. */
+/** Runs a removal, and ignores the error if the object is in use or was already removed. */
 async function unlessUsed(deps: EngineDeps, id: string, remove: () => Promise<void>) {
   try {
     await remove();

@@ -16,10 +16,10 @@ import {
 } from './progress.ts';
 
 type Push = Readonly<{
-  /** `docker.io/library/web`, and `web`. */
+  /** The full and the short repository name, such as `docker.io/library/web` and `web`. */
   fullName: string;
   repository: string;
-  /** Undefined: all that are here. */
+  /** Undefined pushes all local tags. */
   tag: string | undefined;
   auth: RegistryAuth | undefined;
   platform: string | undefined;
@@ -39,7 +39,7 @@ export async function push(deps: EngineDeps, call: Call): Promise<Reply> {
     auth: registryAuth(call.headers['x-registry-auth']),
     platform: platform && platformText(platform),
   };
-  // As in Docker the answer begins at once, so that all errors are lines of it.
+  // As in Docker, the response starts immediately, so all errors are reported as lines in the stream.
   const lines: ProgressLines = new Channel<ProgressLine>(QUEUED_LINES, call.signal);
   pushTags(deps, wanted, lines, call.signal).then(
     () => lines.close(),

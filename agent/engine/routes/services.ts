@@ -39,7 +39,7 @@ import { asRequested, comparesImages } from '../requested-image.ts';
 import type { Route } from '../router.ts';
 import { versionOf, withDeadline } from './common.ts';
 
-/** It is beside the point of the answer. */
+/** Short timeout for the autoscaling status, which is an optional part of the response. */
 const STATUS_WITHIN_MS = 1_000;
 const SERVICE_FILTERS = ['id', 'name', 'label', 'mode', 'runtime'];
 
@@ -89,7 +89,7 @@ function statusField(status: ServiceStatusCount): string {
   })}`;
 }
 
-/** The text of an object with one more field. */
+/** Appends a field to a serialized JSON object. */
 function withField(text: Buffer, field: string): Buffer {
   return Buffer.concat([text.subarray(0, -1), Buffer.from(`,${field}}`)]);
 }
@@ -138,7 +138,7 @@ function withEndpointSpec(service: Service): Service {
   };
 }
 
-/** Of a service that follows its load, asked of the leader; left out where that one does not answer soon. */
+/** Fetches an autoscaled service's status from the leader. Returns undefined if the leader does not respond in time. */
 async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Call) {
   if (spec === undefined || effectiveAutoscale(spec) === undefined) return undefined;
   const request = { services: [id], records: true, replay: false };
@@ -228,13 +228,13 @@ async function explain(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(explanationJson(await control.explainService(call.params.id ?? '', call.signal)));
 }
 
-/** Takes what `/services/create` takes, and changes nothing. */
+/** Dry run of `/services/create`, which takes the same request. */
 async function planCreate(deps: EngineDeps, call: Call): Promise<Reply> {
   const { object } = await createdBy(deps, call);
   return plan(deps, call, { $case: 'create', value: { object } });
 }
 
-/** Takes what `/services/{id}/update` takes, and changes nothing. */
+/** Dry run of `/services/{id}/update`, which takes the same request. */
 async function planUpdate(deps: EngineDeps, call: Call): Promise<Reply> {
   const { request } = await updateBy(deps, call);
   return plan(deps, call, { $case: 'update', value: request });
@@ -249,13 +249,13 @@ async function plan(
   return json(planJson(await control.planService(change, call.signal)));
 }
 
-/** `?action=pause|resume|promote`, of the update that is under way. */
+/** Applies `?action=pause|resume|promote` to the update in progress. */
 async function changeRollout(deps: EngineDeps, call: Call): Promise<Reply> {
   await actOn(deps, call, { serviceAction: call.query.get('action') ?? '' });
   return empty();
 }
 
-/** `?budget=N`; answers with the tasks that move. */
+/** Rebalances at most `?budget=N` tasks, and returns the ids of the tasks that move. */
 async function rebalance(deps: EngineDeps, call: Call): Promise<Reply> {
   const budget = Number(call.query.get('budget') ?? Number.NaN);
   if (!Number.isSafeInteger(budget)) throw new HttpError(400, 'budget: expected a number of tasks');
@@ -263,13 +263,17 @@ async function rebalance(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ Tasks: moves?.taskIds ?? [] });
 }
 
-/** `?step=hold|renew|place|release&volume=NAME&from=NODE&to=NODE`, by ids: one step of `shoal volume move`. */
+/**
+ * Runs one step of `shoal volume move`. The query is `?step=hold|renew|place|release&volume=NAME&from=NODE&to=NODE`,
+ * with node ids.
+ */
 async function moveVolume(deps: EngineDeps, call: Call): Promise<Reply> {
   const [step, volume, fromNodeId, toNodeId] = ['step', 'volume', 'from', 'to'].map(
     (name) => call.query.get(name) ?? '',
   ) as [string, string, string, string];
   const volumeMove = { volume, fromNodeId, toNodeId, untilMs: 0 };
-  // Each step follows from the one before, whatever else was changed meanwhile.
+  // Skip the version check, because each step depends only on the previous step and not on other changes to the
+  // service.
   await actOn(deps, call, { serviceAction: step, volumeMove }, 0);
   return empty();
 }
@@ -295,7 +299,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty();
 }
 
-/** An explicit null: clients that do not know a field leave it out. */
+/** Reports whether the body sets a field to an explicit null. Clients that do not support a field omit it instead. */
 function saysNull(body: unknown, field: string): boolean {
   return (
     isObject(body) &&
@@ -303,7 +307,10 @@ function saysNull(body: unknown, field: string): boolean {
   );
 }
 
-/** Registry credentials travel beside the spec and are kept in it. `e30=` is how clients say none. */
+/**
+ * Copies the registry credentials from the request header into the spec. Clients send `e30=`, which is `{}`, for no
+ * credentials.
+ */
 function withCredentials(spec: ServiceSpec, call: Call): ServiceSpec {
   const registryAuth = call.headers['x-registry-auth'] ?? '';
   const container = spec.task?.container;

@@ -10,7 +10,7 @@ const added = struct<{ payload: string; signature: string }>({
 });
 const wanted = struct<{ keys: string[] }>({ keys: ['Keys', texts] });
 
-/** Docker has no word for them. Keys that sign stay with the client. */
+/** Routes for image signatures, which Docker's API does not have. Signing keys never leave the client. */
 export function signatureRoutes(deps: EngineDeps): Route[] {
   return [
     ['GET /images/{name*}/signatures', (call) => list(deps, call)],
@@ -19,7 +19,7 @@ export function signatureRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-/** `Repository` and `Digest` are what a new signature is made of. */
+/** Lists an image's signatures. The client uses `Repository` and `Digest` to create a new signature. */
 async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   const candidate = await candidateOf(deps, call);
   const { repository, signatures } = await deps.trust.list(candidate, call.signal);
@@ -33,7 +33,10 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   });
 }
 
-/** `Payload` is base64. `StoredAs`: where the registry has it; empty when the image has none. */
+/**
+ * Adds a signature with a base64 `Payload`. `StoredAs` is its location in the registry, and is empty if the image has
+ * no registry.
+ */
 async function add(deps: EngineDeps, call: Call): Promise<Reply> {
   const { payload, signature } = added.decode(await call.json(), '');
   const bytes = Buffer.from(payload, 'base64');

@@ -28,7 +28,7 @@ async function stats(deps: EngineDeps, call: Call): Promise<Reply> {
   if (first === undefined || isTrue(call.query.get('one-shot'))) {
     return json(statsJson(config, first, undefined));
   }
-  // A share of the CPU needs two readings.
+  // Calculating CPU usage requires two samples.
   await sleep(deps.clock, SAMPLE_MS, call.signal);
   return json(statsJson(config, (await sample(deps, config.id)) ?? first, first));
 }
@@ -44,7 +44,7 @@ async function* samples(
 ): AsyncGenerator<string> {
   let before: ContainerStats | undefined;
   while (!signal.aborted) {
-    // A container that was removed meanwhile ends the stream; one that only stopped shows zeros.
+    // The stream ends if the container is removed. A stopped container reports zeros.
     if (before !== undefined && (await deps.runtime.get(config.id)) === undefined) return;
     const now = await sample(deps, config.id);
     yield `${JSON.stringify(statsJson(config, now, before))}\n`;

@@ -70,7 +70,7 @@ async function init(deps: EngineDeps, call: Call): Promise<Reply> {
 
 async function join(deps: EngineDeps, call: Call): Promise<Reply> {
   const given = joinRequest.decode(await call.json(), '');
-  // As a file has it that was written on Windows.
+  // The token may come from a file with a Windows encoding or line ending.
   const request = { ...given, joinToken: asciiText(given.joinToken).trim() };
   if (request.remoteAddresses.length === 0) {
     throw new HttpError(400, 'at least 1 RemoteAddr is required to join');
@@ -89,7 +89,7 @@ async function join(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function leave(deps: EngineDeps, call: Call): Promise<Reply> {
-  // Goes on when the client leaves: half in and half out of a cluster helps nobody.
+  // Continue even if the client disconnects, so that the node is not left partially in the cluster.
   const never = new AbortController().signal;
   await asSwarm(() => deps.membership.leave(isTrue(call.query.get('force')), never));
   return empty();
@@ -115,7 +115,7 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty();
 }
 
-/** An empty key is how Docker says that managers do not lock themselves. */
+/** Returns the unlock key. As in Docker, an empty key means that autolock is disabled. */
 async function unlockKey(deps: EngineDeps, call: Call): Promise<Reply> {
   const key = await deps.access.control(call.caller).unlockKey(call.signal);
   return json({ UnlockKey: key.length === 0 ? '' : formatUnlockKey(key) });
@@ -126,12 +126,15 @@ async function unlock(deps: EngineDeps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.standing();
   if (localState === 'inactive') throw new HttpError(503, 'This node is not part of a swarm');
   if (localState !== 'locked') throw new HttpError(409, 'swarm is not locked');
-  // Goes on when the client leaves: unlocked by half is not to be had.
+  // Continue even if the client disconnects, so that the node is not left partially unlocked.
   await asSwarm(() => deps.membership.unlock(key, new AbortController().signal));
   return empty();
 }
 
-/** Membership's own words stand as they are; what its state forbids is 503 in this part of the API. */
+/**
+ * Passes membership errors on with their message unchanged. The swarm endpoints report a state conflict as 503 instead
+ * of 409.
+ */
 async function asSwarm<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();

@@ -51,7 +51,7 @@ function ping(standing: NodeStanding, body: string): Reply {
     body,
     contentType: 'text/plain; charset=utf-8',
     headers: {
-      // By this docker clients up to 22 choose BuildKit's way to build.
+      // Docker CLIs up to version 22 use this header to select BuildKit.
       'Builder-Version': '2',
       Swarm: swarmHeader(standing),
       'Cache-Control': 'no-cache, no-store, must-revalidate',
@@ -176,7 +176,7 @@ async function infoJson(deps: EngineDeps, call: Call) {
     Isolation: '',
     InitBinary: 'tini',
     ContainerdCommit: commit(host.containerdVersion),
-    // As in Docker: of the default one, whatever its name.
+    // As in Docker, this field describes the default runtime even if that is not runc.
     RuncCommit: commit(host.ociRuntime.version),
     InitCommit: commit(''),
     SecurityOptions: [

@@ -8,7 +8,7 @@ import { taskJson, taskState } from '../json/task.ts';
 import type { Route } from '../router.ts';
 import type { ControlClient } from '../types.ts';
 
-/** `_up-to-date` is in no documentation: the CLI polls with it while a service converges. */
+/** `_up-to-date` is undocumented. The CLI uses it to poll while a service converges. */
 const TASK_FILTERS = [
   'id',
   'name',
@@ -20,7 +20,7 @@ const TASK_FILTERS = [
   '_up-to-date',
 ];
 
-/** Of any word for a state; those that are wanted of tasks are few. */
+/** The `desired-state` filter accepts every task state, although only a few can be desired states. */
 const STATES = [
   ...['new', 'pending', 'assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'],
   ...['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'],

@@ -1,7 +1,7 @@
 import { HttpError, json, notSupported } from '../http.ts';
 import type { Route } from '../router.ts';
 
-/** Docker's API that is not served yet: each answers 501 with a name for what is missing. */
+/** Docker endpoints that Shoal does not support yet. Each returns 501 with the name of the missing feature. */
 const UNSUPPORTED: readonly (readonly [pattern: string, what: string])[] = [
   ['GET /containers/{id}/checkpoints', 'checkpoints (docker checkpoint)'],
   ['POST /containers/{id}/checkpoints', 'checkpoints (docker checkpoint)'],
@@ -17,7 +17,7 @@ const UNSUPPORTED: readonly (readonly [pattern: string, what: string])[] = [
 export const unsupportedRoutes: readonly Route[] = [
   ['GET /plugins', () => json([])],
   [
-    // 404 and not 501: `docker inspect` asks here on its way to secrets and configs.
+    // Return 404 instead of 501, because `docker inspect` tries this endpoint before secrets and configs.
     'GET /plugins/{name*}/json',
     ({ params }) => {
       throw new HttpError(404, `plugin "${params.name}" not found`);

@@ -15,7 +15,7 @@ import { type Call, empty, HttpError, json, type Reply } from '../http.ts';
 import type { Route } from '../router.ts';
 import { parseTime } from '../times.ts';
 
-/** Users of the cluster, their tokens, and what they have changed. Docker has no word for them. */
+/** Routes for the cluster's users, their tokens and the audit log. Docker has no equivalent. */
 export function userRoutes(deps: EngineDeps): Route[] {
   return [
     ['GET /users', (call) => list(deps, call)],
@@ -66,7 +66,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ ...userJson(user), IsFirst: users.length === 1 }, 201);
 }
 
-/** Rights and password are given each as a whole, or left out. */
+/** Updates a user. The permissions and the password are each either replaced as a whole or left unchanged. */
 async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   const body = await call.json();
   const { password, ...given } = userRequest.decode(body, '');

@@ -39,7 +39,7 @@ export function volumeRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-/** Ids of the containers that hold a volume, running or not, or only being made. */
+/** Returns the ids of the containers that use a volume, including stopped containers and those still being created. */
 export function volumeUsers(
   containers: readonly Container[],
   { volumeClaims }: Pick<EngineDeps, 'volumeClaims'>,
@@ -51,7 +51,10 @@ export function volumeUsers(
   return [...new Set([...listed, ...volumeClaims.usersOf(name)])];
 }
 
-/** The same without containers of tasks that have ended: they are kept for their logs, and never start again. */
+/**
+ * Like `volumeUsers`, but excludes the containers of finished tasks, which are kept only for their logs and never
+ * restart.
+ */
 function futureUsers(
   containers: readonly Container[],
   deps: Pick<EngineDeps, 'volumeClaims'>,
@@ -66,14 +69,14 @@ function isEnded({ state }: Container): boolean {
   return state.status === 'exited' || state.status === 'dead';
 }
 
-/** For a move to another host, or from there. Answers also when this host has no such volume. */
+/** Returns a volume's state for a move to or from this host. It also succeeds if this host does not have the volume. */
 async function state(deps: EngineDeps, { params }: Call): Promise<Reply> {
   const name = params.name ?? '';
   const found = await deps.volumeArchives.state(name);
   const containers = await deps.runtime.list();
   const users = futureUsers(containers, deps, name).map((id) => {
     const container = containers.find(({ config }) => config.id === id);
-    // A task that is being made is about to run.
+    // A task's container counts as running, because one that is still being created is about to start.
     const isRunning =
       container?.config.standalone === undefined ||
       ['running', 'paused'].includes(container.state.status);
@@ -90,7 +93,10 @@ async function state(deps: EngineDeps, { params }: Call): Promise<Reply> {
   });
 }
 
-/** Its files as they are, or with `pause` while the containers that use it stand still; their names are in a header. */
+/**
+ * Streams a volume's files as a tar archive. With `pause`, running containers that use the volume are paused meanwhile.
+ * The `X-Shoal-Volume-Users` header lists those containers.
+ */
 async function pack(deps: EngineDeps, call: Call): Promise<Reply> {
   const { runtime, volumeArchives, log } = deps;
   const name = call.params.name ?? '';
@@ -106,7 +112,7 @@ async function pack(deps: EngineDeps, call: Call): Promise<Reply> {
       });
     }
   };
-  // Also when the client leaves before it has read a word.
+  // Unpause the containers even if the client disconnects before it reads anything.
   call.signal.addEventListener('abort', () => void goOn(), { once: true });
   try {
     if (isTrue(call.query.get('pause'))) {
@@ -182,7 +188,10 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(volumeJson(volume), 201);
 }
 
-/** `?moved=1`: its files are elsewhere, and so are the successors of tasks that had it. */
+/**
+ * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
+ * block the removal.
+ */
 async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const usersOf = isTrue(call.query.get('moved')) ? futureUsers : volumeUsers;
