@@ -1,7 +1,7 @@
 // Measures the cost of creating, starting and removing N containers of one image through ContainerdRuntime, on a
 // private containerd. Requires root and busybox-static.
-// Usage: node test/bench/container-starts.ts [--count 50] [--concurrency 4] [--group N] [--native] [--oci-runtime
-// crun|runc] [--rounds 3]
+//   node test/bench/container-starts.ts [--count 50] [--concurrency 4] [--group N] [--native]
+//     [--oci-runtime crun|runc] [--rounds 3]
 // Each round prints the rate, the CPU time per container, and the memory per running container (PSS of shims and log
 // helpers). CPU time has two parts. The first is the cgroup with containerd, the shims, the OCI runtime and the
 // containers. The second is this process.

@@ -4,11 +4,10 @@
  * have synced it and it is applied. The benchmark also measures how long a member that is far behind takes to catch up,
  * and how long writes wait while a large state is snapshotted. Prints one JSON line per result and asserts nothing.
  *
- * Usage:
- * - node test/bench/store-writes.ts [--seconds 4] [--reps 3] [--clients 1,8,64,256] [--behind 100000] [--snapshot
- *   24000]
- * - node test/bench/store-writes.ts --burst 32 [--seconds 4] [--reps 3]
- * - node test/bench/store-writes.ts --schedule 10000 [--reps 3]
+ *     node test/bench/store-writes.ts [--seconds 4] [--reps 3] [--clients 1,8,64,256]
+ *         [--behind 100000] [--snapshot 24000]
+ *     node test/bench/store-writes.ts --burst 32 [--seconds 4] [--reps 3]
+ *     node test/bench/store-writes.ts --schedule 10000 [--reps 3]
  *
  * `--clients ''`, `--behind 0` and `--snapshot 0` each skip one part. `--schedule N` measures only how late the
  * leader's heartbeats are while it places N tasks. `--burst N` measures only CPU. It sends N writes every 10 ms without

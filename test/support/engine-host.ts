@@ -169,7 +169,7 @@ export class EngineHost {
     Promise.resolve({ services: [] });
   /** Stub for the manager's metrics. */
   managerMetrics: () => readonly Metric[] = () => [];
-  /** What `GET /images/{name}/sbom` finds in every image. */
+  /** The packages that `GET /images/{name}/sbom` reports for every image. */
   inventory: Inventory = { distribution: undefined, packages: [], gaps: [] };
   routes: string[] = [];
   check: HostCheck = {
