@@ -111,7 +111,7 @@ import { nodeLocalAttachment } from './task/wiring.ts';
 import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from './usage.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 
-/** Throws ShoalError `invalid-argument` with one line that says what is right. */
+/** Parses the command line. Throws `invalid-argument` with a one-line message about the correct usage. */
 function parseFlags() {
   try {
     return parseArgs({ options: FLAG_OPTIONS }).values;
@@ -122,7 +122,9 @@ function parseFlags() {
   }
 }
 
-/** Of the command line, then of the host's file, then of the environment. */
+/**
+ * Reads the settings. The command line takes precedence over the configuration file, and the file over the environment.
+ */
 async function readFlags(
   values: RawFlags,
 ): Promise<{ flags: AgentFlags; config: HostConfig; path: string }> {
@@ -138,7 +140,10 @@ async function readFlags(
   return { flags: agentFlags(values, defaults, config, path), config, path };
 }
 
-/** Before anything there is read or changed: a second shoald would take the containers of the first one over. */
+/**
+ * Locks the state and run directories. Call this before using them, because a second shoald would take over the first
+ * one's containers.
+ */
 function lockFolders({ stateDir, runDir }: AgentFlags): () => void {
   const unlocks: (() => void)[] = [];
   const unlock = () => {
@@ -172,7 +177,7 @@ async function main(): Promise<void> {
   if (config.ignored.length > 0) {
     log.warn('keys without effect', { path, keys: config.ignored.join(', ') });
   }
-  // Also here: nothing is started when a port or a certificate cannot be used.
+  // Check this early too, so that nothing is started if a port or certificate is unusable.
   await checkTcpHosts(flags.tcpHosts, log);
   const plainHosts = plainHostWarnings(flags.tcpHosts);
   for (const warning of plainHosts) log.warn(warning);
@@ -185,9 +190,9 @@ async function main(): Promise<void> {
   await prepareStateDirectory(flags.stateDir, log);
   const cgroups = cgroupMounts();
   const inScope = flags.cgroupParent === '' && cgroups.version === 2 && hasSystemd();
-  let containerdPid = () => 0; // of one that is not ours
+  let containerdPid = () => 0; // The PID stays 0 for an external containerd.
   container.register(CGROUP_PARENT, {
-    // Asked at each creation: the containerd of then starts it.
+    // Evaluate this for each new container, because containerd may have restarted in another cgroup.
     useValue: () =>
       flags.cgroupParent || containersParent(textOf(`/proc/${containerdPid()}/cgroup`)),
   });
@@ -207,7 +212,7 @@ async function main(): Promise<void> {
     const paths = { root, state, address: containerdSocket(flags) };
     const { argv, env } = containerdCommand(paths, flags.loggerPath);
     const check = () => checkTakeover(state, env.PATH);
-    // Also here: a shoald that cannot run says why at once.
+    // Check this once up front too, so that shoald fails immediately with the reason.
     if (!isServed) await check();
     const supervisor = new Supervisor(
       {
@@ -223,7 +228,7 @@ async function main(): Promise<void> {
     );
     supervisor.start();
     containerdPid = () => supervisor.pid;
-    // Released and not stopped: containers shall outlive this process.
+    // Leave containerd running, because containers must outlive this process.
     cleanup.defer(() => supervisor.release());
   }
   const limit = new StartLimit(
@@ -235,7 +240,8 @@ async function main(): Promise<void> {
   const runtime = container.resolve(RUNTIME);
   await runtime.open(starting);
   limit.end();
-  // Before the first task, which may bind it. Without it containers get the daemon's own, until the next restart.
+  // Open this before the first task, which may bind-mount it. Without it, containers get the daemon's own socket, which
+  // stops working at the next restart.
   const keptSocket = await openKeptSocket(keptSocketPath(flags), {
     place: (argv) => (inScope ? inContainersScope(argv) : argv),
   }).catch((error: unknown) => {
@@ -252,7 +258,7 @@ async function main(): Promise<void> {
   });
 
   const events = container.resolve(EVENTS);
-  // Ended also when a later step fails.
+  // Runs a background loop that is stopped on shutdown, including when a later startup step fails.
   const inBackground = (loop: Promise<void>, failure: string) => {
     const over = loop.catch((error) => {
       if (!stop.signal.aborted) log.error(failure, { error: messageOf(error) });
@@ -275,7 +281,7 @@ async function main(): Promise<void> {
   const loaded = await container.resolve(NODE_STORE).load().catch(ifDamaged);
   const saved = loaded instanceof DamagedFileError ? undefined : loaded;
   if (saved?.identity !== undefined) container.resolve(CLUSTER_LINKS).expect();
-  // They are mended within a minute; a host without its daemon is worse off.
+  // Continue after a failure. The networks are repaired within a minute, and a host without its daemon would be worse.
   await container
     .resolve(CONNECTIONS)
     .adopt(nodeLocalAttachment)
@@ -294,7 +300,7 @@ async function main(): Promise<void> {
   if (loaded instanceof DamagedFileError) membership.damaged(loaded.message);
   else if (saved?.identity !== undefined) await membership.resume(saved.record, saved.identity);
   else if (saved !== undefined) {
-    // One that outlived the shoald before this one has the key in memory, and shall not go on.
+    // Stop a manager that outlived the previous shoald, because it still has the unlock key in memory.
     await endLeftManager(flags);
     membership.lock(saved.record);
     log.warn('this node is locked: unlock it with docker swarm unlock');

@@ -1,5 +1,5 @@
-// The parts of shoald and what each needs: made when first asked for, once. `main.ts` says in which order they start.
-// Nothing but `main.ts` reads this file: parts get what they need as arguments.
+// Registers the components of shoald and their dependencies. Each is created once, on first use. `main.ts` determines
+// the start order and is the only importer of this file. Components receive their dependencies as arguments.
 
 import 'reflect-metadata'; // tsyringe does not load without it
 import { readFile } from 'node:fs/promises';
@@ -85,15 +85,15 @@ import { MountedVolumes } from './volume/mounted-volumes.ts';
 const MANAGER_PROGRAM = fileURLToPath(new URL('../manager/main.ts', import.meta.url));
 export const FILE_TOOL = join(LIB_FOLDER, 'shoal-files');
 const STOP_MANAGER_MS = 5_000;
-/** Shims are shared by tasks of one service, or by containers of none. */
+/** Shim group owner for standalone containers. Tasks are grouped by service instead. */
 const STANDALONE_SHIMS = 'standalone';
 
-const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // keeps T through resolve()
+const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // Preserves T through resolve().
 export const FLAGS = token<AgentFlags>('Flags');
 export const LOG = token<Log>('Log');
 export const NODE_STORE = token<NodeStore>('NodeStore');
 export const CONTAINERD = token<ContainerdClient>('Containerd');
-/** Registered by `main`: it depends on the containerd that runs. */
+/** `main` registers this, because it depends on the running containerd. */
 export const CGROUP_PARENT = token<() => string>('CgroupParent');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
 export const IMAGES = token<ContainerdImages>('Images');
@@ -279,7 +279,7 @@ container.register(RUNTIME, {
       runDir: join(flags.runDir, 'containers'),
       cgroupParent: c.resolve(CGROUP_PARENT),
       runcRoot: join(flags.runDir, 'runc'),
-      // Of a containerd that is not ours nothing is known but its socket.
+      // For an external containerd, only the socket is known.
       ...(flags.containerd === '' ? { containerdState: join(flags.runDir, 'containerd') } : {}),
       loggerPath: flags.loggerPath,
       fileToolPath: FILE_TOOL,
@@ -435,7 +435,7 @@ container.register(LIFECYCLE, {
 container.register(VOLUME_CLAIMS, { useFactory: once(() => new VolumeClaims()) });
 container.register(STANDALONE, {
   useFactory: once((c) => {
-    // Read for each container, they would take longer with each that runs: every one adds mounts.
+    // Read these once. Reading them per container would get slower as each running container adds mounts.
     const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
     return new StandaloneContainers({
       runtime: c.resolve(RUNTIME),
@@ -511,7 +511,9 @@ function registryOptions(flags: AgentFlags): RegistryOptions {
   };
 }
 
-/** For containers that bind the engine's socket. */
+/**
+ * Returns the path of the socket for containers that bind-mount the Engine API socket. It survives a restart of shoald.
+ */
 export function keptSocketPath(flags: AgentFlags): string {
   return join(flags.runDir, 'docker.sock');
 }
@@ -528,13 +530,13 @@ export function managerSocket(flags: AgentFlags): string {
   return join(flags.runDir, 'manager.sock');
 }
 
-/** One that an earlier shoald left running, if there is one. */
+/** Stops a manager process that a previous shoald left running, if there is one. */
 export function endLeftManager(flags: AgentFlags): Promise<void> {
   const left = { name: 'shoal-manager', argv: ['false'] as const, pidFile: managerPidFile(flags) };
   return new Supervisor(left, systemClock, container.resolve(LOG)).stop(STOP_MANAGER_MS);
 }
 
-/** What memberships need of the host, whoever begins or ends one. */
+/** Returns the host components that are needed to start or end a membership. */
 function hostParts(): HostParts {
   return {
     flags: container.resolve(FLAGS),

@@ -1,4 +1,7 @@
-/** Every flag of shoald: its kind, as Node's parseArgs takes it, its value in words, and what it is for. */
+/**
+ * All flags of shoald. Each entry has the name, the placeholder for its value (empty for a boolean flag) and the help
+ * text.
+ */
 export const FLAGS = [
   [
     'config-file',

@@ -1,15 +1,15 @@
-/* What a container has changed of its image, read from the layers of its overlay. */
+/* Lists a container's changes to its image by reading the overlayfs layers. */
 #include "tool.h"
 #include <sys/xattr.h>
 
 enum { MOST_DEPTH = 2048 };
 
 static char path[PATH_LIMIT];
-/* Folders above the present entry: where their names end, and whether they are listed. */
+/* The parent directories of the current entry. Each has the length of its path and whether it has been listed. */
 static struct level { size_t length; bool is_listed; } levels[MOST_DEPTH];
 static size_t depth;
 
-/* The runtime makes these in each container, to mount something there: nobody changed them. */
+/* Reports whether the runtime creates the current path in every container. Such paths are not user changes. */
 static bool is_own(void) {
   static const char *const made[] = {"/.dockerenv", "/dev", "/dev/console", "/dev/mqueue", "/dev/pts", "/dev/shm", "/etc",
     "/etc/hostname", "/etc/hosts", "/etc/mtab", "/etc/resolv.conf", "/proc", "/sys"};
@@ -23,7 +23,7 @@ static void line(char kind, size_t length) {
   put("", 1);
 }
 
-/* Lists the present entry, after the folders that it lies in. */
+/* Lists the current entry, preceded by any parent directories that have not been listed yet. */
 static void list(char kind) {
   for (size_t i = 0; i < depth; i++) {
     if (!levels[i].is_listed && levels[i].length > 0) line('C', levels[i].length);
@@ -36,7 +36,7 @@ static bool is_whiteout(const struct stat *s) {
   return S_ISCHR(s->st_mode) && s->st_rdev == 0;
 }
 
-/* The topmost of the lower layers that has it; -1 when none has, or one has deleted it. */
+/* Returns the index of the topmost lower layer that contains `name`, or -1 if none does or it is a whiteout. */
 static int find_lower(const int *lower, int count, const char *name, struct stat *s) {
   for (int i = 0; i < count; i++) {
     if (lower[i] < 0 || fstatat(lower[i], name, s, AT_SYMLINK_NOFOLLOW) != 0) continue;
@@ -61,7 +61,8 @@ static bool same_capability(int upper, int lower, const char *name) {
   return sizes[0] == sizes[1] && (sizes[0] <= 0 || memcmp(values[0], values[1], (size_t)sizes[0]) == 0);
 }
 
-/* To the nanosecond: the overlay keeps a file's time when it copies it up, and a change may come in the second of the image's time. */
+/* Compares to the nanosecond. overlayfs preserves the mtime on copy-up, and a change can happen in the same second as
+ * the image's mtime. */
 static bool same_time(const struct timespec *a, const struct timespec *b) {
   return a->tv_sec == b->tv_sec && a->tv_nsec == b->tv_nsec;
 }
@@ -87,7 +88,8 @@ static void set_name(size_t length, const char *name) {
   strcpy(path + length + 1, name);
 }
 
-/* An opaque folder hides what lies below: all of that is deleted, but for what it has anew. */
+/* An opaque directory hides the lower layers. Lists their entries as deleted, except those that the upper directory
+ * also has. */
 static void list_hidden(struct dirent **names, int count, const int *lower, int layers, size_t length) {
   for (int i = 0; i < layers; i++) {
     struct dirent **below;
@@ -130,7 +132,7 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   for (int i = found; i >= 0 && i < layers; i++) {
     struct stat each;
     if (lower[i] < 0 || fstatat(lower[i], name, &each, AT_SYMLINK_NOFOLLOW) != 0) continue;
-    if (!S_ISDIR(each.st_mode)) break; /* hides what is further down */
+    if (!S_ISDIR(each.st_mode)) break; /* A non-directory hides all lower layers. */
     below[count] = openat(lower[i], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (below[count] >= 0 && is_opaque(below[count++])) break;
   }

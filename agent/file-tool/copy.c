@@ -1,11 +1,11 @@
-/* COPY of a build: from one root to another, or into a stream that stands for what would be copied, with digests in place of contents. Links of either root are
- * followed inside of it only.
+/* Implements the COPY instruction of builds. It copies from one root to another, or it writes a fingerprint stream that
+ * describes what would be copied, with digests instead of contents. Symlinks are resolved only inside their own root.
  *
- * stdin has a list, a letter and a text for each, with a zero byte after each text:
- *   g  a pattern of what the source leaves out (.dockerignore), relative to its root
- *   x  the same, relative to what is copied (--exclude)
- *   s  a file, or a folder whose contents are copied; with wildcards perhaps several, or none
- *   p  the same with the folders that it lies in, those before `/./` left out */
+ * Each entry on stdin is a letter, a string and a zero byte:
+ *   g  An exclusion pattern relative to the source root (.dockerignore).
+ *   x  An exclusion pattern relative to the copied directory (--exclude).
+ *   s  A source file, or a directory whose contents are copied. With wildcards, it can match any number of paths.
+ *   p  Like s, but also copies the parent directories, except those before `/./` (--parents). */
 #include "tool.h"
 #include <limits.h>
 #include <linux/fs.h>
@@ -19,18 +19,19 @@
 enum { NONE = -1 };
 
 static int source_root, target_root;
-/* `is_layer`: the attributes of the overlay itself are copied, too. */
+/* With `is_layer`, overlayfs's own extended attributes are copied too. */
 static bool is_stream, is_layer, owner_given;
 static uid_t owner_uid;
 static gid_t owner_gid;
 static const char *mode_text;
-/* The present file's path in the target, and that in the source: of the whole, and of what is copied. */
+/* The current file's path in the target (`name`) and in the source (`where`). `copied_from` is the offset in `where` at
+ * which the path relative to the copied directory starts. */
 static char name[PATH_LIMIT], where[PATH_LIMIT];
 static size_t copied_from;
 static struct patterns left_out, excluded;
 static char buffer[1 << 18];
 
-/* Files with several names keep them. */
+/* Files that have been copied, for preserving hard links. */
 struct copied { dev_t device; ino_t number; char *name; };
 static void *copies;
 
@@ -52,7 +53,7 @@ static void own(int folder, const char *file, const struct stat *s, const struct
   if (fchownat(folder, file, uid, gid, AT_SYMLINK_NOFOLLOW) != 0) fail_at(file);
 }
 
-/* A folder of the target's root, made with all above it where it is missing. */
+/* Opens a directory in the target root, creating it and its parents if necessary. */
 static int make_folder(const char *path) {
   static char whole[PATH_LIMIT];
   int found = open_in(target_root, path, O_RDONLY | O_DIRECTORY);
@@ -72,13 +73,13 @@ static int make_folder(const char *path) {
   if (mkdirat(above, last, 0755) == 0) own(above, last, NULL, NULL);
   else if (errno != EEXIST) fail_at(last);
   found = openat(above, last, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  /* A link to where nothing is. */
+  /* The name is a dangling symlink. */
   if (found < 0) fail(REFUSED, "cannot copy to non-directory: %s", last);
   close(above);
   return found;
 }
 
-/* Where a path of the target leads, also by links to what is not there yet. A slash at its end stays. */
+/* Resolves a path in the target root, following even dangling symlinks. A trailing slash is preserved. */
 static const char *resolve_target(const char *path) {
   static char done[PATH_LIMIT + 1];
   follow(target_root, path, done);
@@ -90,7 +91,8 @@ static mode_t mode_of(const struct stat *s) {
   return mode_text == NULL ? s->st_mode & 07777 : changed_mode(mode_text, s->st_mode);
 }
 
-/* Returns whether there were any: access lists change the mode. */
+/* Copies extended attributes and returns whether there were any. The caller needs that because ACLs change the file
+ * mode. */
 static bool copy_attributes(int from, int to) {
   static char names[1 << 16], value[1 << 16];
   ssize_t all = flistxattr(from, names, sizeof names);
@@ -133,7 +135,7 @@ static void copy_content(int from, int to, off_t size) {
   }
 }
 
-/* The entry's part of the stream. Times do not count, nor owners that the copy will not have. */
+/* Writes an entry to the fingerprint stream. It omits times, and it omits the owner if the copy overrides it. */
 static void describe(const struct stat *s, const char *link, int file) {
   char line[100];
   uid_t uid = owner_given ? 0 : s->st_uid;
@@ -152,7 +154,7 @@ static void describe(const struct stat *s, const char *link, int file) {
   put(digest, sizeof digest);
 }
 
-/* Returns true when it is another name of a file that was copied. */
+/* Creates a hard link and returns true if the file has already been copied under another name. */
 static bool link_again(const struct stat *s, int folder, const char *file) {
   if (s->st_nlink < 2 || S_ISDIR(s->st_mode)) return false;
   struct copied *one = malloc(sizeof *one);
@@ -187,7 +189,7 @@ static bool is_left_out(void) {
   return is_excluded(&left_out, where) || (excluded.count > 0 && is_excluded(&excluded, inside));
 }
 
-/* Whether a folder that is left out has something that is taken back. */
+/* Reports whether an excluded directory contains anything that a `!` pattern includes again. */
 static bool has_kept(int from, const char *folder) {
   struct dirent **names;
   if (!left_out.has_exceptions && !excluded.has_exceptions) return false;
@@ -216,7 +218,8 @@ static bool has_kept_at(const char *path) {
 
 static void copy_children(int from, int to);
 
-/* `from_name` in `from` becomes `to_name` in `to`; `name` is its whole name in the target's root. */
+/* Copies `from_name` in the directory `from` to `to_name` in `to`. The global `name` holds its full path in the target
+ * root. */
 static void copy_one(int from, const char *from_name, int to, const char *to_name, bool follows, bool is_tree) {
   static char link[PATH_MAX + 1];
   struct stat s, there;
@@ -259,10 +262,10 @@ static void copy_one(int from, const char *from_name, int to, const char *to_nam
       if (symlinkat(link, to, to_name) != 0) fail_at(name);
     } else if (mknodat(to, to_name, s.st_mode, s.st_rdev) != 0) fail_at(name);
   }
-  /* Before the folder gets its access lists, which new files would inherit. */
+  /* Copy the children before the directory gets its ACLs, which new files would inherit. */
   if (is_tree && S_ISDIR(s.st_mode)) copy_children(file, made);
   if (!is_stream) {
-    /* Mostly it is as it should be, and a look costs less than a change. */
+    /* The owner and mode are usually correct already, and checking is cheaper than setting them. */
     if (made >= 0 && fstat(made, &there) != 0) fail_at(name);
     own(to, to_name, &s, made >= 0 ? &there : NULL);
     if (made >= 0) {
@@ -298,7 +301,7 @@ static bool is_folder(int root, const char *path) {
   return folder >= 0;
 }
 
-/* Opens the folder that the present file goes to, made where it is missing. */
+/* Opens the parent directory of the current target file, creating it if necessary. */
 static int enter_target(const char **last) {
   static char parent[PATH_LIMIT];
   char *slash = strrchr(name, '/');
@@ -308,7 +311,7 @@ static int enter_target(const char **last) {
   return make_folder(parent);
 }
 
-/* One that was named, or found by wildcards: `path` without slashes at its ends. */
+/* Copies one source that was named or matched by a wildcard. `path` has no leading or trailing slash. */
 static void copy_named(const char *path, const char *target) {
   const char *last = strrchr(path, '/');
   int to;
@@ -323,7 +326,7 @@ static void copy_named(const char *path, const char *target) {
     copy_children(from, to);
     close(from);
   } else {
-    /* Patterns for what is in a folder mean a file by its name. */
+    /* For a single file, --exclude patterns match its base name. */
     copied_from = (size_t)(last - path);
     if (is_left_out()) return;
     if (is_stream || target[strlen(target) - 1] == '/' || is_folder(target_root, target)) append(name, last);
@@ -333,7 +336,7 @@ static void copy_named(const char *path, const char *target) {
   if (to >= 0) close(to);
 }
 
-/* The same below the target as below the source, from `base` on. */
+/* Copies a source together with its parent directories, starting at the offset `base` in `path`. */
 static void copy_with_parents(const char *path, size_t base, const char *target) {
   static char made[PATH_LIMIT];
   const char *last;
@@ -367,7 +370,8 @@ static void copy_found(const char *path, size_t base, const char *target) {
   else copy_with_parents(path, base, target);
 }
 
-/* For `**` of --parents: one walk below `path`, which follows no link. `pattern` is for what follows its first `from` bytes. */
+/* Expands `**` for --parents in one walk of `path` that follows no symlinks. `pattern` matches the path after its first
+ * `from` bytes. */
 static void find_below(char *path, size_t from, const char *pattern, size_t base, const char *target) {
   struct dirent **names;
   size_t length = strlen(path);
@@ -384,7 +388,7 @@ static void find_below(char *path, size_t from, const char *pattern, size_t base
   free_list(names, count);
 }
 
-/* Follows the parts of a pattern: `path` is what was found of it, `rest` what is left. */
+/* Expands a pattern one component at a time. `path` is the part matched so far, and `rest` is the remaining pattern. */
 static void find(char *path, const char *rest, size_t base, const char *target) {
   char part[NAME_MAX + 1];
   while (*rest == '/' || (rest[0] == '.' && (rest[1] == '/' || rest[1] == 0))) rest++;
@@ -469,7 +473,8 @@ void make_folders(const char *root, const char *path, const char *owner) {
   close(make_folder(resolve_target(path)));
 }
 
-/* Hard links would be quicker, but programs see their count: cron and gzip refuse a file that has a second name. */
+/* Copies a whole layer. Hard links would be faster, but they change the link count, and cron and gzip reject files with
+ * several links. */
 void clone_layer(const char *from, const char *to) {
   is_layer = true;
   target_root = open_root(to);

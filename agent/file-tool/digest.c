@@ -1,16 +1,19 @@
-/* Digests of files by BLAKE2b (RFC 7693) with 32 bytes: as safe as SHA-256, and quick on any processor without instructions of its own. */
+/* Computes 32-byte BLAKE2b digests (RFC 7693) of files. BLAKE2b is as secure as SHA-256 and fast without special CPU
+ * instructions. */
 #include "tool.h"
 #include <endian.h>
 #include <stdint.h>
 #include <sys/xattr.h>
 
-/* From so many bytes on a file remembers its digest in an attribute: the next build then need not read it. */
+/* Files of at least this size cache their digest in an extended attribute, so that the next build does not have to read
+ * them. */
 enum { REMEMBERED = 1 << 14 };
 #define ATTRIBUTE "trusted.shoal.digest"
 
 enum { PART = 128 };
 struct state { uint64_t h[8], bytes; };
-/* It counts as long as size and time stay. Nothing else writes to files that are digested. */
+/* A cached digest, which is valid while the size and mtime are unchanged. Nothing else writes to the files that are
+ * digested. */
 struct memory { unsigned char digest[DIGEST_BYTES]; int64_t size, seconds, nanoseconds; };
 
 static const uint64_t START[8] = {
@@ -37,7 +40,7 @@ static const unsigned char ORDER[10][16] = {
   MIX(v[2], v[7], v[8], v[13], m[o[12]], m[o[13]]); MIX(v[3], v[4], v[9], v[14], m[o[14]], m[o[15]]); \
 } while (0)
 
-/* `bytes` of `part` count; the rest is zero. */
+/* Compresses one block. Its first `bytes` bytes are data and the rest is zero. */
 static void add_part(struct state *s, const unsigned char *part, size_t bytes, bool is_last) {
   uint64_t v[16], m[16];
   s->bytes += bytes;
@@ -63,7 +66,7 @@ static void digest_content(int file, unsigned char *digest) {
     if (n < 0) fail(FAILED, "cannot read a file: %s", strerror(errno));
     if (n == 0) break;
     held += (size_t)n;
-    /* The last part is told by what follows it. */
+    /* Hold back the last block, because it is final only if no more data follows. */
     size_t done = 0;
     for (; held - done > PART; done += PART) add_part(&s, buffer + done, PART, false);
     memmove(buffer, buffer + done, held -= done);
@@ -86,6 +89,6 @@ void digest_file(int file, const struct stat *s, unsigned char *digest) {
   }
   digest_content(file, digest);
   memcpy(now.digest, digest, DIGEST_BYTES);
-  /* Not where files cannot be written to, such as those of images: those are read again. */
+  /* This fails on read-only files, such as those of images. They are read again next time. */
   (void)fsetxattr(file, ATTRIBUTE, &now, sizeof now, 0);
 }

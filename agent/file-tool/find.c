@@ -1,4 +1,5 @@
-/* Files of a tree whose content says what is installed there: those of given names, and what Go's linker notes in programs. */
+/* Finds the files in a tree that describe installed software. These are files that match given patterns, and the build
+ * info of Go binaries. */
 #include "tool.h"
 #include <elf.h>
 
@@ -8,7 +9,8 @@ static struct patterns wanted;
 static char path[PATH_LIMIT];
 static long long most_bytes;
 
-/* KIND PATH, a zero byte, SIZE, a zero byte, the content; of one that is too large no content. */
+/* Writes a record header, which is KIND PATH, a zero byte, SIZE and a zero byte. The content follows unless the file is
+ * too large. */
 static void begin(char kind, long long size) {
   char text[32];
   put(&kind, 1);
@@ -31,7 +33,7 @@ static bool read_at(int file, void *to, size_t bytes, unsigned long long at) {
   return at < 1ULL << 62 && pread(file, to, bytes, (off_t)at) == (ssize_t)bytes;
 }
 
-/* The section `.go.buildinfo` of a 64-bit little-endian program. What is broken has none. */
+/* Writes the `.go.buildinfo` section of a 64-bit little-endian ELF binary. Malformed files are skipped. */
 static void write_go_note(int file) {
   static char note[MOST_NOTE];
   Elf64_Ehdr head;

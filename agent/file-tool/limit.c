@@ -1,5 +1,5 @@
-/* Limits how much some new folders hold together, by a quota of their file system for a project: xfs and ext4 have them where
- * they are mounted for it (pquota, prjquota). */
+/* Limits the combined size of new directories with a project quota. XFS and ext4 support this when mounted with pquota
+ * or prjquota. */
 #include "tool.h"
 #include <linux/fs.h>
 #include <sys/ioctl.h>

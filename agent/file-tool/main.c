@@ -1,22 +1,25 @@
-/* Reads and writes files of a container, from inside of its root: no link leads out of it, however the container changes
- * its files meanwhile. Started for one piece of work at a time:
- *   stat ROOT PATH                 what the path is: MODE(octal) SIZE SECONDS NANOSECONDS TARGET, then a zero byte
- *   pack ROOT PATH NAME            the same, then a tar stream whose first entry is called NAME
- *   unpack ROOT PATH k|- UID:GID|- extracts the tar stream on stdin; k: folders and other files never replace each other
- *   export ROOT PID|0              a tar stream of the root file system alone; of a running container with its first process
- *   export ROOT all                the same with all that is mounted in it
- *   changes UPPER LOWER...         what the topmost layer changes: A, C or D and a path, then a zero byte, for each
- *   mount ROOT SOURCE PATH ro|rw   binds SOURCE, a path of the host, at PATH, which is made where it is missing
- *   limit BYTES PROJECT FOLDER...  limits what new folders hold together (limit.c)
- *   find ROOT BYTES                files whose paths match a pattern on stdin, up to so many bytes of each, and notes of Go's linker (find.c)
- * For builds:
- *   in COUNT MOUNT... WORK         one of these, or `run PROGRAM ARGUMENT...`, with mounts that nobody else sees (mounts.c);
- *                                  `run-piped` gives the program pipes for its output (pipes.c)
- *   copy FROM TO TARGET OWNER MODE copies what stdin lists (copy.c), then prints an empty line; without TO a stream that stands for it
- *   folder ROOT PATH OWNER         makes a folder where it is missing
- *   layer UPPER [SECONDS]          a tar stream of a layer, with what it deletes as OCI images have it; no time in it is after SECONDS
- *   whiteouts UPPER                prints `deletes` when there are such
- *   clone FROM TO                  fills an empty layer of an overlay with a copy of another */
+/* Reads and writes a container's files from inside its root, so that no symlink can escape it even while the container
+ * modifies its files. Each invocation runs one command:
+ *   stat ROOT PATH                 Prints MODE(octal) SIZE SECONDS NANOSECONDS TARGET and a zero byte.
+ *   pack ROOT PATH NAME            Prints the same, followed by a tar stream whose first entry is named NAME.
+ *   unpack ROOT PATH k|- UID:GID|- Extracts the tar stream on stdin. With k, directories and files never replace each other.
+ *   export ROOT PID|0              Writes the root file system without submounts as a tar stream. For a running container,
+ *                                  PID is its init process.
+ *   export ROOT all                Writes the root file system including submounts.
+ *   changes UPPER LOWER...         Prints each change in the upper layer as A, C or D, the path and a zero byte.
+ *   mount ROOT SOURCE PATH ro|rw   Bind-mounts the host path SOURCE at PATH, which is created if necessary.
+ *   limit BYTES PROJECT FOLDER...  Limits the combined size of new directories (limit.c).
+ *   find ROOT BYTES                Prints the files that match the patterns on stdin, with their contents if they have at
+ *                                  most BYTES, and the build info of Go binaries (find.c).
+ * Commands for builds:
+ *   in COUNT MOUNT... WORK         Runs another command, or `run PROGRAM ARGUMENT...`, with private mounts (mounts.c).
+ *                                  `run-piped` gives the program pipes for its output (pipes.c).
+ *   copy FROM TO TARGET OWNER MODE Copies the sources listed on stdin and prints an empty line (copy.c). If TO is empty,
+ *                                  it prints a fingerprint stream instead of copying.
+ *   folder ROOT PATH OWNER         Creates a directory if it does not exist.
+ *   layer UPPER [SECONDS]          Writes a layer as a tar stream with OCI whiteouts. Times are clamped to SECONDS.
+ *   whiteouts UPPER                Prints `deletes` if the layer contains whiteouts.
+ *   clone FROM TO                  Copies an overlayfs layer into an empty one. */
 #include "tool.h"
 #include <limits.h>
 #include <sched.h>
@@ -45,7 +48,7 @@ void flush(void) {
   for (size_t done = 0; done < used;) {
     ssize_t n = write(1, out + done, used - done);
     if (n < 0 && errno == EINTR) continue;
-    if (n <= 0) exit(FAILED); /* nobody reads any more */
+    if (n <= 0) exit(FAILED); /* The reader has closed the pipe. */
     done += (size_t)n;
   }
   used = 0;
@@ -71,13 +74,14 @@ size_t put_from(int file, size_t bytes) {
   return (size_t)n;
 }
 
-/* Follows links by their text alone: those of /proc lead nowhere else then. For kernels before 5.6. */
+/* Fallback for kernels before 5.6. It resolves symlinks by their text, so that the magic links in /proc cannot escape
+ * the root. */
 static int open_by_steps(int folder, const char *path, int flags, int *links) {
   int at = openat(folder, *path == '/' ? "/" : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
   for (path += strspn(path, "/"); at >= 0 && *path != 0;) {
     char name[NAME_MAX + 1], text[PATH_MAX];
     size_t length = strcspn(path, "/");
-    if (length > NAME_MAX) length = 0; /* no file has such a name */
+    if (length > NAME_MAX) length = 0; /* Treat an overlong name as a missing file. */
     memcpy(name, path, length);
     name[length] = 0;
     path += strcspn(path, "/");
@@ -154,7 +158,7 @@ void enter(const char *root) {
 int main(int argc, char **argv) {
   struct rlimit files;
   const char *what = argc > 1 ? argv[1] : "";
-  /* A tree is walked with a folder open for each level. */
+  /* Raise the limit on open files, because walking a tree keeps one directory open per level. */
   rlim_t usual = 1024;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
     usual = files.rlim_cur;
@@ -169,7 +173,7 @@ int main(int argc, char **argv) {
     what = argv[1];
     bool is_piped = strcmp(what, "run-piped") == 0;
     if ((is_piped || strcmp(what, "run") == 0) && argc > 2) {
-      /* The program gets the usual limit, not ours. */
+      /* Restore the original limit for the program. */
       if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = usual;
         setrlimit(RLIMIT_NOFILE, &files);

@@ -1,7 +1,9 @@
-/* File names by patterns: those of Go's path.Match, and `**` for any number of folders as .dockerignore has it. */
+/* Matches file names against patterns. The syntax is that of Go's path.Match, plus `**` for any number of directories
+ * as in .dockerignore. */
 #include "tool.h"
 
-/* One character class, from after its `[`; returns what follows it, or NULL where it has no end. */
+/* Matches a character class that starts after its `[`. Returns the rest of the pattern, or NULL if the class is not
+ * closed. */
 static const char *in_class(const char *pattern, char c, bool *matches) {
   bool is_negated = *pattern == '^' || *pattern == '!', found = false;
   const char *at = pattern + is_negated;
@@ -19,7 +21,8 @@ static const char *in_class(const char *pattern, char c, bool *matches) {
   return *at == 0 ? NULL : at + 1;
 }
 
-/* How far a star got that did not lead to a match: one further left gets no further, so none of them is tried again. */
+/* TO_SLASH and TO_END mean that a star failed after scanning to a slash or to the end. An earlier star could not get
+ * further, so it is not retried. */
 enum outcome { NO, YES, TO_SLASH, TO_END };
 
 static enum outcome match(const char *pattern, const char *path) {
@@ -72,7 +75,7 @@ void add_pattern(struct patterns *all, const char *text) {
   all->has_exceptions |= takes_back;
 }
 
-/* The last pattern that matches the path, or a folder that it lies in, decides. */
+/* Reports whether a path is excluded. The last pattern that matches the path or one of its parent directories decides. */
 bool is_excluded(const struct patterns *all, const char *path) {
   char part[PATH_LIMIT];
   for (size_t i = all->count; i-- > 0;) {

@@ -1,4 +1,4 @@
-/* File modes as chmod reads them: 0755, or u=rwX,go-w. */
+/* Parses file modes in chmod syntax, such as 0755 or u=rwX,go-w. */
 #include "tool.h"
 
 static mode_t bits_of(char who) {

@@ -1,14 +1,15 @@
-/* Mounts of a resting container. Those that run may share a volume with it, and put links in the way at any moment. */
+/* Creates the mounts of a stopped container safely. A running container that shares a volume with it can insert
+ * symlinks at any time. */
 #include "tool.h"
 #include <sys/mount.h>
 #include <sys/syscall.h>
 
-/* Numbers and layouts of the kernel: headers of older distributions lack them. */
+/* Kernel constants and structures that the headers of older distributions lack. */
 enum { OPEN_TREE = 428, MOVE_MOUNT = 429, MOUNT_SETATTR = 442 };
 enum { TREE_CLONE = 1, TREE_RECURSIVE = 0x8000, FROM_EMPTY = 4, TO_EMPTY = 0x40 };
 struct attributes { unsigned long long set, clear, propagation, user_namespace; };
 
-/* The mount point, opened. Links on the way count from the root that this program has entered. */
+/* Opens the mount point, creating it if necessary. Symlinks resolve against the root that this program has entered. */
 static int open_place(const char *path, bool is_folder) {
   static char name[PATH_LIMIT];
   int at = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -21,7 +22,7 @@ static int open_place(const char *path, bool is_folder) {
     bool is_last = path[strspn(path, "/")] == 0;
     int next = open_below(at, name, O_PATH);
     if (next < 0 && errno == ENOENT) {
-      /* None of these calls follows a link of that name. */
+      /* None of these calls follows a symlink with this name. */
       struct stat s;
       int made = is_folder || !is_last ? mkdirat(at, name, 0755) : openat(at, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
       if (made > 0) close(made);
@@ -34,14 +35,15 @@ static int open_place(const char *path, bool is_folder) {
   return at;
 }
 
-/* For kernels before 5.12. `files` is /proc/self/fd, by which a path names an opened file also from inside of a root. */
+/* Fallback for kernels before 5.12. `files` is an open /proc/self/fd, which gives descriptors a path even inside the
+ * chroot. */
 static void mount_by_path(int files, int source, int place, const char *path, bool is_read_only) {
   char from[16], to[16];
   struct stat wanted, found;
   snprintf(from, sizeof from, "%d", source);
   snprintf(to, sizeof to, "%d", place);
   if (fchdir(files) != 0 || mount(from, to, NULL, MS_BIND | MS_REC, NULL) != 0) fail_at(path);
-  /* The mount itself is only found by the path. */
+  /* The new mount can be opened only by its path, so check that the path still leads to it. */
   int mounted = open_below(AT_FDCWD, path, O_PATH);
   if (mounted < 0 || fstat(source, &wanted) != 0 || fstat(mounted, &found) != 0) fail_at(path);
   if (wanted.st_dev != found.st_dev || wanted.st_ino != found.st_ino) fail(REFUSED, "%s was changed meanwhile", path);

@@ -1,4 +1,5 @@
-/* Work in a view of the mounts of its own: what is mounted for it goes with the last process that uses it, however that ends. */
+/* Runs a command in a private mount namespace. Its mounts disappear with the last process that uses them, even after a
+ * crash. */
 #include "tool.h"
 #include <sched.h>
 #include <signal.h>
@@ -11,7 +12,8 @@ static bool takes(char **list, const char *option) {
   return at != NULL && (at == *list || at[-1] == ',') && (at[length] == 0 || at[length] == ',');
 }
 
-/* FOLDER TYPE SOURCE OPTIONS TARGET: paths in the options are relative to the folder, for the kernel takes a page of them. */
+/* Mounts FOLDER TYPE SOURCE OPTIONS TARGET. Paths in OPTIONS are relative to FOLDER, because the kernel limits the
+ * options to one page. */
 static void mount_one(char **m) {
   char *folder = m[0], *type = m[1], *source = m[2], *options = m[3], *target = m[4];
   if (chdir(folder) != 0) fail_at(folder);
@@ -27,7 +29,7 @@ static void mount_one(char **m) {
 int with_mounts(int count, char **args) {
   int mounts = count > 0 ? atoi(args[0]) : -1, used = 1 + 5 * mounts;
   if (mounts < 0 || used >= count) fail(FAILED, "usage: see main.c");
-  /* Whoever started it reads its output: without that one the work is for nobody. */
+  /* Exit with the parent, because only the parent reads the output. */
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
     fail(FAILED, "cannot make a view of the mounts: %s", strerror(errno));

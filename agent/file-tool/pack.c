@@ -1,4 +1,4 @@
-/* From files to a tar stream (POSIX pax). */
+/* Writes files as a tar stream in POSIX pax format. */
 #include "tool.h"
 #include <limits.h>
 #include <sched.h>
@@ -9,18 +9,18 @@
 
 enum { MOST_LINKS = 40, CLONE_TREE = 1, WITH_MOUNTS = 0x8000, SHORT = 100 };
 
-/* The present entry's name in the archive. */
+/* The current entry's name in the archive. */
 static char path[PATH_LIMIT];
 static char *extra;
 static size_t extra_used, extra_size;
-/* Where the container has its devices: nothing that a file system has. */
+/* The container's /dev mount, whose contents are not part of its file system. */
 static struct stat devices;
-/* What is packed is a layer of an overlay, which also says what is deleted. */
+/* Whether the input is an overlayfs layer, whose whiteouts must be converted. */
 static bool is_layer;
-/* Newer files get this time. */
+/* Later modification times are clamped to this time. */
 static long long latest = LLONG_MAX;
 
-/* Files with several names: the first one, by number. */
+/* The first archive name of each file that has several hard links, keyed by device and inode. */
 struct linked { dev_t device; ino_t number; char *name; };
 static void *seen;
 
@@ -30,7 +30,7 @@ static int by_number(const void *left, const void *right) {
   return a->number == b->number ? 0 : a->number < b->number ? -1 : 1;
 }
 
-/* The name under which the file is in the archive already. */
+/* Returns the name under which the file is already in the archive, or records the current name and returns NULL. */
 static const char *first_name(const struct stat *s) {
   struct linked *one = malloc(sizeof *one);
   if (one == NULL) fail(FAILED, "out of memory");
@@ -134,7 +134,7 @@ static void add_attributes(int file) {
   }
 }
 
-/* As many bytes as its header has promised, whatever has become of the file since. */
+/* Writes exactly the size that the header declared, truncating or padding if the file has changed since. */
 static void put_content(int file, unsigned long long size) {
   static const char zeros[BLOCK];
   unsigned long long left = size;
@@ -153,7 +153,8 @@ static void put_content(int file, unsigned long long size) {
 
 static void pack_one(int parent, const char *name, size_t length, dev_t device);
 
-/* An empty file beside the one that is deleted: `.wh.NAME`; in a folder that hides all below, `.wh..wh..opq`. */
+/* Writes an OCI whiteout. It is an empty file named `.wh.NAME` for a deletion, or `.wh..wh..opq` in an opaque
+ * directory. */
 static void put_whiteout(const char *name, size_t length) {
   static const struct stat empty = {.st_mode = S_IFREG};
   const char *what = *name == 0 ? ".wh..opq" : name;
@@ -187,11 +188,11 @@ static void pack_folder(int folder, size_t length, const struct stat *s, dev_t d
   free_list(names, count);
 }
 
-/* A file that goes away before it is read is left out. */
+/* Packs one entry. A file that is deleted before it is read is skipped. */
 static void pack_one(int parent, const char *name, size_t length, dev_t device) {
   struct stat s;
   if (fstatat(parent, name, &s, AT_SYMLINK_NOFOLLOW) != 0) return;
-  if (S_ISSOCK(s.st_mode)) return; /* means nothing without its process */
+  if (S_ISSOCK(s.st_mode)) return; /* A socket is useless without its process. */
   if (is_layer && S_ISCHR(s.st_mode) && s.st_rdev == 0) return put_whiteout(name, length);
   const char *first = s.st_nlink > 1 && !S_ISDIR(s.st_mode) ? first_name(&s) : NULL;
   if (first != NULL) {
@@ -233,7 +234,8 @@ void pack(const char *from, const char *name) {
   end_archive();
 }
 
-/* Unless `pid` is "all", the root's own mount is taken without those on it: what they cover shows, what is in them does not. */
+/* Packs a root file system. Unless `pid` is "all", submounts are excluded, so the archive has the files that they
+ * cover. */
 void pack_root(const char *root, const char *pid) {
   struct stat wanted, s;
   if (chdir(root) != 0 || stat(".", &wanted) != 0) fail_at(root);
@@ -259,7 +261,7 @@ void pack_root(const char *root, const char *pid) {
   end_archive();
 }
 
-/* Whether a folder of a layer has something in it that stands for a deletion. */
+/* Reports whether a layer directory contains a whiteout or an opaque directory at any depth. */
 static bool has_whiteouts(int folder) {
   struct dirent **names;
   struct stat s;
@@ -302,7 +304,7 @@ void pack_layer(const char *upper, const char *seconds) {
   end_archive();
 }
 
-/* Where a path leads to inside of `root` with all links followed. What is missing at its end stays as it is written. */
+/* Resolves all symlinks in a path inside `root`. Trailing components that do not exist are kept as they are. */
 void follow(int root, const char *from, char *to) {
   static char left[PATH_LIMIT], rest[PATH_LIMIT], target[PATH_MAX + 1];
   size_t length = 0;

@@ -1,4 +1,4 @@
-/* What the commands of the file tool share. */
+/* Declarations shared by the commands of the file tool. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <errno.h>
@@ -12,44 +12,45 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-/* System calls newer than Linux 5.0. Tests also compile the tool as it fares without them. */
+/* Wraps system calls that are newer than Linux 5.0. Tests define FOR_OLD_KERNELS to exercise the fallbacks. */
 #ifdef FOR_OLD_KERNELS
 #define new_call(...) ((void)sizeof syscall(__VA_ARGS__), errno = ENOSYS, -1)
 #else
 #define new_call(...) ((int)syscall(__VA_ARGS__))
 #endif
 
-/* Exit codes: `../io/tool.ts` turns them into the errors that clients see. */
+/* Exit codes. `io/file-tool.ts` converts them to the errors that clients see. */
 enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6 };
 enum { BLOCK = 512, PATH_LIMIT = 1 << 16, DIGEST_BYTES = 32 };
 
-/* A tar header: ustar, and what GNU tar has in its place. */
+/* A ustar header. GNU tar uses some of the same bytes for other fields. */
 struct header {
   char name[100], mode[8], uid[8], gid[8], size[12], mtime[12], sum[8], type, link[100];
   char magic[6], version[2], user[32], group[32], major[8], minor[8], prefix[155], rest[12];
 };
 
-/* Ends the program with a message on stderr. */
+/* Prints a message to stderr and exits with `code`. */
 _Noreturn void fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The same for a failed system call; what is missing is told by its exit code. */
+/* Like fail(), for a failed system call. It derives the exit code from errno, such as NOT_FOUND for a missing file. */
 _Noreturn void fail_at(const char *path);
 
-/* Makes a folder the root of this program: no path leads out of it then. */
+/* Changes the root directory to `root`, so that no path can escape it. */
 void enter(const char *root);
-/* As openat, but links of /proc, which lead out of any root, are not followed. */
+/* Like openat, but does not follow the magic links in /proc, which can escape any root. */
 int open_below(int folder, const char *path, int flags);
-/* The folder that a path's last part lies in, opened. That part is not followed unless a slash comes after it. */
+/* Opens the parent directory of a path and sets `last` to the final component. That component is followed only if it
+ * ends in a slash. */
 int open_parent(const char *path, const char **last);
-/* Names in a folder, sorted. Free each of them, and the list. */
+/* Lists the names in a directory in sorted order. Release the result with free_list(). */
 int list_folder(int folder, struct dirent ***names);
 void free_list(struct dirent **names, int count);
-/* Whether its files are the kernel's and not the container's: proc, sysfs and their like. */
+/* Reports whether a directory is on a kernel pseudo file system such as proc or sysfs. */
 bool is_kernels(int folder);
 
-/* Output: buffered, to stdout. */
+/* Buffered output to stdout. */
 void put(const void *data, size_t bytes);
 void flush(void);
-/* Reads up to `bytes` from a file into the output; returns how many came. */
+/* Copies up to `bytes` from a file to the output. Returns the number of bytes read. */
 size_t put_from(int file, size_t bytes);
 
 void write_stat(const char *path);
@@ -58,7 +59,7 @@ void pack_root(const char *root, const char *pid);
 void unpack(const char *path, bool keep_kinds, const char *owner);
 void list_changes(int count, char **layers);
 void mount_at(const char *root, const char *source, const char *path, bool is_read_only);
-/* `number` is the project's. */
+/* `number` is the quota project ID. */
 void limit_folders(const char *size, const char *number, int count, char **folders);
 void find_files(const char *root, const char *most);
 void pack_layer(const char *upper, const char *seconds);
@@ -67,17 +68,17 @@ void look_for_whiteouts(const char *upper);
 void copy_files(const char *from, const char *to, const char *target, const char *owner, const char *mode);
 void make_folders(const char *root, const char *path, const char *owner);
 void clone_layer(const char *from, const char *to);
-/* Makes the mounts that its arguments list; returns how many of these it took. */
+/* Creates the mounts listed in the arguments. Returns the number of arguments consumed. */
 int with_mounts(int count, char **args);
-/* A file's permissions after a chmod. */
+/* Returns a file's permissions after applying a chmod expression. */
 mode_t changed_mode(const char *text, mode_t old);
-/* Whether an attribute means something elsewhere, too: the user's, capabilities and access lists. */
+/* Reports whether an extended attribute should be copied. That applies to user attributes, capabilities and ACLs. */
 bool is_portable(const char *attribute);
 
-/* Stands for what a file contains. */
+/* Computes the digest of a file's contents. */
 void digest_file(int file, const struct stat *s, unsigned char *digest);
 
-/* Which files are left out, in the order they were given; `takes_back`: it began with `!`. */
+/* Exclusion patterns in their original order. `takes_back` is set for a pattern that starts with `!`. */
 struct patterns { struct pattern { char *text; bool takes_back; } *list; size_t count; bool has_exceptions; };
 void add_pattern(struct patterns *all, const char *text);
 bool is_excluded(const struct patterns *all, const char *path);

@@ -1,4 +1,4 @@
-/* From a tar stream to files: ustar, pax, and what GNU tar writes. */
+/* Extracts a tar stream in ustar, pax or GNU format. */
 #include "tool.h"
 #include <sys/statvfs.h>
 #include <sys/time.h>
@@ -17,9 +17,9 @@ struct entry {
   uid_t uid;
   gid_t gid;
   dev_t device;
-  long long size, real_size; /* in the archive; of the file, where that has holes */
+  long long size, real_size; /* The size in the archive, and the full size of a sparse file. */
   struct timespec mtime;
-  bool is_sparse, has_map; /* has_map: it is at the beginning of the data */
+  bool is_sparse, has_map; /* With has_map, the sparse map is at the start of the data. */
   struct part { long long at, bytes; } *parts;
   size_t part_count;
 };
@@ -31,7 +31,7 @@ static bool keeps_kinds, owner_given;
 static uid_t owner_uid;
 static gid_t owner_gid;
 
-/* Folders get their times last: what is written into them changes these. */
+/* Directory times are set last, because extracting files into a directory changes its mtime. */
 struct dated { char *name; struct timespec mtime; };
 static struct dated *folders;
 static size_t folder_count, folder_room;
@@ -55,7 +55,7 @@ static void *more(void *list, size_t bytes) {
   return list;
 }
 
-/* Returns false at the very end of the stream. */
+/* Reads exactly `bytes`. Returns false if the stream ends before the first byte. */
 static bool take(void *to, size_t bytes) {
   size_t done = 0;
   while (done < bytes) {
@@ -85,7 +85,8 @@ static long long padding(long long bytes) {
   return (BLOCK - bytes % BLOCK) % BLOCK;
 }
 
-/* What fills the last block of a file. The docker CLI ends some archives before it. */
+/* Skips the padding after a file. EOF is allowed here, because the docker CLI omits the padding at the end of some
+ * archives. */
 static void skip_padding(long long bytes) {
   size_t left = (size_t)padding(bytes);
   while (left > 0) {
@@ -97,7 +98,7 @@ static void skip_padding(long long bytes) {
   }
 }
 
-/* Octal, or GNU's binary form for what is too large or negative. */
+/* Parses a numeric field, which is octal or in GNU's binary form for large and negative values. */
 static long long number(const char *field, size_t size) {
   unsigned long long value = 0;
   if ((field[0] & 0x80) != 0) {
@@ -125,7 +126,7 @@ static void replace(char **text, char *by) {
   *text = by;
 }
 
-/* The content of a header that describes the next one. */
+/* Reads the data of an extension header, which describes the next entry. */
 static char *take_extra(long long size) {
   if (size < 0 || size > MOST_EXTRA) fail(REFUSED, "archive/tar: invalid tar header");
   char *text = more(NULL, (size_t)size + 1);
@@ -145,7 +146,7 @@ static struct timespec time_of(const char *text) {
   return t;
 }
 
-/* Calls `use` with each record of a pax header: LENGTH KEY=VALUE newline. */
+/* Calls `use` for each record of a pax header. A record is `LENGTH KEY=VALUE` followed by a newline. */
 static void each_record(char *text, size_t bytes, struct entry *e, void (*use)(struct entry *, const char *, char *, size_t)) {
   for (size_t at = 0; at < bytes;) {
     char *key;
@@ -173,7 +174,7 @@ static void add_part(struct entry *e, long long at, long long bytes) {
 }
 
 static void use_record(struct entry *e, const char *key, char *value, size_t bytes) {
-  /* The path of a sparse file is made up, for programs that do not know these. */
+  /* The `path` of a sparse file is a placeholder for programs that do not support sparse files. */
   if ((strcmp(key, "path") == 0 && !e->is_sparse) || strcmp(key, "GNU.sparse.name") == 0) replace(&e->name, copy(value, bytes));
   else if (strcmp(key, "linkpath") == 0) replace(&e->link, copy(value, bytes));
   else if (strcmp(key, "size") == 0) e->size = strtoll(value, NULL, 10);
@@ -186,7 +187,7 @@ static void use_record(struct entry *e, const char *key, char *value, size_t byt
     fail(REFUSED, "%s: sparse files of pax formats 0.0 and 0.1 are not supported: use tar --format=gnu", e->name);
 }
 
-/* GNU's list of a sparse file's parts: four in the header, then 21 in each block that follows. */
+/* Reads a GNU sparse map, which has 4 entries in the header and 21 in each extension block. */
 static void take_parts(struct entry *e, const char *header) {
   char map[BLOCK];
   const char *list = header + 386;
@@ -201,7 +202,7 @@ static void take_parts(struct entry *e, const char *header) {
   }
 }
 
-/* pax format 1.0: the same list in decimal lines before the data, in whole blocks. Returns how long it is. */
+/* Reads a pax 1.0 sparse map, which is decimal lines in whole blocks before the data. Returns its size. */
 static long long take_map(struct entry *e) {
   char map[BLOCK];
   long long taken = 0, value = 0, wanted = -1, at = -1;
@@ -230,7 +231,7 @@ static bool is_empty(const char *header) {
   return true;
 }
 
-/* Reads headers up to the next entry's own; false at the end of the archive. */
+/* Reads the next entry's header, including its extension headers. Returns false at the end of the archive. */
 static bool next_entry(struct entry *e) {
   struct header h;
   char *long_name = NULL, *long_link = NULL, *extra = NULL;
@@ -247,7 +248,7 @@ static bool next_entry(struct entry *e) {
     long long size = number(h.size, sizeof h.size);
     if (h.type == 'L') replace(&long_name, take_extra(size));
     else if (h.type == 'K') replace(&long_link, take_extra(size));
-    else if (h.type == 'g') free(take_extra(size)); /* of all entries: comments */
+    else if (h.type == 'g') free(take_extra(size)); /* Global headers are ignored, as they hold only comments. */
     else if (h.type == 'x') {
       replace(&extra, take_extra(size));
       extra_bytes = (size_t)size;
@@ -275,14 +276,14 @@ static bool next_entry(struct entry *e) {
     e->real_size = number((char *)&h + 483, 12);
     take_parts(e, (char *)&h);
   }
-  /* Before there were folders' own headers a slash at the end marked them. */
+  /* Old tar formats mark a directory only with a trailing slash. */
   size_t length = strlen(e->name);
   if (e->type == '0' && length > 0 && e->name[length - 1] == '/') e->type = '5';
   if (e->size < 0 || e->size > MAX_SIZE) fail(REFUSED, "archive/tar: invalid tar header");
   return true;
 }
 
-/* A name without dots and double slashes, relative to the target. */
+/* Returns a name relative to the target, without dot components or double slashes. Fails if it escapes the target. */
 static char *clean(const char *name) {
   if (strlen(name) >= PATH_LIMIT) fail(REFUSED, "%.100s...: file name too long", name);
   char *made = copy(name, PATH_LIMIT), *to = made;
@@ -303,7 +304,7 @@ static char *clean(const char *name) {
   return made;
 }
 
-/* A folder below the target, made where it is missing. */
+/* Opens a directory under the target, creating it and its parents if necessary. */
 static int open_made(char *folder) {
   int found = *folder == 0 ? dup(target) : open_below(target, folder, O_RDONLY | O_DIRECTORY);
   if (found >= 0 || errno != ENOENT) return found;
@@ -317,7 +318,7 @@ static int open_made(char *folder) {
   return made != 0 && errno != EEXIST ? -1 : open_below(target, folder, O_RDONLY | O_DIRECTORY);
 }
 
-/* Makes the folder that an entry lies in the process's own. Returns the last part of its name. */
+/* Changes the working directory to an entry's parent. Returns the last component of its name. */
 static const char *enter_parent(char *name) {
   static char entered[PATH_LIMIT];
   static bool is_inside;
@@ -349,13 +350,13 @@ static void remove_tree(int parent, const char *name) {
   if (unlinkat(parent, name, AT_REMOVEDIR) != 0 && errno != ENOENT) fail_entry(name);
 }
 
-/* Whole blocks of zeros become holes. */
+/* Writes data at an offset. Blocks that contain only zeros are skipped and become holes. */
 static void write_at(int file, const char *data, size_t bytes, long long at, const char *name) {
   static const char zeros[4096];
   while (bytes > 0) {
     size_t part = bytes < sizeof zeros ? bytes : sizeof zeros;
     bool is_hole = memcmp(data, zeros, part) == 0;
-    /* As far as it goes on alike. */
+    /* Extend the run while the blocks are of the same kind. */
     while (part < bytes) {
       size_t next = bytes - part < sizeof zeros ? bytes - part : sizeof zeros;
       if ((memcmp(data + part, zeros, next) == 0) != is_hole) break;
@@ -408,7 +409,7 @@ static void set_attribute(struct entry *e, const char *key, char *value, size_t 
   if (result != 0 && errno != ENOTSUP && errno != EPERM) fail_entry(present);
 }
 
-/* Makes what the entry is. Returns it opened when it is a file or a folder, else -1. */
+/* Creates an entry. Returns an open descriptor for a regular file or directory, and -1 otherwise. */
 static int make(struct entry *e, const char *name, bool is_there) {
   int file;
   switch (e->type) {
@@ -436,7 +437,8 @@ static int make(struct entry *e, const char *name, bool is_there) {
   }
 }
 
-/* By descriptor where there is one: a user of the container may have put a link in the place of the name by now. */
+/* Sets an entry's metadata. It uses the descriptor if there is one, because the container may have replaced the name
+ * with a symlink. */
 static void describe(struct entry *e, const char *name, int file) {
   uid_t uid = owner_given ? owner_uid : e->uid;
   gid_t gid = owner_given ? owner_gid : e->gid;
@@ -445,13 +447,13 @@ static void describe(struct entry *e, const char *name, int file) {
   present = name;
   opened = file;
   if (e->extra != NULL) each_record(e->extra, e->extra_bytes, e, set_attribute);
-  /* After the owner, whose change takes set-user-id away. */
+  /* Set the mode after the owner, because chown clears the setuid bit. */
   if (file >= 0 && fchmod(file, e->mode) != 0) fail_entry(e->name);
   if ((file >= 0 ? futimens(file, times) : utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW)) != 0) fail_entry(e->name);
   if (file >= 0) close(file);
 }
 
-/* The other name of a file that is there, found as the archive names it: from the target on. */
+/* Creates a hard link to an existing file, whose name is relative to the target. */
 static void make_link(struct entry *e, const char *name) {
   char *other = clean(e->link);
   char *slash = strrchr(other, '/');
@@ -466,7 +468,7 @@ static void make_link(struct entry *e, const char *name) {
 static void extract(struct entry *e) {
   struct stat s;
   char *whole = clean(e->name);
-  if (*whole == 0) { /* the target itself is there, and stays as it is */
+  if (*whole == 0) { /* The entry is the target directory, which is left unchanged. */
     skip(e->size + padding(e->size));
     free(whole);
     return;
@@ -523,9 +525,9 @@ void unpack(const char *path, bool keep_kinds, const char *owner) {
   for (size_t i = folder_count; i-- > 0;) {
     struct timespec times[2] = {folders[i].mtime, folders[i].mtime};
     const char *name = enter_parent(folders[i].name);
-    /* The container may have taken it away by now. */
+    /* The container may have removed the directory in the meantime. */
     if (utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) fail_entry(folders[i].name);
   }
-  /* Whoever sends it is not left with a broken pipe for the blocks after its end. */
+  /* Drain the trailing blocks, so that the sender does not get a broken pipe. */
   while (read(0, block, sizeof block) > 0) continue;
 }

@@ -1,4 +1,4 @@
-/** The text before a stream's first zero byte, and what comes after it. */
+/** Splits a stream at its first zero byte. Returns the text before it and the rest of the stream. */
 export async function untilZero(
   source: AsyncGenerator<Uint8Array, void, void>,
 ): Promise<{ head: string; rest: AsyncIterable<Uint8Array> }> {

@@ -4,51 +4,53 @@ import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../shared/errors.ts';
 import { watchedFor } from '../../../shared/watched-source.ts';
 
-/** The tool's exit codes, as `../tool.h` has them. */
+/** Error codes for the tool's exit codes, which `../tool.h` defines. */
 const CODES: Readonly<Record<number, ErrorCode>> = {
   3: 'not-found',
   4: 'invalid-argument',
-  5: 'permission-denied', // the root is read-only
-  6: 'permission-denied', // the mount is
+  5: 'permission-denied', // ROOT_READ_ONLY
+  6: 'permission-denied', // MOUNT_READ_ONLY
 };
 const MOST_COMPLAINT_CHARS = 4_000;
 
-/** A run of the tool. */
+/** One invocation of the tool. */
 export type ToolRun = Readonly<{
-  /** What it writes; ends with its error, if there is one. Leaving the loop ends the tool. */
+  /** The tool's stdout. It throws at the end if the tool failed. Leaving the loop early kills the tool. */
   output: AsyncGenerator<Uint8Array, void, void>;
-  /** Resolves when the tool has done all, and rejects when it has not. */
+  /** Resolves when the tool succeeds and rejects when it fails. */
   ended: Promise<void>;
 }>;
 
-/** The program that reads and writes containers' files from inside of their roots. */
+/** Runs the file tool, which reads and writes a container's files from inside its root. */
 export class FileTool {
   readonly #path: string;
 
-  /** `path`: of what `../build.sh` makes. */
+  /** `path` is the binary that `../build.sh` builds. */
   constructor(path: string) {
     this.#path = path;
   }
 
-  /** `input`: its whole stdin. */
+  /** Starts the tool. `input` is its entire stdin. */
   start(args: readonly string[], signal: AbortSignal, input?: string): ToolRun {
     signal.throwIfAborted();
     const stdin = input === undefined ? 'ignore' : 'pipe';
     const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
     const ended = endOf(child, signal);
-    // It may end before it has read all: then its own words count.
+    // The tool can exit before it has read all input. Report its error, not the broken pipe.
     child.stdin?.on('error', () => undefined).end(input);
     return { output: outputOf(child, ended), ended };
   }
 
-  /** Its whole output. */
+  /** Runs the tool and returns its entire output. */
   async read(args: readonly string[], signal: AbortSignal, input?: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.start(args, signal, input).output) chunks.push(chunk);
     return Buffer.concat(chunks);
   }
 
-  /** Runs it with `input`. When that breaks off the tool is ended, and what it has done stays. */
+  /**
+   * Runs the tool with a stream as stdin. If the stream fails, the tool is killed and its partial work is not undone.
+   */
   async feed(
     args: readonly string[],
     input: AsyncIterable<Uint8Array>,
@@ -60,11 +62,11 @@ export class FileTool {
     let broken: unknown;
     const onBroken = (error: unknown) => {
       broken = error;
-      // Before its input is closed, which it could take for the end.
+      // Kill the tool before its stdin closes, which it could mistake for the end of the input.
       child.kill('SIGKILL');
     };
     const watched = watchedFor(input, onBroken);
-    // It may refuse before it has read all: then its own words count.
+    // The tool can exit before it has read all input. Report its error, not the broken pipe.
     const feeding = pipeline(Readable.from(watched), child.stdin).catch(() => undefined);
     try {
       await ended;
@@ -96,13 +98,13 @@ function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
   });
   const stop = () => child.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
-  // Its last words may come after its end.
+  // The error message can arrive after the exit event.
   const told = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
   const code = new Promise<number | null>((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
       reject(error.code === 'ENOENT' ? missing() : error);
     });
-    // Not 'close': that waits until somebody has read all output.
+    // Use 'exit', because 'close' waits until all output has been read.
     child.once('exit', resolve);
   });
   const ended = (async () => {
@@ -116,7 +118,7 @@ function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
       signal.removeEventListener('abort', stop);
     }
   })();
-  ended.catch(() => undefined); // whoever waits for it is told
+  ended.catch(() => undefined); // Avoids an unhandled rejection. Callers that await `ended` still get the error.
   return ended;
 }
 
