@@ -52,7 +52,7 @@ type Space = {
 
 type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean; readonly memo: SlotMemo };
 
-/** What the local tasks need in the namespaces. */
+/** The links and ports that the local tasks need in the namespaces. */
 export type LocalFacts = Readonly<{
   links: (networkId: string) => readonly LocalLink[];
   egressLinks: readonly EgressLink[];

@@ -1,9 +1,9 @@
 /* Prints a line when the nftables rules of this network namespace change.
- * 
+ *
  * Usage: shoal-rule-watch OWN_TABLE...
  * - "lost" means that an OWN_TABLE was deleted or that notifications were missed.
  * - "changed" means that chains or rules of other tables changed.
- * 
+ *
  * Each transaction prints at most one line, and "lost" takes precedence. Set elements are ignored. The program exits
  * when its output is closed. */
 #define _GNU_SOURCE

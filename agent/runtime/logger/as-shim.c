@@ -1,5 +1,5 @@
 /* Wraps containerd's shim. A link with the shim's name precedes the real shim in the PATH.
- * 
+ *
  * containerd runs the shim binary twice per task. `start` returns the shim's address, even if that shim is already
  * running. `delete` runs after the task exits, to clean up in case the shim died. When there is nothing to do, this
  * wrapper answers directly at a tenth of the CPU cost. It passes all other calls to the next binary of that name in the

@@ -1,12 +1,12 @@
 /* Serves clients that attach to a container through the Unix socket `attach`.
- * 
+ *
  * A client's first byte contains the flags below. All further bytes go to the container's stdin, which is the pipe that
  * the link `stdin` points to. Without that link, the container has no stdin.
- * 
+ *
  * The client receives frames. Each has a stream byte (1 stdout, 2 stderr), three zero bytes, a four-byte length and the
  * data. The first frame has stream 0 and contains a timestamp. The client receives all output that is logged from that
  * time on.
- * 
+ *
  * A WAITED_FOR client never loses output, because the container blocks while the client is not reading. Any other
  * client is disconnected when it falls HELD bytes behind. A WATCHES client also receives this process's PID and stdin
  * descriptor in the first frame, and an empty frame with stream 3 when the container's output ends. */

@@ -1,8 +1,8 @@
 /* Writes and rotates the log files. FOLDER/log is the current file, and log.1 and higher are older.
- * 
+ *
  * A compressed file such as log.1.gz has two gzip members. The first is empty, and its name field identifies the
  * original file by its inode and first timestamp. The second contains the log.
- * 
+ *
  * With a buffer, a separate process writes the files. If the disk is too slow, lines that do not fit in the buffer are
  * dropped. */
 #define _GNU_SOURCE

@@ -1,17 +1,17 @@
 /* Writes a container's output to rotated files and to attached clients. containerd starts this as a `binary://` logger.
  * Fd 3 is the container's stdout and fd 4 is its stderr. The helper closes fd 5 when it is ready.
- * 
+ *
  * The arguments are KEY VALUE, where VALUE is MAXBYTES,MAXFILES,[COMPRESS,BUFFER,]FOLDER:
  * - MAXBYTES 0 disables rotation.
  * - MAXFILES 0 disables the log.
  * - COMPRESS 1 compresses rotated files.
  * - BUFFER 0 makes the container block on the disk.
  * A helper that replaces a dead one can have the third argument `stdin`. Fd 6 is then the container's stdin.
- * 
+ *
  * Each log line is `TIME stdout|stderr F|P|E TEXT`. F marks a full line. P marks a line longer than 16 KiB that
  * continues in the next entry. E marks a line that had no newline when the stream ended. `files.c` manages the files,
  * and clients attach through a socket in the parent of FOLDER.
- * 
+ *
  * The helper exits when both streams end. It ignores SIGTERM, which containerd sends while output is still in the
  * pipes. */
 #include "parts.h"

@@ -1,6 +1,6 @@
 /* Wraps the OCI runtime for a container that has stdin but no terminal. containerd does not connect the stdin of such a
  * container if it uses a log helper.
- * 
+ *
  * This runs through the link `with-stdin` in the container's directory. In the same directory, the link `stdin` points
  * to a pipe, and the link `oci-runtime` contains the name or path of the real runtime. */
 #define _GNU_SOURCE

@@ -1,7 +1,7 @@
 /* Connects stdin and stdout to a TCP port in another network namespace.
- * 
+ *
  * Usage: port-link NAMESPACE PORT, for example `port-link /proc/PID/ns/net 80`.
- * 
+ *
  * It dials the loopback addresses, so it also reaches servers that listen only inside their container. It writes a zero
  * byte to stdout once connected, or an error message to stderr. */
 #define _GNU_SOURCE
