@@ -1,4 +1,5 @@
-// The layers, as law. Core files import no Node module and no npm package: all but io/ folders and what puts a program together.
+// Enforces the layering rules. Core files must not import Node modules or npm packages. Every file is a core file except
+// those matched here: io/ directories, composition roots and generated code.
 const edge = ['(^|/)main\\.ts$', '^agent/parts\\.ts$', '/io/', '^shared/gen/'];
 module.exports = {
   forbidden: [

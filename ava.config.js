@@ -5,7 +5,7 @@ export default {
   extensions: ['ts'],
   files: ['test/**/*.test.ts', '!test/e2e/**', '!test/differential/*.test.ts', '!test/bench/**'],
   workerThreads: false,
-  // Without the end of any test: a busy machine needs minutes for some.
+  // ava aborts if no test finishes within this time. Some tests take minutes on a busy machine.
   timeout: '6m',
   environmentVariables: { PATH: clientPath('current') },
   nonSemVerExperiments: { observeRunsFromConfig: true },

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# autoscale-demo.sh: two minutes of a service that follows its load: three hosts on this machine, one web service whose
-# answers cost CPU time, a client that comes and goes, and a live view. Everything is gone at the end.
+# A two-minute autoscaling demo. Starts three hosts on this machine and a CPU-bound web service, applies load for a while,
+# and shows a live view of the replicas. The cluster is removed on exit.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(dirname "$here")

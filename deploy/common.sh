@@ -1,5 +1,5 @@
-# common.sh: where this installation keeps its parts; read by shoal, shoald and setup.sh, which set $program.
-# A checkout has sources and node_modules; the package has the programs compiled, in dist/, and may be read-only.
+# Locates the files of this installation. Sourced by shoal, shoald and setup.sh, which set $program first.
+# A checkout has sources and node_modules. An installed package has compiled code in dist/ and can be read-only.
 root=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 state_lib=/var/lib/shoal/lib
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -7,8 +7,8 @@ export PATH="$PATH:/usr/sbin:/sbin"
 die() { echo "$program: $*" >&2; exit 1; }
 is_checkout() { [ -e "$root/agent/main.ts" ]; }
 
-# The Node of the lock file. npm puts it below the package or beside it, and not at all where it runs no install scripts:
-# then `shoal setup` brought it, or the machine's own is new enough.
+# Sets $node to the Node version that the lock file pins. npm installs it inside or next to the package, but only if install
+# scripts are enabled. The fallbacks are the copy that `shoal setup` installs, then the system's Node if it is 24 or later.
 find_node() {
   for node in "$root/node_modules/.bin/node" "$root/node_modules/node/bin/node" "$root/../node/bin/node" "$state_lib/node_modules/.bin/node"; do
     [ ! -x "$node" ] || return 0
@@ -17,7 +17,8 @@ find_node() {
 }
 need_node() { find_node || die "Node 24 is missing, because npm ran no install scripts: run \"shoal setup\" as root"; }
 
-# Sets $lib: the folder of the log helper and the memory addon, built by setup.sh or with the package.
+# Sets $lib to the directory of the compiled C helpers (such as the logger and the memory addon), which setup.sh or the
+# package build creates.
 find_lib() {
   lib=$root/node_modules/.cache/shoal
   is_checkout && return 0

@@ -1,7 +1,8 @@
 /**
- * A source without comments and without spaces at the end of lines; what is left stays where it was, so that lines and
- * columns hold. A thread keeps the text of all it loads, and a fifth of it is this. Goes by lines and not by tokens: a
- * text in which something else than a comment may go over several lines is left as it is.
+ * Removes whole-line comments and trailing whitespace from a source file, and preserves the line and column of all
+ * code. Each thread keeps the text of every module that it loads in memory, and this saves a fifth of that text. The
+ * function works on lines, not tokens, so it returns the source unchanged if a string or template might span several
+ * lines.
  */
 export function compact(source: string): string {
   const lines: string[] = [];
@@ -20,7 +21,7 @@ export function compact(source: string): string {
   return lines.join('\n');
 }
 
-/** Whether a template, a string or a comment may be open at the end of a line of code. */
+/** Reports whether a template, string or comment might continue past the end of this line of code. */
 function mayGoOn(line: string): boolean {
   return (
     line.split('`').length % 2 === 0 ||

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# demo.sh start|stop: three hosts on this machine, an overlay network and a web service with five replicas.
+# demo.sh start|stop
+# Starts or removes a demo cluster: three hosts on this machine, an overlay network and a web service with five replicas.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(dirname "$here")

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# First process of a local host's own pid, mount and uts namespaces: keeps shoald running, as an init
-# system would, and reaps orphans. When it is killed, everything on the host ends at once.
+# The init process of a local-cluster host, in that host's PID, mount and UTS namespaces. Restarts shoald whenever it exits,
+# and reaps orphans. Killing this process immediately kills every process on the host.
 #   host-init.sh ROOT DIR NAME ADDRESS CGROUP_PARENT
 root=$1 dir=$2 name=$3 address=$4 parent=$5
 hostname "$name"
-# Let go of other namespaces' mounts, and give the host a /run of its own.
+# Unmount the inherited network namespace mounts, so that this host does not keep them alive, and mount a private /run.
 awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | while read -r m; do umount -l "$m" 2>/dev/null; done
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
@@ -28,7 +28,7 @@ trap 'ending=yes; [ -n "$child" ] && kill -TERM "$child" 2>/dev/null' TERM INT
 ending=''
 while [ -z "$ending" ]; do
   rm -f "$dir/shoal.sock"
-  # Read at each start, as a package's upgrade takes effect.
+  # Reread these files on every start, so that a change takes effect at the next restart, like a package upgrade.
   [ -f "$dir/path" ] && PATH="$(cat "$dir/path"):$machine_path" || PATH=$machine_path
   [ -f "$dir/root" ] && root=$(cat "$dir/root")
   bash "$root/deploy/shoald" --state-dir "$dir/state" --run-dir /run/shoal --socket "$dir/shoal.sock" \

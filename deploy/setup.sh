@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Installs what Shoal needs on a Debian machine: Debian packages, npm packages, the log helper and the memory addon.
-# Says nothing when nothing is to do. Needs root for the packages.
-#   setup.sh [--demo|--test]   for a checkout
-#   setup.sh --host            for a host that runs shoald, from a checkout or the package, with the service; `shoal setup`
+# Installs Shoal's dependencies on a Debian machine: Debian packages, npm packages and the C helpers. Prints nothing if
+# everything is up to date. Installing Debian packages requires root.
+#   setup.sh [--demo|--test]   sets up a checkout
+#   setup.sh --host            sets up a host and its shoald service, from a checkout or the package (`shoal setup`)
 set -eu
 program=setup
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/common.sh"
@@ -17,7 +17,7 @@ if [ "${1:-}" = --host ]; then
   [ "$(id -u)" = 0 ] || die "must run as root: use sudo"
   is_host=yes
 fi
-# The package has its C programs compiled for the architecture it was made on.
+# The package includes compiled C helpers only for the architecture that it was built on.
 needs_cc=yes
 if ! is_checkout && [ -x "dist/$(uname -m)/shoal-logger" ]; then needs_cc=''; fi
 
@@ -42,7 +42,7 @@ if [ -z "$is_host" ]; then need busybox busybox-static; fi
 need tini tini
 need xz xz-utils
 need bzip2 bzip2
-# Containers are confined by AppArmor where the kernel has it.
+# Shoal confines containers with AppArmor if the kernel has it enabled.
 if grep -qs Y /sys/module/apparmor/parameters/enabled; then need apparmor_parser apparmor; fi
 if [ -n "$needs_cc" ] && [ ! -e /usr/include/stdio.h ]; then missing="$missing libc6-dev"; fi
 if [ "${1:-}" = --test ]; then
@@ -66,7 +66,7 @@ if [ -n "$missing" ]; then
   command -v apt-get >/dev/null || die "there is no apt-get here: install the packages that have these commands, then run this again:${commands:-$missing}"
   echo "setup: installing$missing" >&2
   apt-get update -qq -o Acquire::Retries=3 >/dev/null
-  # policy-rc.d: packages shall not start daemons of their own; Shoal starts a private containerd.
+  # policy-rc.d stops the packages from starting their daemons. Shoal starts a private containerd.
   made=''
   if [ ! -e /usr/sbin/policy-rc.d ]; then
     printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
@@ -79,7 +79,7 @@ if [ -n "$missing" ]; then
 fi
 
 if is_checkout; then
-  # npm packages, Node 24 among them: again when the lock file names others than they were made from.
+  # Reinstall the npm packages, which include Node 24, if the lock file's packages have changed since the last install.
   stamp=node_modules/.shoal-lock
   names() { grep -E '^    "node_modules/|"integrity"' "$1"; }
   if ! cmp -s package-lock.json "$stamp"; then
@@ -90,7 +90,7 @@ if is_checkout; then
     cp package-lock.json "$stamp"
   fi
 elif ! find_node; then
-  # npm was told to run no install scripts: this package of the same program has none.
+  # npm ran with install scripts disabled, so Node is missing. The platform-specific Node package needs no install script.
   case $(uname -m) in x86_64) arch=x64 ;; aarch64) arch=arm64 ;; *) arch=$(uname -m) ;; esac
   version=$(sed -n 's/^ *"node": "\([0-9.]*\)",*$/\1/p' package.json)
   echo "setup: installing Node $version" >&2
@@ -100,7 +100,7 @@ find_lib
 if is_checkout; then
   if [ "${1:-}" = --test ]; then SHOAL_C_BUILD=strict sh deploy/native.sh "$lib"; else sh deploy/native.sh "$lib"; fi
 elif [ -n "$needs_cc" ]; then
-  # Each time: files of a package are all of the same age, so an update would not show.
+  # Always recompile. All files in an npm package have the same mtime, so timestamps do not reveal an upgrade.
   rm -rf "$lib/new"
   sh deploy/native.sh "$lib/new"
   mv -f "$lib/new"/* "$lib"
@@ -116,7 +116,7 @@ fi
 
 sh deploy/docker-socket.sh
 
-# The service, where systemd runs.
+# Install the service if systemd is running.
 unit=/etc/systemd/system/shoald.service
 if [ ! -d /run/systemd/system ]; then
   [ -S /run/shoal/shoal.sock ] || echo "setup: there is no systemd here: have your init system run \"$root/deploy/shoald\""

@@ -1,7 +1,8 @@
 /**
- * Compiles the programs to JavaScript: strip.ts FOLDER. Types and comments go, lines and columns stay those of the
- * sources. The daemons start from that copy, in a checkout as in the package: a thread that strips types itself keeps
- * the stripper, 15 MiB, and Node strips none below node_modules.
+ * Usage: strip.ts DIRECTORY
+ * Compiles the sources to JavaScript by removing types and comments, and preserves line and column numbers. The daemons
+ * run from this output, both in a checkout and in the package. A thread that strips types at run time keeps the type
+ * stripper (15 MiB) in memory, and Node does not strip types under node_modules.
  */
 import {
   copyFileSync,
@@ -20,17 +21,20 @@ const [, , folder] = process.argv;
 if (folder === undefined) throw new Error('usage: strip.ts FOLDER');
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** Imports, workers and programs are named by relative paths; nothing else in the sources looks like one. */
+/**
+ * Matches the relative `.ts` paths of imports, workers and child processes. No other string in the sources has this
+ * form.
+ */
 const SOURCE_PATH = /(['"])(\.\.?\/[^'"\n]*)\.ts\1/g;
 
 function write(target: string, text: string): void {
   mkdirSync(dirname(target), { recursive: true });
-  // Others may be starting from the file that is there.
+  // Replace the file atomically, because other processes might be loading it.
   writeFileSync(`${target}.new`, text);
   renameSync(`${target}.new`, target);
 }
 
-// Else Node would read each file twice to find out what it is.
+// Declare the module type. Otherwise Node would parse each file twice to detect it.
 write(join(folder, 'package.json'), '{"type":"module"}\n');
 for (const source of globSync('{agent,cli,manager,shared,web}/**/*.ts', { cwd: root })) {
   const text = compact(stripTypeScriptTypes(readFileSync(join(root, source), 'utf8')));

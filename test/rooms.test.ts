@@ -5,18 +5,18 @@ import test from 'ava';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
-/** The subsystem that a file belongs to: `manager/ca/io/signer.ts` to `manager/ca`. */
+/** Returns the module that a file belongs to, for example `manager/ca` for `manager/ca/io/signer.ts`. */
 function roomOf(file: string): string {
   const folders = dirname(file).split('/');
   const edge = folders.indexOf('io');
   return folders.slice(0, edge < 0 ? 2 : Math.min(edge, 2)).join('/');
 }
 
-/** These put a program together, and no room imports them. */
+/** Reports whether a file is a composition root, which assembles a program and which no module imports. */
 const isComposition = (file: string): boolean =>
   file.endsWith('/main.ts') || file === 'agent/parts.ts';
 
-/** Room -> the rooms that it imports. */
+/** Maps each module to the modules that it imports. */
 function imports(): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
   for (const file of globSync('{manager,agent,shared,cli,web}/**/*.ts', { cwd: ROOT })) {
@@ -37,7 +37,8 @@ function imports(): Map<string, Set<string>> {
 test('no two rooms need each other: each can be read, tested and changed after those below it', (t) => {
   const left = imports();
   t.true(left.size > 30, `${left.size} rooms were found`);
-  // Takes rooms away that need none of the others; what cannot be taken away stands in circles.
+  // Repeatedly remove the modules that import no remaining module. Any that are left are in an import cycle or depend
+  // on one.
   for (;;) {
     const free = [...left].filter(([, others]) => ![...others].some((other) => left.has(other)));
     if (free.length === 0) break;

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# build.sh [amd64|arm64] [FOLDER]: makes shoal_VERSION_ARCH.deb in FOLDER (default: dist-debian), with Node inside.
-# For another architecture than this machine's it needs that one's C compiler: gcc-aarch64-linux-gnu for arm64.
+# build.sh [amd64|arm64] [DIRECTORY]
+# Builds shoal_VERSION_ARCH.deb, which bundles Node, in DIRECTORY (default: dist-debian). Building for another architecture
+# requires a cross-compiler, for example gcc-aarch64-linux-gnu for arm64.
 program=build.sh
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../common.sh"
 set -euo pipefail
@@ -24,7 +25,7 @@ trap 'rm -rf "$work"' EXIT
 tree=$work/tree lib=$work/tree/usr/lib/shoal
 mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/shoal,lib/systemd/system,usr/share/{doc/shoal,man/man1,man/man8}}
 
-# The files of the npm package, without those that only npm's users need.
+# Start from the contents of the npm package, and remove the files that only an npm installation needs.
 npm pack --silent --pack-destination "$work" >/dev/null
 tar -xf "$work"/shoal-*.tgz -C "$lib" --strip-components=1
 rm -rf "$lib"/dist/{x86_64,aarch64} "$lib"/deploy/{package.sh,debian}

@@ -1,4 +1,7 @@
-/** Writes man pages and completions for bash, zsh and fish from the programs' own help: manual.ts FOLDER (/usr/share). */
+/**
+ * Usage: manual.ts DIRECTORY (such as /usr/share)
+ * Generates man pages and bash, zsh and fish completions from the help texts of shoal and shoald.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FLAGS } from '../../agent/usage.ts';
@@ -14,7 +17,7 @@ const write = (path: string, text: string) => {
   writeFileSync(join(folder, path), text);
 };
 
-/** Each command with its words after `shoal`. */
+/** Every command, with the words that follow `shoal` to invoke it. */
 const commands: readonly { words: string; command: Command }[] = COMMANDS.flatMap((entry) =>
   'commands' in entry
     ? entry.commands.map((command) => ({ words: `${entry.name} ${command.name}`, command }))

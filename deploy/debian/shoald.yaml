@@ -1,13 +1,13 @@
-# Settings of this host. Keys are the flags of shoald without their dashes (man shoald), and those of Docker's daemon.json.
-# A flag on the command line wins. After a change: systemctl restart shoald (containers run on).
+# Settings of this host. The keys are shoald's flags without the leading dashes (see man shoald) and the keys of Docker's
+# daemon.json. Command-line flags take precedence. After a change, run `systemctl restart shoald`. Containers keep running.
 
 # state-dir: /var/lib/shoal
 # hostname: NAME
-# advertise-address: ADDRESS       # where other nodes reach this one, if it has several addresses
+# advertise-address: ADDRESS       # the address that other nodes connect to, if this host has several
 # label: [rack=1]                  # for constraints: engine.labels.rack
-# dashboard-addr: 0.0.0.0:2378     # the dashboard by HTTPS, on managers
+# dashboard-addr: 0.0.0.0:2378     # managers only: serves the dashboard over HTTPS
 # metrics-addr: 127.0.0.1:9323     # for Prometheus
-# host-program: /etc/shoal/hosts  # on managers: makes hosts on demand
+# host-program: /etc/shoal/hosts   # managers only: provisions hosts for node autoscaling
 # insecure-registry: [registry.example:5000]
 # registry-mirrors: [https://mirror.example]
 # log-opts: {max-size: 10m, max-file: "3"}

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# build.sh [FILE]: makes the disk of a host that joins a cluster when it first boots (default: shoal-host.raw), as root.
-#   SUITE    Debian's release (trixie)
-#   PACKAGES more packages, for example linux-image-amd64 for hosts that are no virtual machines
-#   SIZE     of the disk (4G); the last partition grows to the disk that it finds itself on
-# It boots by UEFI. docs/host-image.md says how to tell it the cluster.
+# build.sh [FILE]
+# Builds the disk image of a host that joins a cluster on first boot (default: shoal-host.raw). Requires root.
+#   SUITE     Debian release (default: trixie)
+#   PACKAGES  additional packages, for example linux-image-amd64 for physical hosts
+#   SIZE      image size (default: 4G). At boot, the last partition grows to fill the disk.
+# The image boots with UEFI. docs/host-image.md explains how to pass it the cluster's address and join token.
 program=build.sh
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../common.sh"
 set -euo pipefail
@@ -49,7 +50,7 @@ install -D -m 644 "$here/after-cloud-init.conf" "$files/etc/systemd/system/shoal
 install -D -m 644 "$here/own-keys.conf" "$files/etc/systemd/system/ssh.service.d/own-keys.conf"
 install -D -m 644 "$here/dhcp.network" "$files/etc/systemd/network/90-dhcp.network"
 printf '/dev/disk/by-partlabel/shoal-root / ext4 noatime,x-systemd.growfs 0 1\n/dev/disk/by-partlabel/shoal-boot /boot/efi vfat umask=0077,nofail,x-systemd.automount 0 0\n' >"$files/etc/fstab"
-# What the kernel is told at each boot, also by entries that its updates make.
+# The kernel command line. Boot entries that kernel upgrades create also read this file.
 install -D /dev/null "$files/etc/kernel/cmdline"
 echo 'root=/dev/disk/by-partlabel/shoal-root rw console=tty0 console=ttyS0 quiet' >"$files/etc/kernel/cmdline"
 
@@ -70,12 +71,12 @@ mmdebstrap --quiet --mode=root --variant=apt --aptopt="$work/apt.conf" --include
   "$suite" "$tree" ${mirror:+"$mirror"} >&2
 
 chroot "$tree" systemctl -q enable shoald shoal-join systemd-networkd systemd-resolved
-chroot "$tree" systemctl -q disable containerd 2>/dev/null || true # Shoal starts its own
-# Each host makes what shall be its own.
+chroot "$tree" systemctl -q disable containerd 2>/dev/null || true # Shoal starts its own containerd.
+# Remove the SSH host keys, machine ID and hostname, which must be unique to each host.
 rm -f "$tree"/etc/ssh/ssh_host_* "$tree"/var/lib/dbus/machine-id "$tree"/etc/hostname
 : >"$tree/etc/machine-id"
 ln -sf ../run/systemd/resolve/stub-resolv.conf "$tree/etc/resolv.conf"
-# cloud-init writes the sources of packages anew.
+# cloud-init regenerates the apt sources.
 rm -rf "$tree"/etc/apt/sources.list "$tree"/etc/apt/sources.list.d/* "$tree"/var/cache/apt/* "$tree"/var/lib/apt/lists/*
 
 boot=$work/boot

@@ -1,7 +1,8 @@
 #!/bin/sh
-# build.sh OUT.tar [NAME]: a small image from the machine's static busybox, as `docker save` would write it; nothing is
-# done when OUT.tar is newer than this script.
-# It serves HTTP on port 80 and says which task answers: GET /, /cgi-bin/env and /cgi-bin/burn?N, which costs CPU time.
+# build.sh OUT.tar [NAME]
+# Builds a small image in `docker save` format from this machine's static busybox. Does nothing if OUT.tar is newer than
+# this script. The image serves HTTP on port 80: GET / reports the task's name, /cgi-bin/env prints the environment, and
+# /cgi-bin/burn?N consumes CPU time.
 set -eu
 out=$1 name=${2:-shoal-web:1}
 [ "$out" -nt "$0" ] && exit 0

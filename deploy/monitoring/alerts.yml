@@ -1,4 +1,5 @@
-# Alerts for a cluster of Shoal. Managers tell of the cluster from their own replicas: max() takes one of the same answers.
+# Alerts for a Shoal cluster. Every manager reports the same cluster-wide metrics from its own replica of the state, so the
+# rules use max() to deduplicate them.
 groups:
   - name: shoal
     rules:

@@ -1,5 +1,5 @@
-# Scrapes every host of a cluster; each serves /metrics where its shoald was started with
-# --metrics-addr ADDRESS:9323 (or "metrics-addr" in daemon.json).
+# Scrapes every host of a cluster. A host serves /metrics if its shoald runs with --metrics-addr ADDRESS:9323 (or
+# "metrics-addr" in daemon.json).
 global:
   scrape_interval: 15s
 rule_files:
@@ -7,4 +7,4 @@ rule_files:
 scrape_configs:
   - job_name: shoal
     static_configs:
-      - targets: ['127.0.0.1:9323'] # each host's address
+      - targets: ['127.0.0.1:9323'] # List the address of every host.

@@ -1,5 +1,6 @@
 #!/bin/sh
-# unit.sh FOLDER: prints shoald.service for Shoal in FOLDER. A path with a blank is quoted, and % is doubled.
+# unit.sh DIRECTORY
+# Prints shoald.service for an installation in DIRECTORY. Quotes a path that contains a space, and escapes % as %%.
 set -eu
 ROOT=$(printf '%s' "$1" | sed 's/%/%%/g') awk '
   BEGIN { root = ENVIRON["ROOT"]; quote = root ~ / / ? "\"" : "" }

@@ -1,4 +1,4 @@
-# Functions for the scripts that fetch programs for the tests into $SHOAL_TEST_CACHE.
+# Functions shared by the scripts that download test dependencies into $SHOAL_TEST_CACHE.
 cache=${SHOAL_TEST_CACHE:-/var/cache/shoal}
 
 # cached NAME FETCH CHECK: unless `CHECK $cache/NAME` succeeds, runs `FETCH DIRECTORY` on an empty directory and renames

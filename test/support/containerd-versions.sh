@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Unpacks the containerd of later Debian releases beside the machine's own, for tests of upgrades, with their runc where
-# it runs here: /var/cache/shoal/containerd/1.7/bin, /var/cache/shoal/containerd/2/bin
-# Nothing is installed. Says nothing when all is there.
+# Unpacks containerd from newer Debian releases for the upgrade tests, along with their runc if it runs on this machine. The
+# binaries go to /var/cache/shoal/containerd/1.7/bin and /var/cache/shoal/containerd/2/bin.
+# Installs no packages, and prints nothing if the binaries already exist.
 set -euo pipefail
 here=$(dirname "$0")
 cache=${SHOAL_TEST_CACHE:-/var/cache/shoal}/containerd
@@ -22,7 +22,7 @@ fetch() { # fetch VERSION RELEASE
   bash "$here/unpack-packages.sh" "$work/files" "$release" containerd runc
   mkdir "$work/bin"
   mv "$work"/files/usr/bin/{containerd,containerd-shim-runc-v2} "$work"/files/usr/sbin/runc "$work/bin"
-  # One that wants a newer libc than this machine's is left out: PATH then leads to the machine's own.
+  # Drop a runc that needs a newer libc than this machine has. The system's runc is then found in PATH.
   "$work/bin/runc" --version >/dev/null 2>&1 || rm "$work/bin/runc"
   rm -rf "${cache:?}/$version"
   mkdir -p "$cache/$version"

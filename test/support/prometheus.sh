@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Unpacks Debian's Prometheus for tests: /var/cache/shoal/prometheus/usr/bin/{prometheus,promtool}. Nothing is installed
-# or started. Says nothing when it is there.
+# Unpacks Debian's Prometheus for the tests into /var/cache/shoal/prometheus/usr/bin/{prometheus,promtool}. Does not install
+# or start anything, and prints nothing if the binaries already exist.
 set -euo pipefail
 cache=${SHOAL_TEST_CACHE:-/var/cache/shoal}
 "$cache/prometheus/usr/bin/promtool" --version >/dev/null 2>&1 && exit 0

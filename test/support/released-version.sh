@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Unpacks an earlier version of Shoal from the repository's history, ready to run, for tests of upgrades:
+# Extracts a runnable earlier version of Shoal from the git history, for the upgrade tests.
 #   released-version.sh COMMIT    writes .cache/versions/COMMIT
-# It gets the npm packages of its own lock file, linked where this version has the same ones. Says nothing when all is
-# there, and warns in a clone without that history: then the test of upgrades reports that it was skipped.
+# If that version's lock file matches the current npm packages, they are symlinked. Otherwise they are installed. Prints
+# nothing if the version already exists. If the clone lacks the commit, prints a warning, and the upgrade test is reported
+# as skipped.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 commit=${1:?usage: released-version.sh COMMIT}

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# unpack-packages.sh FOLDER RELEASE PACKAGE...: the files of packages of a Debian release, in a folder of their own.
-# apt works on lists and a cache below that folder; nothing is installed.
+# unpack-packages.sh DIRECTORY RELEASE PACKAGE...
+# Extracts packages of a Debian release into DIRECTORY without installing them. apt uses private package lists and a private
+# cache inside that directory.
 set -euo pipefail
 work=$1 release=$2; shift 2
-# The machine's own mirror; the keyring of this release knows the next ones.
+# Use this machine's Debian mirror. The installed keyring also has the signing keys of the next releases.
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep -E '/debian/?$' | head -n 1)
 mirror=${mirror:-$(sed -n 's/^URIs: *\([^ ]*debian\/*\)$/\1/p' /etc/apt/sources.list.d/*.sources 2>/dev/null | head -n 1)}
 [ -n "$mirror" ] || { echo "unpack-packages: no Debian mirror in this machine's apt sources" >&2; exit 1; }

@@ -1,10 +1,11 @@
 #!/usr/bin/perl
-# with-descendants.pl CMD...: runs CMD, then ends all that it has left running, also what has become a daemon.
+# with-descendants.pl CMD...
+# Runs CMD, then kills all of its remaining descendants, including those that have daemonized.
 use strict;
 use warnings;
 use POSIX ();
 
-# Processes below that lose their parent come to this one, and not to the machine's first.
+# Become a subreaper, so that orphaned descendants are reparented to this process instead of init.
 my $PR_SET_CHILD_SUBREAPER = 36;
 my $prctl = (POSIX::uname())[4] eq 'x86_64' ? 157 : 167;
 syscall($prctl, $PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0 or die "prctl: $!\n";
@@ -21,6 +22,6 @@ sub children {
   open my $file, '<', "/proc/$$/task/$$/children" or die "children: $!\n";
   return split ' ', <$file> // '';
 }
-# Each that ends leaves us its own.
+# Repeat, because the children of each killed process are reparented to this process.
 while (my @left = children()) { kill 'KILL', @left; waitpid(-1, 0) }
 exit($status & 127 ? 128 + ($status & 127) : $status >> 8);

@@ -1,4 +1,5 @@
-# checks.sh: read by the scripts of machines. A line a check; /root/failed is there when one failed.
+# Helpers sourced by the test scripts that run in the VM. Each check prints one line, and a failed check creates
+# /root/failed.
 export DOCKER_HOST=unix:///run/shoal/shoal.sock
 
 check() { # check NAME COMMAND...
@@ -8,7 +9,7 @@ check() { # check NAME COMMAND...
   sed 's/^/      /' <<<"$output" | tail -n 40
   touch /root/failed
 }
-soon() { # soon COMMAND...: waits until it succeeds; minutes, since nothing is quick without KVM
+soon() { # soon COMMAND...: retries until the command succeeds, for minutes, because the VM is slow without KVM
   for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.5; done
   echo "not in time: $*"; "$@"
 }
@@ -16,7 +17,7 @@ same() { [ "$1" = "$2" ] || { printf 'was: %s\nis:  %s\n' "$1" "$2"; return 1; }
 machine() {
   echo "      $(. /etc/os-release; echo "$PRETTY_NAME"), Linux $(uname -r), $(systemctl --version | head -n 1), $(containerd --version | cut -d' ' -f3), $(runc --version | head -n 1)"
 }
-# Last call: what the daemon said, when something failed; and the exit code.
+# Exits the script. If a check failed, prints the end of shoald's log and exits with 1.
 finish() {
   [ ! -e /root/failed ] || journalctl -b -u shoald --no-pager -o cat | tail -n 40
   [ ! -e /root/failed ]; exit

@@ -1,8 +1,9 @@
 #!/bin/bash
-# A host of a cluster behind the firewalls that people have: ufw, firewalld, and a file of nftables. Another host and a
-# client of both, in namespaces, are beyond it. Beside it lie web.tar, an image by deploy/images/build.sh, and checks.sh.
+# Tests a cluster host behind common firewalls: ufw, firewalld and an nftables configuration file. A second host and a
+# client run in network namespaces outside the firewall.
+# Requires checks.sh and web.tar (built by deploy/images/build.sh) in the same directory.
 . ./checks.sh
-here=10.88.0.254 # the machine, on the switch of the local cluster that the other host is in
+here=10.88.0.254 # The VM's address on the switch of the local cluster that contains the second host.
 other=10.88.0.1
 client=10.88.0.77
 remote() { docker -H unix:///var/lib/shoal-local/fw/h1/shoal.sock "$@"; }
@@ -15,7 +16,7 @@ make_client() {
   ip netns exec client busybox httpd -p 9000 -h /root/www
 }
 outside() { ip netns exec client "$@"; }
-# Tasks of both hosts answer; one that cannot be reached costs its client the time-out.
+# Succeeds once tasks on both hosts have responded. Fails if any request fails, such as by a timeout on an unreachable task.
 both() { # both [outside] ADDRESS
   local in='' answers; [ "$1" != outside ] || { in=$1; shift; }
   for _ in $(seq 30); do
@@ -25,11 +26,11 @@ both() { # both [outside] ADDRESS
   echo "$answers"; return 1
 }
 task() { docker ps -qf label=com.docker.swarm.service.name=web; }
-# A container reaches what is outside, and its name server knows the others.
+# Checks that a container can reach an external server and resolve NAME through the embedded DNS server.
 reaches() { # reaches CONTAINER NAME
   docker exec "$1" sh -c "timeout 10 wget -qO- http://$client:9000/ && nslookup $2 127.0.0.11"
 }
-# Of one host.
+# Checks the networking features that involve only one host.
 containers_work() { # containers_work WHEN
   check "$1: docker run -p answers a client" soon outside curl -sf -m 10 http://$here:8081/
   check "$1: and this host" curl -sf -m 10 http://127.0.0.1:8081/
@@ -42,12 +43,12 @@ cluster_works() { # cluster_works WHEN
   check "$1: and this host" soon both $here
 }
 doctor() { /opt/shoal/deploy/shoal doctor; }
-says() { # says TEXT COMMAND...: in its output, whatever its exit code
+says() { # says TEXT COMMAND...: succeeds if the command's output contains TEXT, regardless of its exit code
   local text=$1 output; shift
   output=$("$@" 2>&1); grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
 }
 silent() { ! says "$@" >/dev/null; }
-# No client is refused or left without an answer while it runs.
+# Runs a command and checks that no client request is refused or times out in the meantime.
 served_through() {
   : >/tmp/unanswered
   (while :; do outside curl -s -m 30 -o /dev/null -w '%{errormsg}' http://$here:8081/ >/tmp/answer || cat /tmp/answer >>/tmp/unanswered; sleep 0.1; done) &

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs in the machine on each boot, by the unit that build.sh makes: it calls the script with VM_BOOT=1, 2, ..., and
-# ends the machine when it ends, unless the script called vm-reboot. Ports to run.sh lie in /dev/virtio-ports.
+# Runs in the VM on every boot, started by the unit that build.sh installs. Runs the test script with VM_BOOT=1, 2, ... and
+# then powers off the VM, unless the script called vm-reboot. Communicates with run.sh through /dev/virtio-ports.
 export HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
 export OUT=/root/out VM_BOOT
 VM_BOOT=$(($(cat /root/boots 2>/dev/null || echo 0) + 1))

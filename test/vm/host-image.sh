@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# host-image.sh: makes the disk of deploy/host-image and boots it beside a manager on this machine, whose cluster it must join and run
-# a task of. Ends with "N passed, N failed".
+# Builds the disk image of deploy/host-image and boots it in a VM. Checks that the VM joins the cluster of a manager on this
+# machine and runs a task. The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
 bash deploy/setup.sh || exit 1
@@ -33,12 +33,12 @@ deploy/local-cluster up --name $cluster --hosts 1 --managers 1 >/dev/null || exi
 eval "$(deploy/local-cluster env --name $cluster)"
 address=$(deploy/local-cluster status --name $cluster | grep -oE '([0-9]+\.){3}[0-9]+' | head -n 1)
 token=$(deploy/shoal swarm join-token worker | grep -o 'SWMTKN[^ ]*')
-# Without KVM a busy machine misses heartbeats for seconds.
+# Without KVM, a busy VM can delay heartbeats by several seconds.
 docker swarm update --dispatcher-heartbeat 30s >/dev/null
 
 kvm='-accel kvm'
 [ "${VM_KVM:-}" != no ] || kvm=''
-# What a cloud gives by cloud-init comes by the firmware here: the token is in no file and no log of the machine.
+# Pass the join settings through SMBIOS, where a cloud would use cloud-init. The token appears in no file or log in the VM.
 printf 'io.systemd.credential:shoal.join=shoal.join=%s:2377 shoal.token=%s' "$address" "$token" >"$work/credential"
 # shellcheck disable=SC2086
 qemu-system-x86_64 -name shoal-host-image -nodefaults -display none -M q35 $kvm -accel tcg,thread=multi,tb-size=1024 -cpu max -smp 2 -m 3G \

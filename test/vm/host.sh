@@ -1,35 +1,35 @@
 #!/bin/bash
-# A host through everything that restarts under its containers: the daemons, systemd's configuration, the machine.
-# Beside it lie web.tar, an image by deploy/images/build.sh, and checks.sh.
+# Tests how containers survive restarts of the daemons, systemd reloads and a reboot of the host.
+# Requires checks.sh and web.tar (built by deploy/images/build.sh) in the same directory.
 . ./checks.sh
 address=10.0.2.15
 url=http://$address:8080/cgi-bin/index.cgi
 
 answers() { curl -sf -m 10 "$url" >/dev/null; }
 managed() { docker node ls; }
-# The web tasks: "own" runs another program.
+# Prints the PIDs of the web service's tasks. The container named "own" runs a different command and does not match.
 web() { pgrep -f '^/bin/sh /bin/serve' | sort -n | tr '\n' ' '; }
 has() { [ "$(web | wc -w)" = "$1" ]; }
 group() { sed -n 's/^0:://p' "/proc/$1/cgroup"; }
-# The limits that the kernel holds each web task to.
+# Prints the distinct cgroup limits (memory, PIDs and CPU) of the web tasks.
 limits() {
   for pid in $(web); do (cd "/sys/fs/cgroup$(group "$pid")" && echo $(cat memory.max pids.max cpu.max)); done | sort -u
 }
-daemon() { # daemon NAME: its process
+daemon() { # daemon NAME: prints the daemon's PID
   case $1 in
   shoald) systemctl show --property=MainPID --value shoald ;;
   manager) cut -d' ' -f1 /run/shoal/manager.pid ;;
   containerd) cut -d' ' -f1 /run/shoal/containerd.pid ;;
   esac
 }
-# Requests all the while; a refused, reset or late one leaves a line.
+# Sends requests continuously, and logs each one that is refused, reset or timed out to /tmp/unanswered.
 ask_on() {
   while :; do
     curl -s -m 30 -o /dev/null -w '%{errormsg}' "$url" >/tmp/answer || echo "$(date +%T) $(cat /tmp/answer)" >>/tmp/unanswered
     sleep 0.1
   done
 }
-runs_on() { # runs_on WHAT COMMAND...: nothing that it does is felt by containers or their clients
+runs_on() { # runs_on WHAT COMMAND...: checks that the command does not affect containers or their clients
   local what=$1 before after; shift
   : >/tmp/unanswered
   before="$(web)$(limits)"
@@ -66,7 +66,7 @@ cp /opt/shoal/deploy/systemd/shoald.service /etc/systemd/system/
 check 'the unit starts' systemctl enable --now shoald
 check 'the API answers' soon docker version
 check 'docker info warns of nothing' sh -c '! docker info 2>&1 | grep WARNING'
-# Without KVM a busy machine misses heartbeats for seconds.
+# Without KVM, a busy VM can delay heartbeats by several seconds.
 check 'a cluster begins' docker swarm init --advertise-addr $address --dispatcher-heartbeat 30s
 check 'an image is loaded' docker load -qi web.tar
 check 'a service starts' docker service create -qd --name web --replicas 3 --publish 8080:80 \
@@ -93,7 +93,7 @@ check 'in the kernel, too' same 33554432 "$(own memory.max)"
 check 'it may lock as much memory as it likes' same unlimited "$(run --ulimit memlock=-1 shoal-web:1 sh -c 'ulimit -l')"
 restrict_namespaces() {
   sysctl -q user.max_user_namespaces=0
-  # Ubuntu's, and newer kernels'.
+  # This setting exists only on Ubuntu and on newer kernels.
   [ ! -e /proc/sys/kernel/apparmor_restrict_unprivileged_userns ] || sysctl -q kernel.apparmor_restrict_unprivileged_userns=1
 }
 check 'where users may make no namespaces' restrict_namespaces
@@ -111,7 +111,7 @@ kill %1
 
 check 'a task that takes too much memory is killed' docker service create -qd --name eater --restart-condition none --limit-memory 16m shoal-web:1 tail /dev/zero
 check 'and shown as out of memory' soon eaten
-# USR1: systemd would send SIGTERM to whatever is left.
+# Use SIGUSR1 to prove that shoald sent the signal, because systemd sends SIGTERM to all remaining processes at shutdown.
 check 'a task that waits for its stop signal' docker service create -qd --name careful --stop-signal USR1 \
   --mount type=volume,source=marks,target=/marks shoal-web:1 \
   sh -c 'trap "echo yes >/marks/stopped; exit" USR1; touch /marks/up; while :; do sleep 1; done'

@@ -1,13 +1,13 @@
 #!/bin/bash
-# The Debian package as its users have it: installed, updated, removed, purged, under a container that serves. Beside it lie
-# shoal.deb, web.tar, an image by deploy/images/build.sh, and checks.sh.
+# Installs, upgrades, removes and purges the Debian package while a container serves requests.
+# Requires shoal.deb, checks.sh and web.tar (built by deploy/images/build.sh) in the same directory.
 . ./checks.sh
 answers() { curl -sf -m 10 http://10.0.2.15:8081/; }
 process() { docker inspect -f '{{.State.Pid}}' own; }
 runs() { kill -0 "$pid" && answers; }
 apt_do() { DEBIAN_FRONTEND=noninteractive apt-get -y -q -o APT::Sandbox::User=root "$@"; }
 started_again() { [ "$(systemctl show -p MainPID --value shoald)" != "$1" ]; }
-# All that purge must not leave.
+# Lists everything that a purge should have removed.
 traces() {
   pgrep -af 'shoal|containerd' | grep -v "vm/in/script"
   findmnt -rno TARGET | grep -E '/(run|lib)/shoal'
@@ -23,7 +23,7 @@ check 'the package is installed' apt_do install ./shoal.deb
 check 'the service runs' systemctl status --no-pager shoald
 check 'and starts at boot' systemctl is-enabled shoald
 check 'the API answers' soon docker version
-# Debian 12 has the client only with the daemon, which keeps its socket.
+# On Debian 12, the Docker client is packaged with dockerd, which keeps /run/docker.sock for itself.
 command -v dockerd >/dev/null || check 'also where Docker has it' env -u DOCKER_HOST docker version
 check 'an image is loaded' docker load -qi web.tar
 check 'docker run' same 'in out' "$(echo in | docker run --rm -i shoal-web:1 sh -c 'read -r word; echo "$word out"')"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# npm run test:vm [-- SUITE... SCRIPT...]: host, firewalls and package on Debian 12 and 13, or what is given of them.
-# Ends with "N passed, N failed".
+# npm run test:vm [-- SUITE... SCRIPT...]
+# Runs the given scripts on the given Debian releases. By default, runs host, firewalls and package on Debian 12 and 13.
+# The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
 suites=() scripts=()
@@ -28,7 +29,7 @@ for suite in "${suites[@]}"; do
     echo "== $suite: $script"
     package=(); [ "$script" != package ] || package=("$work/shoal.deb")
     test/vm/run.sh --suite "$suite" --timeout 7200 "test/vm/$script.sh" "${files[@]}" "${package[@]}" | tee -a "$lines"
-    # A machine that ended before its script is a failure of no check.
+    # If the VM stops before the script finishes, no check reports a failure, so report one here.
     code=${PIPESTATUS[0]}
     [ "$code" -le 1 ] || echo "FAIL  $suite: run.sh ended with $code" | tee -a "$lines"
   done
