@@ -5,7 +5,7 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Platform } from "./ops.ts";
 
-/** Shared by the services of BuildKit that are served. */
+/** Messages shared by the BuildKit services that Shoal implements. */
 
 export interface WorkerRecord {
   id: string;

@@ -22,7 +22,7 @@ import {
 import { BuildkitVersion, BytesMessage, RpcStatus, Timestamp, WorkerRecord } from "./common.ts";
 import { Definition, Range, SourceInfo } from "./ops.ts";
 
-/** The part of BuildKit's control service that clients of Docker's engine call. */
+/** The subset of BuildKit's control service that Docker Engine clients call. */
 
 export const BuildHistoryEventType = { STARTED: 0, COMPLETE: 1, DELETED: 2 } as const;
 
@@ -45,7 +45,7 @@ export interface DiskUsageResponse {
 export interface PruneRequest {
   filter: string[];
   all: boolean;
-  /** Nanoseconds. More than 104 days do not fit into a JavaScript number. */
+  /** In nanoseconds. A string, because a JavaScript number cannot represent more than 104 days exactly. */
   keepDuration: string;
   reservedSpace: number;
   maxUsedSpace: number;
@@ -72,7 +72,7 @@ export interface SolveRequest {
   definition:
     | Definition
     | undefined;
-  /** One exporter, of clients that know no list. */
+  /** The single exporter of older clients that do not send a list of exporters. */
   exporter: string;
   exporterAttrs: { [key: string]: string };
   session: string;
@@ -82,7 +82,7 @@ export interface SolveRequest {
   entitlements: string[];
   frontendInputs: { [key: string]: Definition };
   internal: boolean;
-  /** Not looked into: a build with one is refused. */
+  /** Not decoded. A build that has a source policy is rejected. */
   sourcePolicy: Buffer;
   exporters: Exporter[];
   enableSessionExporter: boolean;
@@ -178,7 +178,7 @@ export interface VertexLog {
   timestamp:
     | Timestamp
     | undefined;
-  /** 1 or 2, as file descriptors. */
+  /** 1 for stdout, 2 for stderr. */
   stream: number;
   msg: Buffer;
 }
@@ -210,7 +210,7 @@ export interface InfoResponse {
 export interface BuildHistoryRequest {
   activeOnly: boolean;
   ref: string;
-  /** Ends after what there is. */
+  /** Closes the stream after the existing records instead of waiting for new events. */
   earlyExit: boolean;
   filter: string[];
   limit: number;
@@ -221,7 +221,7 @@ export interface BuildHistoryEvent {
   record: BuildHistoryRecord | undefined;
 }
 
-/** Also what is kept of a build on the disk. */
+/** A build history entry. Also the format in which the entry is stored on disk. */
 export interface BuildHistoryRecord {
   ref: string;
   frontend: string;
@@ -232,13 +232,13 @@ export interface BuildHistoryRecord {
   completedAt:
     | Timestamp
     | undefined;
-  /** Each a StatusResponse after its length. */
+  /** A blob of length-prefixed StatusResponse messages. */
   logs: Descriptor | undefined;
   exporterResponse: { [key: string]: string };
   result:
     | BuildResultInfo
     | undefined;
-  /** By platform, where there are several. */
+  /** The results of a multi-platform build, keyed by platform. */
   results: { [key: string]: BuildResultInfo };
   generation: number;
   trace: Descriptor | undefined;
@@ -246,7 +246,7 @@ export interface BuildHistoryRecord {
   numCachedSteps: number;
   numTotalSteps: number;
   numCompletedSteps: number;
-  /** The error with its details: an RpcStatus. */
+  /** A blob that holds the error and its details as an RpcStatus. */
   externalError: Descriptor | undefined;
   numWarnings: number;
 }
@@ -3676,7 +3676,7 @@ export const ControlService = {
     responseSerialize: (value: StatusResponse): Buffer => Buffer.from(StatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StatusResponse => StatusResponse.decode(value),
   },
-  /** Carries the connection of a session, for clients that have no other way to open one. */
+  /** Tunnels a session's connection, for clients that cannot open one in another way. */
   session: {
     path: "/moby.buildkit.v1.Control/Session" as const,
     requestStream: true as const,
@@ -3731,7 +3731,7 @@ export interface ControlServer extends UntypedServiceImplementation {
   prune: handleServerStreamingCall<PruneRequest, UsageRecord>;
   solve: handleUnaryCall<SolveRequest, SolveResponse>;
   status: handleServerStreamingCall<StatusRequest, StatusResponse>;
-  /** Carries the connection of a session, for clients that have no other way to open one. */
+  /** Tunnels a session's connection, for clients that cannot open one in another way. */
   session: handleBidiStreamingCall<BytesMessage, BytesMessage>;
   listWorkers: handleUnaryCall<ListWorkersRequest, ListWorkersResponse>;
   info: handleUnaryCall<InfoRequest, InfoResponse>;
@@ -3778,7 +3778,7 @@ export interface ControlClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<StatusResponse>;
-  /** Carries the connection of a session, for clients that have no other way to open one. */
+  /** Tunnels a session's connection, for clients that cannot open one in another way. */
   session(): ClientDuplexStream<BytesMessage, BytesMessage>;
   session(options: Partial<CallOptions>): ClientDuplexStream<BytesMessage, BytesMessage>;
   session(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<BytesMessage, BytesMessage>;

@@ -18,7 +18,7 @@ import {
 import { RpcStatus, WorkerRecord } from "./common.ts";
 import { Definition } from "./ops.ts";
 
-/** What a client does within its build. Each call says by its metadata which build that is. */
+/** The gateway API, which a client calls during its build. The metadata of each call identifies the build. */
 
 export interface PingRequest {
 }
@@ -55,7 +55,7 @@ export interface SolveRequest_FrontendInputsEntry {
 }
 
 export interface SolveResponse {
-  /** Of clients that know no `result`. */
+  /** Used by older clients that do not support `result`. */
   ref: string;
   result: Result | undefined;
 }
@@ -147,7 +147,7 @@ export interface ReadDirRequest {
 }
 
 export interface ReadDirResponse {
-  /** Each a Stat (`agent/engine/buildkit/packets.ts`). */
+  /** Each entry is an encoded Stat (`agent/engine/buildkit/packets.ts`). */
   entries: Buffer[];
 }
 

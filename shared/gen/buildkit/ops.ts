@@ -4,12 +4,12 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** A result as an operation that clients pass on without looking inside; positions in files for messages. */
+/** LLB definitions, which represent a build result that clients pass on as opaque data, and source locations for messages. */
 
 export interface Definition {
-  /** Each an Op; the last one only names the one that counts. */
+  /** Each entry is an encoded Op. The last entry only references the operation that produces the result. */
   ops: Buffer[];
-  /** Clients refuse a definition whose operations have none. */
+  /** Clients reject a definition whose operations have no metadata. */
   metadata: { [key: string]: OpMetadata };
 }
 

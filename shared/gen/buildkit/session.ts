@@ -5,8 +5,8 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
 /**
- * Messages of the services that a client offers on its session, which are called by path
- * (`agent/engine/buildkit/sessions.ts`). Those that carry files are in `agent/engine/buildkit/packets.ts`.
+ * Messages of the services that a client exposes on its session. Shoal calls these services by method path
+ * (`agent/engine/buildkit/sessions.ts`). The file transfer messages are in `agent/engine/buildkit/packets.ts`.
  */
 
 export interface CredentialsRequest {

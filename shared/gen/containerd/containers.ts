@@ -19,7 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { Any, Empty, FieldMask, Timestamp } from "./types.ts";
 
-/** Records of containers: what survives a reboot, and what keeps a container's snapshot from the garbage collector. */
+/** Container metadata records. A record survives a reboot and protects the container's snapshot from garbage collection. */
 
 export interface ContainerRuntime {
   name: string;
@@ -842,7 +842,7 @@ export const ContainersService = {
     responseSerialize: (value: ContainerResponse): Buffer => Buffer.from(ContainerResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ContainerResponse => ContainerResponse.decode(value),
   },
-  /** One record a message: all in one, as List has them, is refused from 16 MiB on. */
+  /** Sends one record per message. List returns all records in one message, which is rejected once it reaches 16 MiB. */
   listStream: {
     path: "/containerd.services.containers.v1.Containers/ListStream" as const,
     requestStream: false as const,
@@ -887,7 +887,7 @@ export const ContainersService = {
 
 export interface ContainersServer extends UntypedServiceImplementation {
   get: handleUnaryCall<ContainerRequest, ContainerResponse>;
-  /** One record a message: all in one, as List has them, is refused from 16 MiB on. */
+  /** Sends one record per message. List returns all records in one message, which is rejected once it reaches 16 MiB. */
   listStream: handleServerStreamingCall<ListContainersRequest, ListContainersMessage>;
   create: handleUnaryCall<CreateContainerRequest, ContainerResponse>;
   update: handleUnaryCall<UpdateContainerRequest, ContainerResponse>;
@@ -910,7 +910,7 @@ export interface ContainersClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ContainerResponse) => void,
   ): ClientUnaryCall;
-  /** One record a message: all in one, as List has them, is refused from 16 MiB on. */
+  /** Sends one record per message. List returns all records in one message, which is rejected once it reaches 16 MiB. */
   listStream(
     request: ListContainersRequest,
     options?: Partial<CallOptions>,

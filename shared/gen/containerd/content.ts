@@ -21,7 +21,7 @@ import {
 } from "@grpc/grpc-js";
 import { Empty, FieldMask, Timestamp } from "./types.ts";
 
-/** Blobs by digest. */
+/** The content store, which holds blobs addressed by digest. */
 
 export const WriteAction = { STAT: 0, WRITE: 1, COMMIT: 2 } as const;
 

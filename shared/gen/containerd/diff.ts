@@ -409,7 +409,7 @@ export const DiffResponse: MessageFns<DiffResponse> = {
 
 export type DiffService = typeof DiffService;
 export const DiffService = {
-  /** Unpacks a layer into a prepared snapshot; answers with the descriptor of the uncompressed layer. */
+  /** Unpacks a layer into a prepared snapshot, and returns the descriptor of the uncompressed layer. */
   apply: {
     path: "/containerd.services.diff.v1.Diff/Apply" as const,
     requestStream: false as const,
@@ -419,7 +419,7 @@ export const DiffService = {
     responseSerialize: (value: ApplyResponse): Buffer => Buffer.from(ApplyResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ApplyResponse => ApplyResponse.decode(value),
   },
-  /** Stores a layer of what `right` has changed of `left`. */
+  /** Stores a layer that contains the changes from `left` to `right`. */
   diff: {
     path: "/containerd.services.diff.v1.Diff/Diff" as const,
     requestStream: false as const,
@@ -432,14 +432,14 @@ export const DiffService = {
 } as const;
 
 export interface DiffServer extends UntypedServiceImplementation {
-  /** Unpacks a layer into a prepared snapshot; answers with the descriptor of the uncompressed layer. */
+  /** Unpacks a layer into a prepared snapshot, and returns the descriptor of the uncompressed layer. */
   apply: handleUnaryCall<ApplyRequest, ApplyResponse>;
-  /** Stores a layer of what `right` has changed of `left`. */
+  /** Stores a layer that contains the changes from `left` to `right`. */
   diff: handleUnaryCall<DiffRequest, DiffResponse>;
 }
 
 export interface DiffClient extends Client {
-  /** Unpacks a layer into a prepared snapshot; answers with the descriptor of the uncompressed layer. */
+  /** Unpacks a layer into a prepared snapshot, and returns the descriptor of the uncompressed layer. */
   apply(
     request: ApplyRequest,
     callback: (error: ServiceError | null, response: ApplyResponse) => void,
@@ -455,7 +455,7 @@ export interface DiffClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ApplyResponse) => void,
   ): ClientUnaryCall;
-  /** Stores a layer of what `right` has changed of `left`. */
+  /** Stores a layer that contains the changes from `left` to `right`. */
   diff(request: DiffRequest, callback: (error: ServiceError | null, response: DiffResponse) => void): ClientUnaryCall;
   diff(
     request: DiffRequest,

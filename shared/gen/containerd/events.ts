@@ -24,7 +24,7 @@ export interface PublishRequest {
   event: Any | undefined;
 }
 
-/** Filters are ORed; commas inside one are AND. */
+/** An event must match at least one filter. Within a filter, all comma-separated conditions must match. */
 export interface SubscribeRequest {
   filters: string[];
 }

@@ -17,7 +17,7 @@ import {
 } from "@grpc/grpc-js";
 import { Descriptor, Empty, FieldMask, Timestamp } from "./types.ts";
 
-/** Names of images. A name points to a manifest or an index. */
+/** The image store, which maps each image name to a manifest or an index. */
 
 export interface ImageRecord {
   name: string;
@@ -59,7 +59,7 @@ export interface UpdateImageRequest {
 
 export interface DeleteImageRequest {
   name: string;
-  /** wait for the garbage collection */
+  /** Waits for garbage collection to finish. */
   sync: boolean;
 }
 

@@ -17,7 +17,7 @@ import {
 } from "@grpc/grpc-js";
 import { Empty, Timestamp } from "./types.ts";
 
-/** What a lease holds is safe from the garbage collector while something is being put together. */
+/** Leases protect content and snapshots from garbage collection while an operation is still creating them. */
 
 export interface Lease {
   id: string;
@@ -59,7 +59,7 @@ export interface ListLeasesResponse {
 
 export interface Resource {
   id: string;
-  /** "content", or "snapshots/" and the snapshotter's name. */
+  /** "content", or "snapshots/" followed by the snapshotter's name. */
   type: string;
 }
 

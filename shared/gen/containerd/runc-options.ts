@@ -13,7 +13,10 @@ export interface Options {
   ioUid: number;
   ioGid: number;
   binaryName: string;
-  /** State folder of the OCI runtime. Two containerds that share it and an id kill each other's containers. */
+  /**
+   * State directory of the OCI runtime. If two containerd instances share this directory and use the same container ID,
+   * they kill each other's containers.
+   */
   root: string;
   criuPath: string;
   systemdCgroup: boolean;

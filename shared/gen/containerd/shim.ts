@@ -6,11 +6,11 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Any, Timestamp } from "./types.ts";
 
 /**
- * What a shim answers on its own socket, by ttrpc: faster than through containerd, also while that is away, and for tasks
- * that it has lost sight of.
+ * The ttrpc API that a shim serves on its own socket. Calling the shim directly is faster than going through containerd. It
+ * also works while containerd is down, and for tasks that containerd no longer tracks.
  */
 
-/** Frames of ttrpc carry these (containerd/ttrpc, PROTOCOL.md). */
+/** The payloads of ttrpc frames (see PROTOCOL.md in containerd/ttrpc). */
 export interface TtrpcRequest {
   service: string;
   method: string;
@@ -30,12 +30,12 @@ export interface TtrpcResponse {
 }
 
 export interface TtrpcStatus {
-  /** as gRPC's */
+  /** A gRPC status code. */
   code: number;
   message: string;
 }
 
-/** Task/Start; an empty exec_id is the container's first process, here and below. */
+/** Task/Start. In this and the following requests, an empty exec_id refers to the container's init process. */
 export interface ShimStartRequest {
   id: string;
   execId: string;
@@ -45,7 +45,7 @@ export interface ShimStartResponse {
   pid: number;
 }
 
-/** Task/Exec: adds a process, which is then started. */
+/** Task/Exec adds a process, which Task/Start then starts. */
 export interface ShimExecRequest {
   id: string;
   execId: string;
@@ -85,13 +85,13 @@ export interface ShimDeleteRequest {
   execId: string;
 }
 
-/** Task/Shutdown: ends the shim if it has no containers. */
+/** Task/Shutdown stops the shim if it has no containers. */
 export interface ShimShutdownRequest {
   id: string;
   now: boolean;
 }
 
-/** Task/Wait: answers once the process has ended, however often it is asked. */
+/** Task/Wait returns once the process has exited. It can be called repeatedly. */
 export interface ShimWaitRequest {
   id: string;
   execId: string;

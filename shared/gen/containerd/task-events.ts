@@ -5,9 +5,9 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Timestamp } from "./types.ts";
 
-/** Payloads of the /tasks/... events that we look into. */
+/** Payloads of the /tasks/... events that Shoal decodes. */
 
-/** `id` equals `container_id` for a container's first process, else it is the id of an exec. */
+/** `id` equals `container_id` for a container's init process. Otherwise it is an exec ID. */
 export interface TaskExit {
   containerId: string;
   id: string;

@@ -17,7 +17,7 @@ import {
 } from "@grpc/grpc-js";
 import { Any, Empty, Mount, Timestamp } from "./types.ts";
 
-/** Running processes: a task is the running side of a container. */
+/** The task service. In containerd, a task is the running instance of a container. */
 
 export const TaskStatus = { UNKNOWN: 0, CREATED: 1, RUNNING: 2, STOPPED: 3, PAUSED: 4, PAUSING: 5 } as const;
 
@@ -33,9 +33,9 @@ export namespace TaskStatus {
 }
 
 export interface TaskProcess {
-  /** may be empty in lists */
+  /** Can be empty in list responses. */
   containerId: string;
-  /** the container's id, for its first process */
+  /** For the init process, this is the container ID. */
   id: string;
   pid: number;
   status: TaskStatus;
@@ -62,7 +62,7 @@ export interface CreateTaskResponse {
   pid: number;
 }
 
-/** A process of a container; an empty exec_id is its first process. */
+/** Identifies a process in a container. An empty exec_id refers to the init process. */
 export interface ProcessRequest {
   containerId: string;
   execId: string;
@@ -121,7 +121,7 @@ export interface ResizePtyRequest {
 
 export interface UpdateTaskRequest {
   containerId: string;
-  /** Limits as the OCI runtime specification has them, in JSON. */
+  /** Resource limits as JSON, in the format of the OCI runtime specification. */
   resources: Any | undefined;
 }
 

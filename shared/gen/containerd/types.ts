@@ -5,9 +5,9 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
 /**
- * Messages that several services of containerd's API share. This is the subset that the agent calls, with
- * the field numbers of containerd 1.6 (unchanged since 1.0). Only service paths and field numbers matter on
- * the wire, so message names are ours.
+ * Messages shared by several services of containerd's API. These files define only the subset that the agent calls, with
+ * the field numbers of containerd 1.6 (unchanged since 1.0). Only service paths and field numbers are sent on the wire, so
+ * the message names can differ from containerd's.
  */
 
 export interface Any {
