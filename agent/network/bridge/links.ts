@@ -243,8 +243,9 @@ export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
     lines.push(`route replace default${viaOf(gateway.host)} dev ${gateway.name}`);
   }
   if (gateway6 !== undefined) {
-    const family = gateway6.host6 === '' ? '-6 ' : '';
-    lines.push(`${family}route replace default${viaOf(gateway6.host6)} dev ${gateway6.name}`);
+    // Without a gateway, "default" would mean IPv4, and a batch cannot have the option -6.
+    const destination = gateway6.host6 === '' ? '::/0' : 'default';
+    lines.push(`route replace ${destination}${viaOf(gateway6.host6)} dev ${gateway6.name}`);
   }
   return lines;
 }

@@ -249,3 +249,14 @@ test("a new bridge avoids an overlay's subnet unless the user asks for it", asyn
   );
   await networks.close();
 });
+
+test('a container on a layer 3 ipvlan network gets an IPv6 default route without a gateway', async (t) => {
+  const { kernel, networks } = controller();
+  await networks.adopt([]);
+  const lan = spec('lan', 'ipvlan', { parent: 'eth0', ipvlan_mode: 'l3' });
+  const pools = [...lan.pools, { subnet: 'fd00:5::/64', gateway: '', range: '', auxAddresses: {} }];
+  await networks.create({ ...lan, ipv6: true, pools });
+  await networks.attach(attachment('web', 'lan'), soon());
+  t.true(kernel.commands.includes('route replace ::/0 dev eth0'));
+  await networks.close();
+});
