@@ -169,11 +169,12 @@ export class Supervisor {
     }
     this.#starts++;
     child.unref();
-    const released = new Promise<undefined>((resolve) => {
-      if (ending.aborted) resolve(undefined);
-      ending.addEventListener('abort', () => resolve(undefined), { once: true });
-    });
-    const why = await Promise.race([ended, released]);
+    if (ending.aborted) return;
+    const released = Promise.withResolvers<undefined>();
+    const release = () => released.resolve(undefined);
+    ending.addEventListener('abort', release, { once: true });
+    const why = await Promise.race([ended, released.promise]);
+    ending.removeEventListener('abort', release);
     if (why === undefined) return;
     this.#lastEnd = why;
     this.#log.warn('exited', { why });
