@@ -1,5 +1,5 @@
 import { DamagedFileError, ifDamaged } from '../shared/io/state-file.ts';
-import { prepareStateDirectory } from './node/io/state-directory.ts';
+import { prepareStateDirectory } from './cluster/node/io/state-directory.ts';
 import 'reflect-metadata'; // tsyringe does not load without it
 import { mkdirSync } from 'node:fs';
 import { homedir, hostname as osHostname } from 'node:os';
@@ -16,43 +16,63 @@ import { LIB_FOLDER } from '../shared/io/lib-folder.ts';
 import { processMetrics } from '../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import { SHOAL_VERSION } from '../shared/version.ts';
-import { identifyBy } from './access/identify.ts';
-import { ManagerAccess } from './access/io/manager-access.ts';
-import { openHostDashboard } from './dashboard/io/of-host.ts';
-import { examineHost } from './doctor/io/examine.ts';
-import { BuildkitDoor } from './engine/buildkit/io/door.ts';
-import { KeptFolders } from './engine/buildkit/io/kept-folders.ts';
-import { openSessionInputs } from './engine/buildkit/io/open-session-inputs.ts';
-import { withKeptContexts } from './engine/buildkit/kept-contexts.ts';
-import { Sessions } from './engine/buildkit/sessions.ts';
-import { ControlAccess } from './engine/control-access.ts';
-import type { EngineDeps } from './engine/deps.ts';
-import { engineDispatch } from './engine/dispatch.ts';
-import { imageUsers } from './engine/image-users.ts';
-import { managerControl } from './engine/io/control-client.ts';
-import { hostFacts } from './engine/io/host-facts.ts';
-import { openKeptSocket } from './engine/io/kept-socket.ts';
-import { serveMetrics } from './engine/io/metrics-server.ts';
-import { processTable } from './engine/io/process-table.ts';
-import { waitForWritableDisk } from './engine/io/read-only-start.ts';
-import { EngineServer } from './engine/io/server.ts';
-import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
-import { engineRoutes } from './engine/routes/all.ts';
-import { metricsRoutes } from './engine/routes/metrics.ts';
-import { plainHostWarnings, tcpHostUrl } from './engine/tcp-host.ts';
-import { publishContainerLives } from './events/container-events.ts';
-import { FileTool } from './file-tool/io/file-tool.ts';
+import { identifyBy } from './api/access/identify.ts';
+import { ManagerAccess } from './api/access/io/manager-access.ts';
+import { BuildkitDoor } from './api/buildkit/io/door.ts';
+import { KeptFolders } from './api/buildkit/io/kept-folders.ts';
+import { openSessionInputs } from './api/buildkit/io/open-session-inputs.ts';
+import { withKeptContexts } from './api/buildkit/kept-contexts.ts';
+import { Sessions } from './api/buildkit/sessions.ts';
+import { openHostDashboard } from './api/dashboard/io/of-host.ts';
+import { examineHost } from './api/doctor/io/examine.ts';
+import { ControlAccess } from './api/engine/control-access.ts';
+import type { EngineDeps } from './api/engine/deps.ts';
+import { engineDispatch } from './api/engine/dispatch.ts';
+import { imageUsers } from './api/engine/image-users.ts';
+import { managerControl } from './api/engine/io/control-client.ts';
+import { hostFacts } from './api/engine/io/host-facts.ts';
+import { openKeptSocket } from './api/engine/io/kept-socket.ts';
+import { serveMetrics } from './api/engine/io/metrics-server.ts';
+import { processTable } from './api/engine/io/process-table.ts';
+import { waitForWritableDisk } from './api/engine/io/read-only-start.ts';
+import { EngineServer } from './api/engine/io/server.ts';
+import { checkTcpHosts } from './api/engine/io/tcp-listeners.ts';
+import { engineRoutes } from './api/engine/routes/all.ts';
+import { metricsRoutes } from './api/engine/routes/metrics.ts';
+import { RemoteTaskHosts } from './api/relay/io/task-hosts.ts';
+import { relayedRoutes } from './api/relay/relayed-routes.ts';
+import { taskRoutes } from './api/relay/task-routes.ts';
+import { volumeRoutes, volumeRoutesOfNodes } from './api/relay/volume-routes.ts';
+import { cpuDemandMs } from './cluster/node/io/cpu-demand.ts';
+import { preflight } from './cluster/node/io/preflight.ts';
+import { StartLimit } from './cluster/node/start-limit.ts';
+import { nodeLocalAttachment } from './cluster/task/wiring.ts';
+import { publishContainerLives } from './containers/events/container-events.ts';
+import { cdiDeviceNames } from './containers/runtime/cdi.ts';
+import { containersParent, inContainersScope } from './containers/runtime/containers-scope.ts';
+import { cgroupMounts } from './containers/runtime/io/cgroup-files.ts';
+import { hostConfinement } from './containers/runtime/io/confinement.ts';
+import {
+  accepts,
+  containerdCommand,
+  waitReady,
+} from './containers/runtime/io/containerd-daemon.ts';
+import { readCdiSpecs } from './containers/runtime/io/devices.ts';
+import { hostLimits } from './containers/runtime/io/host.ts';
+import { linkToPort } from './containers/runtime/io/port-link.ts';
+import { hasSystemd, isGoingDown } from './containers/runtime/io/systemd.ts';
+import { checkTakeover } from './containers/runtime/io/takeover.ts';
+import { VolumeArchives } from './containers/volume/io/volume-archives.ts';
+import { FileTool } from './host/file-tool/io/file-tool.ts';
+import { proxiesOfEnvironment } from './host/http/proxy.ts';
+import { textOf } from './host/process/io/processes.ts';
+import { Supervisor } from './host/process/io/supervisor.ts';
 import { ImageCollector } from './image/collector.ts';
 import { lastUsesFile } from './image/io/last-uses-file.ts';
 import { releaseAbandonedLeases } from './image/io/leases.ts';
 import { useHostRoots } from './image/io/trust.ts';
-import { proxiesOfEnvironment } from './image/proxy.ts';
-import { isForwarding } from './network/io/forwarding.ts';
-import { hostRoutes } from './network/io/host-routes.ts';
-import { cpuDemandMs } from './node/io/cpu-demand.ts';
-import { preflight } from './node/io/preflight.ts';
-import { Supervisor } from './node/io/supervisor.ts';
-import { StartLimit } from './node/start-limit.ts';
+import { hostRoutes } from './network/host-routes/io/host-routes.ts';
+import { isForwarding } from './network/kernel/io/forwarding.ts';
 import {
   BUILDER,
   CGROUP_PARENT,
@@ -88,28 +108,12 @@ import {
   VOLUME_CLAIMS,
   VOLUMES,
 } from './parts.ts';
-import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
-import { relayedRoutes } from './relay/relayed-routes.ts';
-import { taskRoutes } from './relay/task-routes.ts';
-import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
-import { cdiDeviceNames } from './runtime/cdi.ts';
-import { containersParent, inContainersScope } from './runtime/containers-scope.ts';
-import { cgroupMounts } from './runtime/io/cgroup-files.ts';
-import { hostConfinement } from './runtime/io/confinement.ts';
-import { accepts, containerdCommand, waitReady } from './runtime/io/containerd-daemon.ts';
-import { readCdiSpecs } from './runtime/io/devices.ts';
-import { hostLimits } from './runtime/io/host.ts';
-import { linkToPort } from './runtime/io/port-link.ts';
-import { textOf } from './runtime/io/processes.ts';
-import { hasSystemd, isGoingDown } from './runtime/io/systemd.ts';
-import { checkTakeover } from './runtime/io/takeover.ts';
 import { type AgentFlags, agentFlags } from './settings/flags.ts';
 import type { HostConfig } from './settings/host-config.ts';
 import { readHostConfig } from './settings/io/host-config-file.ts';
 import type { RawFlags } from './settings/raw-flags.ts';
-import { nodeLocalAttachment } from './task/wiring.ts';
-import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from './usage.ts';
-import { VolumeArchives } from './volume/io/volume-archives.ts';
+import { plainHostWarnings, tcpHostUrl } from './settings/tcp-host.ts';
+import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from './settings/usage.ts';
 
 /** Parses the command line. Throws `invalid-argument` with a one-line message about the correct usage. */
 function parseFlags() {

@@ -28,5 +28,5 @@ node --disable-warning=ExperimentalWarning deploy/strip.ts dist
 native=dist/$(uname -m)
 if command -v cc >/dev/null; then sh deploy/native.sh "$native"; fi
 # Do not ship the shell fallback of the logger, because its presence would stop `shoal setup` from compiling the C version.
-cmp -s agent/runtime/logger/logger.sh "$native/shoal-logger" && rm "$native/shoal-logger"
+cmp -s agent/containers/runtime/logger/logger.sh "$native/shoal-logger" && rm "$native/shoal-logger"
 exit 0

@@ -3,7 +3,9 @@ import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { digestOfName } from '../../shared/model/image-digest.ts';
-import type { ContainerdClient } from '../containerd/io/containerd.ts';
+import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
+import { bodyOf, HttpClient } from '../host/http/io/http.ts';
+import { NO_PROXIES } from '../host/http/proxy.ts';
 import {
   danglingName,
   findImage,
@@ -22,7 +24,6 @@ import { commitContainer } from './io/commit.ts';
 import { compressedImage, compressedManifest } from './io/compressed.ts';
 import { ContentStore } from './io/content.ts';
 import { hostArchitecture } from './io/host.ts';
-import { bodyOf, HttpClient } from './io/http.ts';
 import { type ImageContent, ImageStore, type LayerWork } from './io/image-store.ts';
 import { importRootfs } from './io/import.ts';
 import { loadArchive } from './io/load.ts';
@@ -48,7 +49,6 @@ import { mountSources } from './mounts.ts';
 import { ClusterSource } from './peers/cluster-source.ts';
 import { HostImages } from './peers/host-images.ts';
 import type { ImageNeighbours, SharedImages } from './peers/types.ts';
-import { NO_PROXIES } from './proxy.ts';
 import {
   familiarFull,
   familiarName,

@@ -2,22 +2,17 @@ import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
 import { parseGenericResources } from '../../shared/model/generic-resources.ts';
-import type { PressureSettings } from '../disk/pressure.ts';
-import {
-  parseTcpAddress,
-  parseTcpHost,
-  type TcpAddress,
-  type TcpHost,
-} from '../engine/tcp-host.ts';
+import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
+import type { PressureSettings } from '../containers/disk/pressure.ts';
+import type { ProxySettings } from '../host/http/proxy.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
-import type { ProxySettings } from '../image/proxy.ts';
+import type { ImagePolicy } from '../image/trust/policy.ts';
 import { type NetworkSettings, NO_NETWORK_SETTINGS } from '../network/bridge/definitions.ts';
-import type { ForwardingSettings } from '../network/forwarding.ts';
-import { NO_TASK_DEFAULTS, type TaskDefaults } from '../task/task-defaults.ts';
-import type { ImagePolicy } from '../trust/policy.ts';
+import type { ForwardingSettings } from '../network/kernel/forwarding.ts';
 import { type HostConfig, NO_HOST_CONFIG } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
+import { parseTcpAddress, parseTcpHost, type TcpAddress, type TcpHost } from './tcp-host.ts';
 
 /** The validated settings of shoald. Paths are absolute. */
 export type AgentFlags = Readonly<{

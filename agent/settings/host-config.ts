@@ -9,16 +9,16 @@ import { isLogDriver } from '../../shared/model/log-driver.ts';
 import { logNumber } from '../../shared/model/log-number.ts';
 import { isForwardingOption } from '../../shared/model/log-options.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
-import type { PressureSettings, Threshold } from '../disk/pressure.ts';
-import type { TlsFiles } from '../engine/tcp-host.ts';
+import type { TaskDefaults } from '../containers/common/task-defaults.ts';
+import type { PressureSettings, Threshold } from '../containers/disk/pressure.ts';
+import type { ProxySettings } from '../host/http/proxy.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
-import type { ProxySettings } from '../image/proxy.ts';
+import type { ImagePolicy } from '../image/trust/policy.ts';
 import type { PoolRange } from '../network/bridge/addresses.ts';
 import type { NetworkSettings } from '../network/bridge/definitions.ts';
-import type { TaskDefaults } from '../task/task-defaults.ts';
-import type { ImagePolicy } from '../trust/policy.ts';
 import type { RawFlags } from './raw-flags.ts';
+import type { TlsFiles } from './tcp-host.ts';
 
 /** A host's settings from daemon.json. An absent field was not set. */
 export type HostSettings = Readonly<{

@@ -1,8 +1,8 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { nearest } from '../../shared/nearest.ts';
-import { FLAG_NAMES, FLAG_OPTIONS } from '../usage.ts';
 import { type HostConfig, hostConfig, KNOWN_KEYS } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
+import { FLAG_NAMES, FLAG_OPTIONS } from './usage.ts';
 
 const NOT_IN_FILES = ['help', 'version', 'config-file'];
 

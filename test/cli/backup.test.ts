@@ -2,7 +2,7 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readBackup } from '../../agent/node/backup.ts';
+import { readBackup } from '../../agent/cluster/node/backup.ts';
 import { clusterRestore } from '../../cli/cluster.ts';
 import { openBackup, writeBackup } from '../../cli/io/backup-file.ts';
 import type { Engine } from '../../cli/io/engine.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import type { Package } from '../../agent/sbom/types.ts';
+import type { Package } from '../../agent/builder/sbom/types.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));

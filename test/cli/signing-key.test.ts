@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import test from 'ava';
-import { isSignedBy } from '../../agent/trust/io/public-key.ts';
+import { isSignedBy } from '../../agent/image/trust/io/public-key.ts';
 import { isSealed, newSigningKey, signatureOf, signingKey } from '../../cli/io/signing-key.ts';
 import { SEALED_KEY, SEALED_KEY_PUBLIC } from '../support/cosign-vectors.ts';
 

@@ -1,8 +1,8 @@
 // Fuzzes the Engine API of a real host. Each seed sends one mutated request to one route.
 import { connect } from 'node:net';
-import type { EngineDeps } from '../../agent/engine/deps.ts';
-import { engineRoutes } from '../../agent/engine/routes/all.ts';
-import { volumeRoutes } from '../../agent/relay/volume-routes.ts';
+import type { EngineDeps } from '../../agent/api/engine/deps.ts';
+import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
+import { volumeRoutes } from '../../agent/api/relay/volume-routes.ts';
 import { type FuzzedRequest, fuzzedRequest, type Variables } from './api-requests.ts';
 import { SAMPLES, TARGET } from './api-samples.ts';
 import { Dice } from './dice.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { readBackup } from '../../agent/node/backup.ts';
+import { readBackup } from '../../agent/cluster/node/backup.ts';
 import { openBackup } from '../../cli/io/backup-file.ts';
 import { openLog } from '../../manager/raft/io/open-log.ts';
 import { decodeDirectory } from '../../manager/raft/node/members.ts';

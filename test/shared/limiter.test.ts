@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Broadcast } from '../../agent/runtime/broadcast.ts';
+import { Broadcast } from '../../agent/containers/runtime/broadcast.ts';
 import { Limiter } from '../../shared/limiter.ts';
 
 test('a limiter runs no more than its limit at once, in the order asked', async (t) => {

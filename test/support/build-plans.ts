@@ -1,6 +1,6 @@
 // Fixtures for build plans and requests, so that tests can run the build engine without the Dockerfile frontend.
-import type { CopyStep, FilesFrom, Plan, RunStep, Step } from '../../agent/build/plan-types.ts';
-import type { BuildRequest, ContextFiles } from '../../agent/build/types.ts';
+import type { CopyStep, FilesFrom, Plan, RunStep, Step } from '../../agent/builder/plan-types.ts';
+import type { BuildRequest, ContextFiles } from '../../agent/builder/types.ts';
 
 export function runStep(script: string, fields: Partial<RunStep> = {}): RunStep {
   return {

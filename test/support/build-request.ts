@@ -1,9 +1,9 @@
-import type { BaseImage, Known } from '../../agent/build/language/base-images.ts';
-import { imageKey } from '../../agent/build/language/base-images.ts';
-import { type Dockerfile, parseDockerfile } from '../../agent/build/language/dockerfile.ts';
-import { imagesNeeded, planBuild } from '../../agent/build/language/plan.ts';
-import type { Plan } from '../../agent/build/plan-types.ts';
-import type { BuildRequest } from '../../agent/build/types.ts';
+import type { BaseImage, Known } from '../../agent/builder/language/base-images.ts';
+import { imageKey } from '../../agent/builder/language/base-images.ts';
+import { type Dockerfile, parseDockerfile } from '../../agent/builder/language/dockerfile.ts';
+import { imagesNeeded, planBuild } from '../../agent/builder/language/plan.ts';
+import type { Plan } from '../../agent/builder/plan-types.ts';
+import type { BuildRequest } from '../../agent/builder/types.ts';
 
 /** Returns a build request with no files, secrets or options. */
 export function buildRequest(given: Partial<BuildRequest> = {}): BuildRequest {

@@ -8,12 +8,12 @@ import { promisify } from 'node:util';
  */
 const ROOT = resolve(import.meta.dirname, '../..');
 const SOURCES = {
-  'shoal-files': 'agent/file-tool',
-  'shoal-logger': 'agent/runtime/logger',
-  'shoal-datagram': 'agent/logs/drivers/datagram',
-  'shoal-rule-watch': 'agent/network/rule-watch',
-  'shoal-port-link': 'agent/runtime/port-link',
-  'namespace-sockets.node': 'agent/network/namespace-sockets',
+  'shoal-files': 'agent/host/file-tool',
+  'shoal-logger': 'agent/containers/runtime/logger',
+  'shoal-datagram': 'agent/containers/log-drivers/datagram',
+  'shoal-rule-watch': 'agent/network/kernel/rule-watch',
+  'shoal-port-link': 'agent/containers/runtime/port-link',
+  'namespace-sockets.node': 'agent/network/kernel/namespace-sockets',
   'malloc-trim.node': 'shared/io/malloc-trim',
 } as const;
 

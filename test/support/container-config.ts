@@ -1,4 +1,4 @@
-import type { ContainerConfig, ExecConfig } from '../../agent/runtime/types.ts';
+import type { ContainerConfig, ExecConfig } from '../../agent/containers/runtime/types.ts';
 
 /** Default exec configuration, with an empty command and with stdout and stderr attached. */
 export const EXEC: ExecConfig = {

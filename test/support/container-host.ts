@@ -1,7 +1,11 @@
+import type { ContainerdRuntime, RuntimeOptions } from '../../agent/containers/runtime/runtime.ts';
+import type {
+  ContainerConfig,
+  ExecConfig,
+  LogQuery,
+} from '../../agent/containers/runtime/types.ts';
 import type { ContainerdImages } from '../../agent/image/images.ts';
 import type { Image } from '../../agent/image/types.ts';
-import type { ContainerdRuntime, RuntimeOptions } from '../../agent/runtime/runtime.ts';
-import type { ContainerConfig, ExecConfig, LogQuery } from '../../agent/runtime/types.ts';
 import { containerConfig, EXEC } from './container-config.ts';
 import { busyboxRootfs, TestContainerd } from './containerd.ts';
 

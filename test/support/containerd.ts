@@ -7,11 +7,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pack } from 'tar-stream';
-import { ContainerdClient } from '../../agent/containerd/io/containerd.ts';
+import {
+  containerdCommand,
+  waitReady,
+} from '../../agent/containers/runtime/io/containerd-daemon.ts';
+import { ContainerdRuntime, type RuntimeOptions } from '../../agent/containers/runtime/runtime.ts';
+import { ContainerdClient } from '../../agent/host/containerd/io/containerd.ts';
 import { ContainerdImages } from '../../agent/image/images.ts';
 import type { RegistryOptions } from '../../agent/image/io/registry-host.ts';
-import { containerdCommand, waitReady } from '../../agent/runtime/io/containerd-daemon.ts';
-import { ContainerdRuntime, type RuntimeOptions } from '../../agent/runtime/runtime.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import { sanitized } from './c-programs.ts';

@@ -1,5 +1,5 @@
-import { certificateOfCluster } from '../../agent/dashboard/io/certificate.ts';
-import { openDashboard } from '../../agent/dashboard/io/listener.ts';
+import { certificateOfCluster } from '../../agent/api/dashboard/io/certificate.ts';
+import { openDashboard } from '../../agent/api/dashboard/io/listener.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import type { EngineHost } from './engine-host.ts';

@@ -1,4 +1,4 @@
-import type { DiskUsage } from '../../agent/disk/pressure.ts';
+import type { DiskUsage } from '../../agent/containers/disk/pressure.ts';
 
 export const HEALTHY_DISK: DiskUsage = {
   path: '/var/lib/shoal',

@@ -1,5 +1,5 @@
-import { planRequest } from '../../agent/build/engine/plan-request.ts';
-import type { Plan } from '../../agent/build/plan-types.ts';
+import type { Plan } from '../../agent/builder/plan-types.ts';
+import { planRequest } from '../../agent/builder/solver/plan-request.ts';
 import type {
   BuildEvent,
   Builder,
@@ -7,7 +7,7 @@ import type {
   Built,
   CacheRecord,
   PruneRequest,
-} from '../../agent/build/types.ts';
+} from '../../agent/builder/types.ts';
 
 type Work = (
   request: BuildRequest,

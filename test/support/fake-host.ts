@@ -3,13 +3,6 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import type {
-  CommitOptions,
-  FoundRepository,
-  Image,
-  Images,
-  PushedImage,
-} from '../../agent/image/types.ts';
-import type {
   AttachedStreams,
   Container,
   ContainerChange,
@@ -23,7 +16,14 @@ import type {
   LogQuery,
   Runtime,
   RuntimeEvent,
-} from '../../agent/runtime/types.ts';
+} from '../../agent/containers/runtime/types.ts';
+import type {
+  CommitOptions,
+  FoundRepository,
+  Image,
+  Images,
+  PushedImage,
+} from '../../agent/image/types.ts';
 import { ShoalError } from '../../shared/errors.ts';
 
 type Ended = { exitCode: number; oomKilled: boolean; atMs: number };

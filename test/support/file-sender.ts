@@ -1,7 +1,7 @@
 // Serves a local directory like a BuildKit client. It always lists the whole directory and ignores path filters.
 
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { sendTree } from '../../agent/engine/buildkit/io/send-tree.ts';
+import { sendTree } from '../../agent/api/buildkit/io/send-tree.ts';
 import type { OfferedService } from './build-client.ts';
 
 const bytes = (value: Buffer) => value;

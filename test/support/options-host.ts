@@ -1,6 +1,6 @@
-import type { LimitFacts } from '../../agent/runtime/cgroup-limits.ts';
-import type { OptionsHost } from '../../agent/standalone/options/container-config.ts';
-import { NO_TASK_DEFAULTS } from '../../agent/task/task-defaults.ts';
+import { NO_TASK_DEFAULTS } from '../../agent/containers/common/task-defaults.ts';
+import type { LimitFacts } from '../../agent/containers/runtime/cgroup-limits.ts';
+import type { OptionsHost } from '../../agent/containers/standalone/options/container-config.ts';
 
 /** A host with two CPUs and cgroup v1 that supports every resource limit. */
 export const LIMIT_FACTS: LimitFacts = {

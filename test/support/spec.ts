@@ -1,7 +1,7 @@
-import { capabilities } from '../../agent/runtime/capabilities.ts';
-import type { OciDevice, OciSpec } from '../../agent/runtime/oci.ts';
-import { buildSpec, type HostFacts } from '../../agent/runtime/spec.ts';
-import type { ContainerConfig } from '../../agent/runtime/types.ts';
+import { capabilities } from '../../agent/containers/runtime/capabilities.ts';
+import type { OciDevice, OciSpec } from '../../agent/containers/runtime/oci.ts';
+import { buildSpec, type HostFacts } from '../../agent/containers/runtime/spec.ts';
+import type { ContainerConfig } from '../../agent/containers/runtime/types.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { containerConfig } from './container-config.ts';
 

@@ -1,7 +1,7 @@
-import type { TrustDeps } from '../../agent/trust/image-trust.ts';
-import { isSignedBy } from '../../agent/trust/io/public-key.ts';
-import type { ImagePolicy } from '../../agent/trust/policy.ts';
-import type { Signature } from '../../agent/trust/signature.ts';
+import type { TrustDeps } from '../../agent/image/trust/image-trust.ts';
+import { isSignedBy } from '../../agent/image/trust/io/public-key.ts';
+import type { ImagePolicy } from '../../agent/image/trust/policy.ts';
+import type { Signature } from '../../agent/image/trust/signature.ts';
 
 /** Fake dependencies for image verification, with signatures and keys in memory. */
 export class TrustParts implements TrustDeps {

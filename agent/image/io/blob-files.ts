@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import { IntrospectionService } from '../../../shared/gen/containerd/introspection.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
-import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 
 /**
  * The files behind containerd's content store. containerd syncs the content of a blob and its own record of it. Older versions do

@@ -3,7 +3,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
-import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { type Descriptor, OCI_CONFIG, OCI_LAYER, type Platform } from '../manifest.ts';
 import type { CommitOptions } from '../types.ts';
 import { sha256 } from './digest.ts';

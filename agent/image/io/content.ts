@@ -7,7 +7,7 @@ import {
   type WriteResponse,
 } from '../../../shared/gen/containerd/content.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
-import { type ContainerdClient, containerdError } from '../../containerd/io/containerd.ts';
+import { type ContainerdClient, containerdError } from '../../host/containerd/io/containerd.ts';
 import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
 import { BlobFiles } from './blob-files.ts';
 import { withLease } from './leases.ts';

@@ -5,8 +5,8 @@ import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import { Limiter } from '../../../shared/limiter.ts';
-import type { ContainerdClient } from '../../containerd/io/containerd.ts';
-import { layerFolders, syncLayer } from '../../containerd/io/snapshot-files.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import {
   type ConfigDocument,
   choosePlatform,

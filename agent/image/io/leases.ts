@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isShoalError } from '../../../shared/errors.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
-import type { ContainerdClient } from '../../containerd/io/containerd.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 
 /** The same as in containerd's own client, because a large image over a slow link takes hours. */
 const LEASE_MS = 86_400_000;

@@ -1,9 +1,9 @@
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { type HttpRequest, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import type { Descriptor } from '../manifest.ts';
 import { type Reference, registryName } from '../reference.ts';
 import type { BlobSource, BlobTarget } from '../source.ts';
 import type { RegistryAuth } from '../types.ts';
-import { type HttpRequest, type HttpResponse, readBody } from './http.ts';
 import { credentialSources, registryMessage } from './registry.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { RegistrySession } from './registry-session.ts';

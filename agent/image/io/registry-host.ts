@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { cidrContains, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
-import type { ProxySettings } from '../proxy.ts';
+import { HttpClient, type HttpOptions } from '../../host/http/io/http.ts';
+import type { ProxySettings } from '../../host/http/proxy.ts';
 import { isLoopback, registryName } from '../reference.ts';
 import type { RegistryAuth } from '../types.ts';
-import { HttpClient, type HttpOptions } from './http.ts';
 import type { Throttling } from './throttling.ts';
 import { certificatesFor } from './trust.ts';
 

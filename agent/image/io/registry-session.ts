@@ -1,7 +1,7 @@
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { type HttpRequest, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import { type Challenge, supportedChallenges, tokenUrl } from '../auth.ts';
 import type { RegistryAuth } from '../types.ts';
-import { type HttpRequest, type HttpResponse, readBody } from './http.ts';
 import type { RegistryHost } from './registry-host.ts';
 import { honoringRetryAfter } from './throttling.ts';
 

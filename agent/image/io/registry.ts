@@ -1,4 +1,5 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { bodyOf, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import { isForRegistry } from '../auth.ts';
 import {
   DOCKER_INDEX,
@@ -12,7 +13,6 @@ import { familiarFull, familiarRepository, type Reference, registryName } from '
 import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
 import type { RegistryAuth } from '../types.ts';
 import { sha256 } from './digest.ts';
-import { bodyOf, type HttpResponse, readBody } from './http.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { type CredentialSource, RegistrySession } from './registry-session.ts';
 import { statusError } from './throttling.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isShoalError } from '../../../shared/errors.ts';
-import { isFinal } from './http.ts';
+import { isFinal } from '../../host/http/io/http.ts';
 
 const TRIES = 5;
 /** An attempt that transfers this many additional bytes resets the attempt count. */

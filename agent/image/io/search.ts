@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { readBody } from '../../host/http/io/http.ts';
 import { MAX_DOCUMENT_BYTES, parseJson, record, text } from '../manifest.ts';
 import type { FoundRepository, RegistryAuth } from '../types.ts';
-import { readBody } from './http.ts';
 import { credentialSources } from './registry.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { RegistrySession } from './registry-session.ts';

@@ -1,8 +1,8 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import type { HttpResponse } from '../../host/http/io/http.ts';
 import { retryAfterMs } from '../retry-after.ts';
 import type { ImageProgress } from '../types.ts';
-import type { HttpResponse } from './http.ts';
 
 /** Enables waiting for `Retry-After`. Each wait is reported to `onProgress`. */
 export type Throttling = Readonly<{ clock: Clock; onProgress?: (line: ImageProgress) => void }>;

@@ -42,7 +42,7 @@ export type Located = Readonly<{
   puller: string;
 }>;
 
-/** A signature from `agent/trust`. This module passes it between nodes without verifying it. */
+/** A signature from `agent/image/trust`. This module passes it between nodes without verifying it. */
 export type PeerSignature = Readonly<{ payload: Uint8Array; signature: string }>;
 
 /** Access to the other hosts that may have one task's image. */

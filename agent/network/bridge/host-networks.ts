@@ -4,8 +4,8 @@ import { newHexId } from '../../../shared/ids.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
-import type { PortHolder } from '../ports.ts';
-import type { RuleChange } from '../rule-changes.ts';
+import type { PortHolder } from '../kernel/ports.ts';
+import type { RuleChange } from '../kernel/rule-changes.ts';
 import {
   type Attached,
   hiddenFor,

@@ -1,4 +1,4 @@
-import type { CutFlow } from '../diff.ts';
+import type { CutFlow } from '../kernel/diff.ts';
 import type { HostState, LinkState } from './links.ts';
 
 /** The kernel operations that bridge networks need. Each operation has taken effect when its promise resolves. */

@@ -1,6 +1,6 @@
 import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/cidr.ts';
-import { gatewayMac } from '../names.ts';
-import type { TableState } from '../state.ts';
+import type { TableState } from '../kernel/state.ts';
+import { gatewayMac } from '../model/names.ts';
 
 // Each of Shoal's links records its purpose in its alias, so nothing has to be stored on disk. After a crash, the
 // aliases show which container has which address. Links without such an alias are never touched.

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { cidrsOverlap, parseCidr } from '../../../shared/model/cidr.ts';
-import { EGRESS_POOL } from '../names.ts';
+import { EGRESS_POOL } from '../model/names.ts';
 import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
 import {
   BRIDGE_ID,

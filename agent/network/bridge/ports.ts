@@ -1,6 +1,6 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/host-port.ts';
-import type { HeldPort, PortHolder, Relay } from '../ports.ts';
+import type { HeldPort, PortHolder, Relay } from '../kernel/ports.ts';
 import { ALL_ADDRESSES } from './table.ts';
 import type { PublishedPort, PublishRequest } from './types.ts';
 

@@ -1,5 +1,5 @@
-import { parseTable } from '../parse.ts';
-import { ruleCount } from '../tables.ts';
+import { parseTable } from '../kernel/parse.ts';
+import { ruleCount } from '../kernel/tables.ts';
 import { type BridgeState, type HostState, type LinkState, parseAlias } from './links.ts';
 import { BRIDGE_SHAPE } from './table.ts';
 

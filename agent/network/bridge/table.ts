@@ -1,8 +1,8 @@
 import { formatCidr, parseCidr } from '../../../shared/model/cidr.ts';
-import type { CutFlow } from '../diff.ts';
-import { BRIDGE_TABLE } from '../names.ts';
-import type { TableState } from '../state.ts';
-import { shape } from '../tables.ts';
+import type { CutFlow } from '../kernel/diff.ts';
+import type { TableState } from '../kernel/state.ts';
+import { shape } from '../kernel/tables.ts';
+import { BRIDGE_TABLE } from '../model/names.ts';
 import type { GatewayMode } from './options.ts';
 import type { PublishedPort } from './types.ts';
 

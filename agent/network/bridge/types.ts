@@ -1,4 +1,4 @@
-import type { Wiring } from '../types.ts';
+import type { Wiring } from '../model/types.ts';
 
 /** A host-local network, either predefined or user-defined. */
 export type HostNetwork = HostNetworkSpec &

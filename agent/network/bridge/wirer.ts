@@ -1,8 +1,8 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { diffTable } from '../diff.ts';
-import { tableTransactions } from '../render.ts';
-import type { TableState } from '../state.ts';
+import { diffTable } from '../kernel/diff.ts';
+import { tableTransactions } from '../kernel/render.ts';
+import type { TableState } from '../kernel/state.ts';
 import {
   type Attached,
   bridgePlan,

@@ -1,8 +1,8 @@
 import { cidrContains, formatIp, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
-import { type AttachedTask, subnetsOf } from '../facts.ts';
-import { type Addressed, addressIn, IPV4, IPV6 } from '../family.ts';
-import type { LocalTask, NetworkView } from '../types.ts';
-import { type NetworkSlice, sameSlice, sliceView } from '../view.ts';
+import { type AttachedTask, subnetsOf } from '../model/facts.ts';
+import { type Addressed, addressIn, IPV4, IPV6 } from '../model/family.ts';
+import type { LocalTask, NetworkView } from '../model/types.ts';
+import { type NetworkSlice, sameSlice, sliceView } from '../model/view.ts';
 
 /** A service keeps its VIP for its whole lifetime. */
 const VIP_TTL_SECONDS = 30;

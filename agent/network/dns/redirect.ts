@@ -1,7 +1,7 @@
 // Netlink messages that connect port 53 of 127.0.0.11 with the DNS server's sockets in a container. They are encoded here because
 // running `nft` would add a process to every container start. Netlink headers use the host's byte order, which is little-endian on
 // all supported architectures. The numbers are from <linux/netlink.h>, <linux/rtnetlink.h> and <linux/netfilter/nf_tables.h>.
-import { CONTAINER_NAMESERVER } from '../names.ts';
+
 import {
   attribute,
   type Bytes,
@@ -10,7 +10,8 @@ import {
   littleEndian,
   message,
   NLA_NESTED,
-} from '../netlink.ts';
+} from '../kernel/netlink.ts';
+import { CONTAINER_NAMESERVER } from '../model/names.ts';
 
 export type ListenerPorts = Readonly<{ udp: number; tcp: number }>;
 

@@ -1,4 +1,4 @@
-import { CONTAINER_NAMESERVER } from '../names.ts';
+import { CONTAINER_NAMESERVER } from '../model/names.ts';
 import type { Answer } from './directory.ts';
 import { isLoopbackServer, parseResolvConf } from './resolv-conf.ts';
 

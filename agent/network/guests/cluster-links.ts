@@ -15,8 +15,8 @@ import { within } from '../../../shared/within.ts';
 import { containerNamespace } from '../bridge/names.ts';
 import type { EndpointRequest, HostEndpoint } from '../bridge/types.ts';
 import type { Answer } from '../dns/directory.ts';
-import { containerMac } from '../names.ts';
-import type { DataPlane, LocalTask } from '../types.ts';
+import { containerMac } from '../model/names.ts';
+import type { DataPlane, LocalTask } from '../model/types.ts';
 
 type Question = Readonly<{ name: string; type: string }>;
 

@@ -147,7 +147,7 @@ export interface ReadDirRequest {
 }
 
 export interface ReadDirResponse {
-  /** Each entry is an encoded Stat (`agent/engine/buildkit/packets.ts`). */
+  /** Each entry is an encoded Stat (`agent/api/buildkit/packets.ts`). */
   entries: Buffer[];
 }
 

@@ -6,7 +6,7 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
 /**
  * Messages of the services that a client exposes on its session. Shoal calls these services by method path
- * (`agent/engine/buildkit/sessions.ts`). The file transfer messages are in `agent/engine/buildkit/packets.ts`.
+ * (`agent/api/buildkit/sessions.ts`). The file transfer messages are in `agent/api/buildkit/packets.ts`.
  */
 
 export interface CredentialsRequest {

@@ -3,7 +3,7 @@
 import { text } from 'node:stream/consumers';
 import { getHeapSnapshot } from 'node:v8';
 import test from 'ava';
-import { NetworkController } from '../../../agent/network/data-plane.ts';
+import { NetworkController } from '../../../agent/network/overlay/data-plane.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { ManualClock, settle } from '../../support/manual-clock.ts';
 import { ModelKernel, NO_ENCRYPTION } from './support/model-kernel.ts';

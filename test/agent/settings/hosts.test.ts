@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NO_PROXIES } from '../../../agent/image/proxy.ts';
+import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
 import { agentFlags } from '../../../agent/settings/flags.ts';
 import { parseHostConfig } from '../../../agent/settings/host-config.ts';
 import type { RawFlags } from '../../../agent/settings/raw-flags.ts';

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readBackup } from '../../../agent/node/backup.ts';
+import { readBackup } from '../../../agent/cluster/node/backup.ts';
 import { openBackup } from '../../../cli/io/backup-file.ts';
 import { backupStoreOpener } from '../../../manager/backups/io/open-store.ts';
 import { runBackups } from '../../../manager/backups/runner.ts';

@@ -1,6 +1,6 @@
-import type { ManagerLink } from '../../../agent/session/link.ts';
-import { ManagerDirectory } from '../../../agent/session/managers.ts';
-import { AgentSession } from '../../../agent/session/session.ts';
+import type { ManagerLink } from '../../../agent/cluster/session/link.ts';
+import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
+import { AgentSession } from '../../../agent/cluster/session/session.ts';
 import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
 import { sleep } from '../../../shared/clock.ts';

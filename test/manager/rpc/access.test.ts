@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { Metadata, type MethodDefinition, type ServiceError } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
-import { managerLink } from '../../../agent/session/io/manager-link.ts';
+import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
 import { ACCESS, type CallerKind, type MethodPath } from '../../../manager/rpc/authorisation.ts';
 import type { Store } from '../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';

@@ -1,9 +1,9 @@
 // Tests the path of samples from an agent's session or another manager to the leader, and back to a client, over real
 // mutual TLS. The store is real, and consensus is a single in-memory member.
 import test from 'ava';
-import { managerLink } from '../../../agent/session/io/manager-link.ts';
-import { ManagerDirectory } from '../../../agent/session/managers.ts';
-import { AgentSession } from '../../../agent/session/session.ts';
+import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
+import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
+import { AgentSession } from '../../../agent/cluster/session/session.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { TaskSample } from '../../../shared/gen/shoal/v1/autoscale.ts';

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
-import { managerLink } from '../../../agent/session/io/manager-link.ts';
-import { ManagerDirectory } from '../../../agent/session/managers.ts';
-import { AgentSession } from '../../../agent/session/session.ts';
-import type { SessionHandler } from '../../../agent/session/types.ts';
+import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
+import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
+import { AgentSession } from '../../../agent/cluster/session/session.ts';
+import type { SessionHandler } from '../../../agent/cluster/session/types.ts';
 import { createAction, removeAction } from '../../../manager/store/tables.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts';

@@ -1,7 +1,7 @@
 // Tests calls on behalf of users, from the agent's clients to a manager over real sockets.
 import test, { type ExecutionContext } from 'ava';
-import { ManagerAccess } from '../../../agent/access/io/manager-access.ts';
-import { managerControl } from '../../../agent/engine/io/control-client.ts';
+import { ManagerAccess } from '../../../agent/api/access/io/manager-access.ts';
+import { managerControl } from '../../../agent/api/engine/io/control-client.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { CLAIM_KEY, claimOf } from '../../../shared/access/claim.ts';

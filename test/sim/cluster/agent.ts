@@ -1,11 +1,11 @@
-import { HealthBook } from '../../../agent/container/health-book.ts';
-import { VolumeClaims } from '../../../agent/container/volume-claims.ts';
+import type { ManagerLink, SessionStream } from '../../../agent/cluster/session/link.ts';
+import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
+import { AgentSession } from '../../../agent/cluster/session/session.ts';
+import { TaskManager } from '../../../agent/cluster/task/manager.ts';
+import { HealthBook } from '../../../agent/containers/common/health-book.ts';
+import { VolumeClaims } from '../../../agent/containers/common/volume-claims.ts';
 import type { Images } from '../../../agent/image/types.ts';
-import type { DataPlane } from '../../../agent/network/types.ts';
-import type { ManagerLink, SessionStream } from '../../../agent/session/link.ts';
-import { ManagerDirectory } from '../../../agent/session/managers.ts';
-import { AgentSession } from '../../../agent/session/session.ts';
-import { TaskManager } from '../../../agent/task/manager.ts';
+import type { DataPlane } from '../../../agent/network/model/types.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
@@ -15,7 +15,7 @@ import {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
-import { FakeDataPlane, IMAGE } from '../../agent/task/fakes.ts';
+import { FakeDataPlane, IMAGE } from '../../agent/cluster/task/fakes.ts';
 import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import { Containers, type Witness } from './containers.ts';
 import type { Manager } from './manager.ts';

@@ -3,8 +3,8 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { IdentitySource, TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
 import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { bodyOf, HttpClient, type HttpResponse, readBody } from '../../../host/http/io/http.ts';
 import type { FoundImage } from '../../found-image.ts';
-import { bodyOf, HttpClient, type HttpResponse, readBody } from '../../io/http.ts';
 import {
   BLOBS,
   DOCUMENTS,

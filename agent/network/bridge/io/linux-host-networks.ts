@@ -1,7 +1,7 @@
-import { DnsResolvers, type DnsResolversOptions } from '../../io/dns-resolvers.ts';
-import type { HostForwarding } from '../../io/forwarding.ts';
-import { SocketPortHolder } from '../../io/host-ports.ts';
-import type { RuleChanges } from '../../rule-changes.ts';
+import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
+import type { HostForwarding } from '../../kernel/io/forwarding.ts';
+import { SocketPortHolder } from '../../kernel/io/host-ports.ts';
+import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import { ContainerNames } from '../container-names.ts';
 import type { NetworkSettings } from '../definitions.ts';
 import { HostNetworkController, setUpError } from '../host-networks.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { holdPorts } from '../../../../agent/network/bridge/ports.ts';
 import type { PublishedPort, PublishRequest } from '../../../../agent/network/bridge/types.ts';
-import type { PortHolder } from '../../../../agent/network/ports.ts';
+import type { PortHolder } from '../../../../agent/network/kernel/ports.ts';
 
 /** A fake host on which other processes already use some ports. */
 class FakeHolder implements PortHolder {

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { HostAttachment } from '../../../../agent/network/bridge/types.ts';
 import { ClusterLinks } from '../../../../agent/network/guests/cluster-links.ts';
 import { ContainerNetworks } from '../../../../agent/network/guests/container-networks.ts';
-import type { LocalTask, Wiring } from '../../../../agent/network/types.ts';
+import type { LocalTask, Wiring } from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { AttachNetworkRequest } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network, Task } from '../../../../shared/gen/shoal/v1/objects.ts';

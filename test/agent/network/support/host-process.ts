@@ -10,11 +10,11 @@ import type {
   HostAttachment,
   HostNetworkSpec,
 } from '../../../../agent/network/bridge/types.ts';
-import { HostForwarding } from '../../../../agent/network/io/forwarding.ts';
-import { SocketPortHolder } from '../../../../agent/network/io/host-ports.ts';
-import { LinuxDataPlane } from '../../../../agent/network/io/linux-data-plane.ts';
-import { RuleWatch } from '../../../../agent/network/io/rule-watch.ts';
-import type { LocalTask } from '../../../../agent/network/types.ts';
+import { HostForwarding } from '../../../../agent/network/kernel/io/forwarding.ts';
+import { SocketPortHolder } from '../../../../agent/network/kernel/io/host-ports.ts';
+import { RuleWatch } from '../../../../agent/network/kernel/io/rule-watch.ts';
+import type { LocalTask } from '../../../../agent/network/model/types.ts';
+import { LinuxDataPlane } from '../../../../agent/network/overlay/io/linux-data-plane.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { consoleLog } from '../../../../shared/io/console-log.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';

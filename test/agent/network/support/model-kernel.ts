@@ -1,14 +1,14 @@
-import type { Changes } from '../../../../agent/network/diff.ts';
-import type { EncryptedWay } from '../../../../agent/network/encryption.ts';
+import type { Changes } from '../../../../agent/network/kernel/diff.ts';
 import type {
   ContainerScript,
   Counters,
   Kernel,
   Namespace,
-} from '../../../../agent/network/kernel.ts';
-import { SLOT_COUNTS } from '../../../../agent/network/slots.ts';
-import type { LinkState, NamespaceState } from '../../../../agent/network/state.ts';
-import type { TableShape } from '../../../../agent/network/tables.ts';
+} from '../../../../agent/network/kernel/kernel.ts';
+import { SLOT_COUNTS } from '../../../../agent/network/kernel/slots.ts';
+import type { LinkState, NamespaceState } from '../../../../agent/network/kernel/state.ts';
+import type { TableShape } from '../../../../agent/network/kernel/tables.ts';
+import type { EncryptedWay } from '../../../../agent/network/model/encryption.ts';
 
 /** A model of a network namespace. It interprets Shoal's commands and fails where the kernel would. */
 export class ModelNamespace {

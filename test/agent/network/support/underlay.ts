@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import type { HostAttachment, HostWiring } from '../../../../agent/network/bridge/types.ts';
-import type { LocalTask, Wiring } from '../../../../agent/network/types.ts';
+import type { LocalTask, Wiring } from '../../../../agent/network/model/types.ts';
 import type { PlainView } from './views.ts';
 
 const exec = promisify(execFile);

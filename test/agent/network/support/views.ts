@@ -1,4 +1,4 @@
-import type { NetworkView } from '../../../../agent/network/types.ts';
+import type { NetworkView } from '../../../../agent/network/model/types.ts';
 import { Endpoint, Host, ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 

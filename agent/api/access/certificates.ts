@@ -1,0 +1,27 @@
+import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { parseRole } from '../../../shared/access/roles.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+
+/**
+ * Returns the caller for a client certificate with this name. If the cluster has no users, any certificate from the
+ * trusted CA belongs to an administrator. Otherwise, throws ShoalError `permission-denied` if no user has the name.
+ */
+export function callerWithCertificate(
+  known: HostUsers | undefined,
+  name: string,
+  from: string,
+): Caller {
+  const users = known?.users ?? [];
+  const caller = { ...SOCKET_CALLER, name, way: 'certificate', from } as const;
+  if (users.length === 0) return caller;
+  const user = users.find((each) => each.name === name);
+  if (user !== undefined) {
+    const role = parseRole(user.role);
+    return { ...caller, role, mayUseHosts: role === 'admin' || user.mayUseHosts };
+  }
+  throw new ShoalError(
+    'permission-denied',
+    `the certificate is of ${JSON.stringify(name)}, and the cluster has no such user: an administrator adds it with "shoal user add"`,
+  );
+}

@@ -1,0 +1,50 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+
+const INTERVAL_MS = 2_000;
+/** Bounds the size of the node object. The lowest ports are reported. */
+const MAX_PORTS = 1_024;
+
+export type ListenerReportDeps = Readonly<{
+  /** Reports whether the cluster has users. Without users, every caller is an administrator and no report is needed. */
+  hasUsers: () => boolean;
+  /** Returns the ports on which the host listens, as `tcp/22`. */
+  read: () => Promise<readonly string[]>;
+  /** Returns the host-mode ports of this node's tasks, which the daemon itself holds. */
+  taskPorts: () => readonly string[];
+  report: (ports: string[]) => void;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Reports the host's listening ports whenever they change, so that managers can keep operators from publishing them. */
+export async function reportListeners(
+  deps: ListenerReportDeps,
+  signal: AbortSignal,
+): Promise<void> {
+  let reported: string[] = [];
+  let previous = new Set<string>();
+  while (!signal.aborted) {
+    try {
+      const taskPorts = new Set(deps.taskPorts());
+      const current = deps.hasUsers() ? await deps.read() : [];
+      const ports = current
+        // A UDP client looks like a server, but usually closes its socket before the next reading.
+        .filter((port) => !taskPorts.has(port) && (port.startsWith('tcp/') || previous.has(port)))
+        .sort((a, b) => numberOf(a) - numberOf(b))
+        .slice(0, MAX_PORTS);
+      previous = new Set(current);
+      if (!sameValue(ports, reported)) deps.report(ports);
+      reported = ports;
+    } catch (error) {
+      deps.log.warn('cannot read the listening ports of this host', { error: messageOf(error) });
+    }
+    await sleep(deps.clock, INTERVAL_MS, signal).catch(() => undefined); // The loop condition handles the abort.
+  }
+}
+
+function numberOf(port: string): number {
+  return Number(port.split('/')[1]);
+}

@@ -1,0 +1,10 @@
+import { HttpError } from '../engine/http.ts';
+import type { Route } from '../engine/router.ts';
+
+/** Rejects requests to these paths that do not upgrade to HTTP/2. `io/door.ts` serves the requests that do. */
+export const buildkitRoutes: readonly Route[] = ['POST /session', 'POST /grpc'].map((pattern) => [
+  pattern,
+  () => {
+    throw new HttpError(400, `${pattern} needs a client of BuildKit, which asks for Upgrade: h2c`);
+  },
+]);

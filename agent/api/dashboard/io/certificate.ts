@@ -1,0 +1,57 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import { createKeyAndCsr } from '../../../../shared/pki/io/x509.ts';
+import { filesVersion, readServerCredentials } from '../../engine/io/tls-credentials.ts';
+
+export type ServerCredentials = Readonly<{ cert: string | Buffer; key: string | Buffer }>;
+
+/** Returns the certificate and key for new connections. It returns the same object until they change. */
+export type CertificateSource = () => Promise<ServerCredentials>;
+
+/** Returns a source for the operator's certificate files, which are reloaded when they change. */
+export function certificateOfFiles(
+  files: Readonly<{ cert: string; key: string }>,
+): CertificateSource {
+  let version = '';
+  let credentials: ServerCredentials | undefined;
+  return async () => {
+    const found = filesVersion([files.cert, files.key]);
+    if (credentials === undefined || found !== version) {
+      credentials = readServerCredentials(files);
+      version = found;
+    }
+    return credentials;
+  };
+}
+
+/** Certificates are valid for months. Renewing daily also picks up a rotated root CA. */
+const RENEW_AFTER_MS = 24 * 3_600_000;
+
+/**
+ * Returns a source for a certificate signed by the cluster's root CA. `issue` requests it from the local manager. The
+ * private key is only kept in memory.
+ */
+export function certificateOfCluster(
+  issue: (csrPem: string, names: readonly string[]) => Promise<string>,
+  names: () => readonly string[],
+  clock: Clock,
+): CertificateSource {
+  let madeAtMs = 0;
+  let made: Promise<ServerCredentials> | undefined;
+  const make = async () => {
+    const { keyPem, csrPem } = createKeyAndCsr();
+    return { cert: await issue(csrPem, names()), key: keyPem };
+  };
+  return async () => {
+    const nowMs = clock.monotonicMs();
+    if (made !== undefined && nowMs - madeAtMs < RENEW_AFTER_MS) return made;
+    const before = made;
+    madeAtMs = nowMs;
+    made = make().catch((error: unknown) => {
+      // Keep using the old certificate while the manager is unavailable.
+      made = before;
+      if (before === undefined) throw error;
+      return before;
+    });
+    return made;
+  };
+}

@@ -1,0 +1,167 @@
+import { networkInterfaces, release } from 'node:os';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import {
+  type Network,
+  type Node,
+  NodeRole,
+  NodeState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CONTROL_PORT } from '../../../../shared/manager-start.ts';
+import { splitHostPort } from '../../../../shared/model/host-port.ts';
+import type { NamedHostRoutes } from '../../../../shared/model/host-routes.ts';
+import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
+import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
+import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
+import { diskOf, isClockSynchronized } from './host-check.ts';
+import { reachManagers } from './managers.ts';
+import { checkDnsServers, checkForwarding, measurePaths } from './network-check.ts';
+import { overlayMtu, overlayPaths } from './overlay-paths.ts';
+
+type Standing = Readonly<{
+  localState: 'inactive' | 'active' | 'locked' | 'error';
+  error?: string | undefined;
+  nodeId: string;
+  nodeAddress: string;
+  remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
+  warnings: readonly string[];
+}>;
+
+type ClusterObjects = Readonly<{ nodes: readonly Node[]; networks: readonly Network[] }>;
+
+export type ExamineDeps = Readonly<{
+  stateDir: string;
+  forwarding: ForwardingSettings;
+  /** The setting `dns`, which replaces the host's servers for containers. */
+  dnsServers: readonly string[];
+  hostRoutes: () => Promise<NamedHostRoutes>;
+  membership: Readonly<{ standing: () => Standing; networks: () => readonly Network[] }>;
+  /** Checks whether a manager can connect to this node, and returns the problem if not. */
+  inboundProblem: (signal: AbortSignal) => Promise<string | undefined> | undefined;
+  networks: Readonly<{ warnings: readonly string[] }>;
+  /** Lists the objects of the whole cluster. Resolves to undefined if this host is not a manager. */
+  objects: (signal: AbortSignal) => Promise<ClusterObjects | undefined>;
+  identity: () => Promise<TlsIdentity | undefined>;
+  clock: Clock;
+}>;
+
+/** Gathers the facts that `findings` evaluates. */
+export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promise<HostCheck> {
+  const failures: string[] = [];
+  const attempt = <T>(what: string, check: Promise<T>): Promise<T | undefined> =>
+    check.catch((error: unknown) => {
+      failures.push(`${what}: ${messageOf(error)}`);
+      return undefined;
+    });
+  const isActive = deps.membership.standing().localState === 'active';
+  const objects = attempt(
+    'the nodes cannot be listed',
+    isActive ? deps.objects(signal) : Promise.resolve(undefined),
+  );
+  const inbound = deps.inboundProblem(signal);
+  const [disk, isSynchronized, cluster, network] = await Promise.all([
+    diskOf(deps.stateDir),
+    isClockSynchronized(),
+    clusterCheck(deps, objects, signal),
+    attempt('the network cannot be checked', networkCheck(deps, objects, inbound)),
+  ]);
+  // The inbound problem has a finding of its own.
+  const inboundProblem = await inbound;
+  const { error, warnings: ofMembership } = deps.membership.standing();
+  if (error !== undefined) failures.push(error);
+  const warnings = ofMembership.filter((text) => text !== inboundProblem);
+  return {
+    kernelVersion: release(),
+    disk,
+    isClockSynchronized: isSynchronized,
+    warnings: [...warnings, ...deps.networks.warnings, ...failures],
+    cluster,
+    network,
+  };
+}
+
+async function clusterCheck(
+  { membership, identity, clock }: ExamineDeps,
+  objects: Promise<ClusterObjects | undefined>,
+  signal: AbortSignal,
+): Promise<HostCheck['cluster']> {
+  const { localState, remoteManagers, nodeId } = membership.standing();
+  if (localState === 'inactive' || localState === 'error') return undefined;
+  const own = await identity();
+  if (localState === 'locked' || own === undefined) {
+    return { isLocked: true, managers: [], overlay: [], nodes: undefined };
+  }
+  // Behind NAT a manager may be unable to reach its own advertised address, and it never needs to.
+  const addresses = remoteManagers
+    .filter((manager) => manager.nodeId !== nodeId || isLocalAddress(manager.address))
+    .map(({ address }) => address);
+  const [managers, overlay, listed] = await Promise.all([
+    reachManagers(addresses, own, clock, signal),
+    overlayPaths(membership.networks()),
+    objects,
+  ]);
+  return { isLocked: false, managers, overlay, nodes: listed && clusterNodes(listed.nodes) };
+}
+
+async function networkCheck(
+  deps: ExamineDeps,
+  objects: Promise<ClusterObjects | undefined>,
+  inbound: Promise<string | undefined> | undefined,
+): Promise<NetworkCheck> {
+  const { nodeId, nodeAddress, remoteManagers } = deps.membership.standing();
+  const here = await deps.hostRoutes();
+  const [forwarding, dnsServers, mtu, listed, inboundProblem] = await Promise.all([
+    checkForwarding(deps.forwarding),
+    checkDnsServers(deps.dnsServers.length > 0 ? deps.dnsServers : here.dnsServers),
+    overlayMtu(deps.membership.networks()),
+    objects,
+    inbound,
+  ]);
+  const others = (listed?.nodes ?? []).filter(({ id }) => id !== nodeId);
+  const peers = [
+    ...remoteManagers.map(({ address }) => hostOf(address)),
+    ...others.map(({ status }) => status?.address ?? ''),
+  ];
+  const outwardOnly = others.flatMap(({ description, status }) =>
+    description?.inboundProblem && status?.state !== NodeState.DOWN
+      ? [{ hostname: description.hostname, address: status?.address ?? '' }]
+      : [],
+  );
+  if (inboundProblem !== undefined)
+    outwardOnly.push({ hostname: here.hostname, address: nodeAddress });
+  return {
+    forwarding,
+    dnsServers,
+    hosts: [here, ...others.flatMap(({ description }) => description ?? [])],
+    // The ingress network hides no addresses from containers.
+    networks: (listed?.networks ?? deps.membership.networks())
+      .filter(({ spec }) => !spec?.ingress)
+      .map(({ spec, ipam }) => ({
+        name: spec?.name ?? '',
+        subnets: ipam.map(({ subnet }) => subnet),
+      })),
+    outwardOnly,
+    overlayMtu: mtu,
+    paths: await measurePaths(peers.filter((peer) => peer !== nodeAddress)),
+  };
+}
+
+function hostOf(address: string): string {
+  return splitHostPort(address, CONTROL_PORT).host;
+}
+
+function isLocalAddress(address: string): boolean {
+  return Object.values(networkInterfaces()).some((own) =>
+    own?.some((each) => each.address === hostOf(address)),
+  );
+}
+
+function clusterNodes(nodes: readonly Node[]): readonly ClusterNode[] {
+  return nodes.map(({ spec, description, managerStatus }) => ({
+    hostname: description?.hostname ?? '',
+    isManager: spec?.role === NodeRole.MANAGER,
+    isReachable: managerStatus?.reachable ?? false,
+    version: description?.shoalVersion ?? 'an earlier version',
+    overlayMtu: description?.overlayMtu ?? 0,
+  }));
+}

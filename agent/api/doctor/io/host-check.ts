@@ -1,0 +1,24 @@
+import { statfs } from 'node:fs/promises';
+import { run } from '../../../network/kernel/io/run.ts';
+import type { HostCheck } from '../types.ts';
+
+export async function diskOf(path: string): Promise<HostCheck['disk']> {
+  const { bsize, bavail, blocks, ffree, files } = await statfs(path);
+  return {
+    path,
+    freeBytes: bsize * bavail,
+    totalBytes: bsize * blocks,
+    // File systems that allocate inodes on demand report a total of 0.
+    freeFilesRatio: files === 0 ? 1 : ffree / files,
+  };
+}
+
+/**
+ * Reports whether NTP has synchronized the clock. Returns undefined without systemd, because another program may
+ * synchronize it.
+ */
+export async function isClockSynchronized(): Promise<boolean | undefined> {
+  const args = ['show', '--property=NTPSynchronized', '--value'];
+  const { stdout } = await run('timedatectl', args).catch(() => ({ stdout: '' }));
+  return { yes: true, no: false }[stdout.trim()];
+}

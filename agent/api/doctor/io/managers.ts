@@ -1,0 +1,49 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { CertificateAuthorityService } from '../../../../shared/gen/shoal/v1/ca.ts';
+import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
+import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
+import type { ReachedManager } from '../types.ts';
+
+const WITHIN_MS = 3_000;
+
+/**
+ * Checks that each manager is reachable and reads its clock, using the same kind of connection as this host's session.
+ */
+export function reachManagers(
+  addresses: readonly string[],
+  identity: TlsIdentity,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<ReachedManager[]> {
+  return Promise.all(addresses.map((address) => reach(address, identity, clock, signal)));
+}
+
+async function reach(
+  address: string,
+  identity: TlsIdentity,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<ReachedManager> {
+  const channel = openChannel(address, clusterCredentials(new IdentityHolder(identity)));
+  const ask = () =>
+    unary(
+      channel,
+      CertificateAuthorityService.getRootCertificate,
+      {},
+      { signal, deadlineMs: WITHIN_MS },
+    );
+  try {
+    await ask(); // The first call also connects, which would distort the timing.
+    const sentAtMs = clock.monotonicMs();
+    const { atMs } = await ask();
+    const tookMs = clock.monotonicMs() - sentAtMs;
+    if (atMs === undefined) return { address };
+    return { address, clockAheadMs: atMs - (clock.now() - tookMs / 2), errorMs: tookMs / 2 };
+  } catch (error) {
+    signal.throwIfAborted();
+    return { address, error: messageOf(error) };
+  } finally {
+    channel.close();
+  }
+}

@@ -1,0 +1,101 @@
+import { overlapWarnings } from '../../../shared/model/host-routes.ts';
+import { SLOW_ROUND_TRIP_MS } from '../../../shared/round-trip.ts';
+import { ok, problem, warning } from './finding.ts';
+import type { Finding, NetworkCheck, TcpPath } from './types.ts';
+
+const VXLAN_OVERHEAD_BYTES = 50;
+/** Fewer lost segments, or a smaller share, also occur on a good link. */
+const MIN_LOST_SEGMENTS = 3;
+const MIN_LOSS_RATIO = 0.005;
+
+/** Evaluates how Shoal fits into the network around this host. */
+export function networkFindings(check: NetworkCheck): Finding[] {
+  return [
+    ...check.forwarding.flatMap(forwarding),
+    ...check.dnsServers.map(({ address, error }) =>
+      error === undefined
+        ? ok('dns', `DNS server ${address} answers`)
+        : warning(
+            'dns',
+            `DNS server ${address} does not answer (${error}), so containers cannot resolve external names with it`,
+            'correct /etc/resolv.conf or the setting "dns", or allow UDP and TCP port 53 to the server',
+          ),
+    ),
+    ...check.networks
+      .flatMap(({ name, subnets }) => overlapWarnings(name, subnets, check.hosts))
+      .map((text) =>
+        warning(
+          'subnets',
+          text,
+          'create the network again with a --subnet that your site does not use',
+        ),
+      ),
+    ...check.outwardOnly.map(({ hostname, address }) =>
+      problem(
+        'inbound',
+        `node ${hostname} can only connect outward: it is not reachable at ${address}`,
+        "open the cluster's ports in its firewall or, behind one-to-one NAT, join it with its public address as --advertise-addr",
+      ),
+    ),
+    ...check.paths.flatMap((path) => [...pathMtu(path, check.overlayMtu), ...linkQuality(path)]),
+  ];
+}
+
+function forwarding({ family, state }: NetworkCheck['forwarding'][number]): Finding[] {
+  const [name, tool] = family === 'ip' ? ['IPv4', 'iptables'] : ['IPv6', 'ip6tables'];
+  switch (state) {
+    case 'restricted':
+      return [ok('forward', `a firewall restricts ${name} forwarding`)];
+    case 'router':
+      return [ok('forward', `this host is configured as an ${name} router`)];
+    case 'open':
+      return [
+        warning(
+          'forward',
+          `this host forwards all ${name} traffic, so neighbors can use it as a router`,
+          `run "${tool} -P FORWARD DROP", or set "ip-forward-no-drop" if the host is meant to be a router`,
+        ),
+      ];
+    case 'disabled':
+      return [
+        problem(
+          'forward',
+          `${name} forwarding is disabled, so containers cannot reach other machines`,
+          'run "sysctl -w net.ipv4.ip_forward=1", or remove the setting "ip-forward"',
+        ),
+      ];
+    case 'unused':
+      return [];
+  }
+}
+
+function pathMtu({ peer, mtu }: TcpPath, overlayMtu: number): Finding[] {
+  const needed = overlayMtu + VXLAN_OVERHEAD_BYTES;
+  if (mtu >= needed) return [];
+  return [
+    warning(
+      'mtu',
+      `the path to ${peer} has MTU ${mtu}, but overlay packets have up to ${needed} bytes and are fragmented or lost`,
+      `set the MTU of the interface of one of the two hosts to ${mtu} and restart its shoald; all nodes then use the smaller size`,
+    ),
+  ];
+}
+
+function linkQuality({ peer, roundTripMs, sent, lost }: TcpPath): Finding[] {
+  const faults = [
+    ...(roundTripMs > SLOW_ROUND_TRIP_MS
+      ? [`has a round trip of ${Math.round(roundTripMs)} ms`]
+      : []),
+    ...(lost >= MIN_LOST_SEGMENTS && lost / sent >= MIN_LOSS_RATIO
+      ? [`has lost ${((100 * lost) / sent).toFixed(1)} % of ${sent} packets`]
+      : []),
+  ];
+  if (faults.length === 0) return [];
+  return [
+    warning(
+      'link',
+      `the link to ${peer} ${faults.join(' and ')}`,
+      'keep a majority of the managers on one side of it; if healthy nodes are declared down, raise --dispatcher-heartbeat',
+    ),
+  ];
+}

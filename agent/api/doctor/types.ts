@@ -1,0 +1,81 @@
+import type { NamedHostRoutes } from '../../../shared/model/host-routes.ts';
+
+/** The result of contacting a manager from this host. */
+export type ReachedManager = Readonly<{
+  address: string;
+  /** The reason why the manager did not respond, or undefined if it did. */
+  error?: string;
+  /** The manager's clock minus this host's clock. */
+  clockAheadMs?: number;
+  /** The maximum error of `clockAheadMs`. */
+  errorMs?: number;
+}>;
+
+/** The result of connecting from a local container to a container on another host over an overlay network. */
+export type OverlayPath = Readonly<{ host: string; isOpen: boolean; isEncrypted?: boolean }>;
+
+/** The kernel's measurements on the TCP connections to another node. `sent` and `lost` count segments. */
+export type TcpPath = Readonly<{
+  peer: string;
+  roundTripMs: number;
+  mtu: number;
+  sent: number;
+  lost: number;
+}>;
+
+export type NetworkCheck = Readonly<{
+  /** `router` is unrestricted forwarding that the settings ask for, and `open` is unrestricted forwarding otherwise. */
+  forwarding: readonly Readonly<{
+    family: 'ip' | 'ip6';
+    state: 'unused' | 'disabled' | 'restricted' | 'router' | 'open';
+  }>[];
+  dnsServers: readonly Readonly<{ address: string; error?: string }>[];
+  /** This host and, on a manager, all other nodes. */
+  hosts: readonly NamedHostRoutes[];
+  networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
+  /** Nodes that do not accept inbound connections. */
+  outwardOnly: readonly Readonly<{ hostname: string; address: string }>[];
+  /** The largest MTU of this host's overlay networks. */
+  overlayMtu: number;
+  paths: readonly TcpPath[];
+}>;
+
+export type ClusterNode = Readonly<{
+  hostname: string;
+  isManager: boolean;
+  isReachable: boolean;
+  version: string;
+  overlayMtu: number;
+}>;
+
+export type HostCheck = Readonly<{
+  /** Kernel release, such as `6.1.0-42-amd64`. */
+  kernelVersion: string;
+  disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;
+  /** The NTP status from `timedatectl`, or undefined if it is not available. */
+  isClockSynchronized: boolean | undefined;
+  /** The daemon's warnings, as shown by `docker info`. */
+  warnings: readonly string[];
+  /** Undefined if this host is not in a cluster. */
+  cluster:
+    | Readonly<{
+        isLocked: boolean;
+        managers: readonly ReachedManager[];
+        overlay: readonly OverlayPath[];
+        /** All nodes of the cluster. Available only on a manager. */
+        nodes: readonly ClusterNode[] | undefined;
+      }>
+    | undefined;
+  /** Absent if the check failed. */
+  network?: NetworkCheck | undefined;
+}>;
+
+export type Finding = Readonly<{
+  /** Name of the check, such as `disk` or `clock`. */
+  check: string;
+  /** A problem is breaking something now. A warning may break something later. */
+  level: 'problem' | 'warning' | 'ok';
+  text: string;
+  /** Suggested fix. Empty if the level is `ok`. */
+  remedy: string;
+}>;

@@ -1,0 +1,79 @@
+import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale.ts';
+import {
+  AUTOSCALE_PREFIX,
+  effectiveAutoscale,
+  followsLoad,
+  parseAutoscaleLabels,
+} from '../../../shared/model/autoscale-labels.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { replicasOf, saidReplicas } from '../../../shared/model/replicas.ts';
+
+const HELD_MINUTES = BY_HAND_HOLD_MS / 60_000;
+
+/**
+ * Returns warnings about a service's autoscaling settings, such as settings from other tools that mean something else
+ * in Shoal, or a replica count that was adjusted or will not last. Like Docker, returns null if there are no warnings.
+ */
+export function autoscaleWarnings(
+  given: ServiceSpec,
+  before: Service | undefined,
+  after: Service,
+): string[] | null {
+  const warnings: string[] = [];
+  const { spec } = after;
+  if (spec === undefined) return null;
+  const labels = parseAutoscaleLabels(spec.labels);
+  if (spec.autoscale === undefined) {
+    if (labels === undefined) warnings.push(...misplaced(spec));
+    else if (labels.ok) warnings.push(...labels.warnings);
+  } else if (labels !== undefined) {
+    // Warn only if this request changes the labels, because only then does the client expect them to take effect.
+    const known = parseAutoscaleLabels(before?.spec?.labels ?? {});
+    if (!sameValue(known, labels)) warnings.push(overruled(spec));
+  }
+  const count = followsLoad(spec) ? countWarning(given, before, spec) : undefined;
+  if (count !== undefined) warnings.push(count);
+  return warnings.length === 0 ? null : warnings;
+}
+
+function overruled({ name }: ServiceSpec): string {
+  return `labels ${AUTOSCALE_PREFIX}* count for nothing here: the service is scaled as its field Autoscale says, which shoal service autoscale sets; shoal service autoscale ${name} --unset '*' goes back to the labels`;
+}
+
+/**
+ * Warns about autoscaling labels on the containers. In a Compose file, `labels:` outside `deploy:` apply to the
+ * containers, where they silently have no effect on scaling.
+ */
+function misplaced({ task }: ServiceSpec): string[] {
+  const label = Object.keys(task?.container?.labels ?? {}).find((key) =>
+    key.startsWith(AUTOSCALE_PREFIX),
+  );
+  if (label === undefined) return [];
+  return [
+    `${label} is a label of the containers, where it scales nothing: give it to the service, in a compose file under deploy.labels`,
+  ];
+}
+
+function countWarning(
+  given: ServiceSpec,
+  before: Service | undefined,
+  spec: ServiceSpec,
+): string | undefined {
+  const asked = saidReplicas(given);
+  const set = replicasOf(spec);
+  const wasScaled = before?.spec !== undefined && followsLoad(before.spec);
+  if (!wasScaled) {
+    return asked === undefined || asked === set
+      ? undefined
+      : `autoscaling is active: the service begins with ${set} replicas, not ${asked}, as min and max say`;
+  }
+  if (asked === undefined || asked === replicasOf(before.spec) || asked === before.declaredReplicas)
+    return undefined;
+  // A count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count itself.
+  if (set === 0 && effectiveAutoscale(spec)?.min !== 0) {
+    return 'autoscaling is active, and paused by a count of 0: give another count to go on';
+  }
+  const within = asked === set ? '' : ` (${asked} is not within min and max)`;
+  return `autoscaling is active: the count is ${set} now${within}, stays so for ${HELD_MINUTES} minutes, then follows the load again; to choose it yourself switch autoscaling off`;
+}

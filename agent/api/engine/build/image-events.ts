@@ -1,0 +1,14 @@
+import { familiarName, parseReference } from '../../../image/reference.ts';
+import type { EngineDeps } from '../deps.ts';
+
+/** Publishes the events of a finished build: `create` for the image, and `tag` for each name. */
+export function publishBuilt(
+  events: EngineDeps['events'],
+  imageId: string,
+  names: readonly string[],
+): void {
+  const publish = (action: string, name: string) =>
+    events.publish({ type: 'image', action, actorId: imageId, attributes: { name } });
+  publish('create', imageId);
+  for (const name of names) publish('tag', familiarName(parseReference(name)));
+}

@@ -1,0 +1,196 @@
+import { sleep } from '../../../shared/clock.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { digestOfName, isSameImageName, withTag } from '../../../shared/model/image-digest.ts';
+import type { FoundImage } from '../../image/found-image.ts';
+import type { RegistryAuth } from '../../image/types.ts';
+import type { EngineDeps } from './deps.ts';
+import type { Call } from './http.ts';
+import { shownTaskSpec } from './json/service-defaults.ts';
+import { registryAuth } from './registry-auth.ts';
+import { comparesImages, requestedImage, withRequestedImage } from './requested-image.ts';
+import { canQueryRegistries } from './rights.ts';
+import { withDeadline } from './routes/common.ts';
+
+type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;
+type Resolved = Awaited<ReturnType<EngineDeps['images']['resolve']>>;
+/** `copy` is an image that a node pulled earlier. It may be outdated. */
+type Failure = Readonly<{ error: unknown; copy: FoundImage | undefined }>;
+type Lookup = Readonly<{ image: Resolved; isLocal?: boolean }> | Failure;
+type Request = Pick<Call, 'caller' | 'headers' | 'signal'>;
+export type PinnedSpec = Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>;
+
+/** Time limit for the up to five requests that resolve a tag: challenge, token, HEAD, manifest and configuration. */
+const REGISTRY_MS = 20_000;
+/** Time limit if another node built or loaded an image with the name. Such a cluster may have no route to a registry. */
+const REGISTRY_BEFORE_LOCAL_MS = 3_000;
+
+/**
+ * Resolves a name for the whole cluster. Throws if the registry fails and nodes have at most a pulled copy, because clients
+ * take any result as current and only warn about an error.
+ */
+export async function resolveImage(deps: Deps, name: string, call: Request): Promise<Resolved> {
+  const lookup = await lookUp(
+    deps,
+    name,
+    registryAuth(call.headers['x-registry-auth']),
+    call.signal,
+  );
+  if ('image' in lookup) {
+    if (!lookup.isLocal || !comparesImages(call) || name.includes('@')) return lookup.image;
+    // As with dockerd, the client then sends the bare tag, and reads the same tag back.
+    throw new ShoalError(
+      'not-found',
+      `image ${name} was built or loaded in the cluster, not pulled from a registry`,
+    );
+  }
+  // A copy of a digest cannot be outdated.
+  if (lookup.copy !== undefined && digestOfName(name) !== undefined) return resolved(lookup.copy);
+  throw lookup.error;
+}
+
+/**
+ * Pins the tag of a service's image to a digest, unless the client did. All nodes then run the same image and can fetch it
+ * from each other, so a failover needs no registry. `before` is the stored spec of a service that is being updated.
+ */
+export async function withPinnedImage(
+  deps: Deps,
+  spec: ServiceSpec,
+  call: Request,
+  before?: ServiceSpec,
+): Promise<PinnedSpec> {
+  const pinned = await pin(deps, spec, call, before);
+  if (!comparesImages(call)) return pinned;
+  return { ...pinned, spec: withRequestedImage(pinned.spec, spec.task?.container?.image ?? '') };
+}
+
+async function pin(
+  deps: Deps,
+  spec: ServiceSpec,
+  call: Request,
+  before: ServiceSpec | undefined,
+): Promise<PinnedSpec> {
+  const { caller, headers, signal } = call;
+  const name = spec.task?.container?.image ?? '';
+  const unchanged = { spec, warnings: [] };
+  if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
+  const current = before?.task?.container?.image ?? '';
+  const isSameTag = isSameImageName(current.replace(/@.*/, ''), name);
+  if (before !== undefined && isSameTag && keepsTasks(before, spec, call)) {
+    return { spec: withImageOf(before, spec), warnings: [] };
+  }
+  let lookup: Lookup;
+  try {
+    if (await isImageId(deps, name)) return unchanged;
+    lookup = await lookUp(deps, name, registryAuth(headers['x-registry-auth']), signal);
+  } catch (error) {
+    // The managers reject an invalid reference.
+    if (isShoalError(error, 'invalid-argument')) return unchanged;
+    throw error;
+  }
+  const pinnedTo = (digest: string) =>
+    before !== undefined && isSameTag && digest === digestOfName(current)
+      ? withImageOf(before, spec)
+      : withImage(spec, `${withTag(name)}@${digest}`);
+  if ('image' in lookup) return { spec: pinnedTo(lookup.image.digest), warnings: [] };
+
+  const digest = (isSameTag ? digestOfName(current) : undefined) ?? lookup.copy?.digest;
+  const reason = messageOf(lookup.error);
+  deps.log.warn('cannot resolve the image of a service', { image: name, error: reason });
+  const consequence =
+    digest === undefined
+      ? 'Each node will pull the tag independently, so nodes may run different versions.'
+      : `The service uses ${digest}, which the cluster already has and which may be outdated.`;
+  return {
+    spec: digest === undefined ? spec : pinnedTo(digest),
+    warnings: [`image ${name} could not be accessed on its registry: ${reason}. ${consequence}`],
+  };
+}
+
+/**
+ * Prefers an image that was built or loaded on this host, then the registry's, then one that was built or loaded on another
+ * node. The registry precedes other nodes so that a worker cannot substitute its own image for a public one.
+ */
+async function lookUp(
+  { images, membership, clock }: Deps,
+  name: string,
+  auth: RegistryAuth | undefined,
+  signal: AbortSignal,
+): Promise<Lookup> {
+  const here = await images.named(name);
+  if (here?.isPulled === false) return { image: resolved(here), isLocal: true };
+  const done = new AbortController();
+  const running = AbortSignal.any([signal, done.signal]);
+  try {
+    const registry = withDeadline(clock, REGISTRY_MS, running, (limited) =>
+      images.resolve(name, auth, limited),
+    ).then(
+      (image) => ({ image }),
+      (error: unknown) => ({ error }),
+    );
+    const early = await Promise.race([registry, sleep(clock, REGISTRY_BEFORE_LOCAL_MS, running)]);
+    if (early !== undefined && 'image' in early) return early;
+    const copy = here ?? (await membership.findImage(name, signal));
+    if (copy?.isPulled === false) return { image: resolved(copy), isLocal: true };
+    const result = await registry;
+    signal.throwIfAborted();
+    return { ...result, copy };
+  } finally {
+    done.abort();
+  }
+}
+
+/** Reports whether `name` is an image id, or the prefix of one on this host. No registry resolves ids. */
+async function isImageId({ images }: Deps, name: string): Promise<boolean> {
+  if (/^(sha256:[0-9a-f]+|[0-9a-f]{64})$/.test(name)) return true;
+  if (!/^[0-9a-f]+$/.test(name)) return false;
+  const all = await images.list();
+  if (all.some(({ tags }) => tags.includes(withTag(name)))) return false;
+  return all.some(({ id }) => id.startsWith(`sha256:${name}`));
+}
+
+/**
+ * Reports whether an update with an unchanged tag must keep the running image. That applies if the update scales the service,
+ * or if the client reads the image without a digest and therefore sends the bare tag back with any change.
+ */
+function keepsTasks(before: ServiceSpec, after: ServiceSpec, call: Request): boolean {
+  // Clients name networks that are stored by id, and add platforms when they resolve a tag.
+  const comparable = ({ task }: ServiceSpec) =>
+    task && {
+      ...shownTaskSpec(task),
+      container: { ...shownTaskSpec(task).container, image: '', registryAuth: '' },
+      networks: task.networks.length,
+      placement: undefined,
+    };
+  if (!sameValue(comparable(before), comparable(after))) return false;
+  if (comparesImages(call) && requestedImage(before) !== undefined) return true;
+  const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
+  const count = taskCount(after);
+  return !isPinned || (count !== undefined && count !== taskCount(before));
+}
+
+function taskCount({ mode }: ServiceSpec): number | undefined {
+  if (mode?.$case === 'replicatedJob') return mode.value.totalCompletions;
+  return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
+}
+
+/** Also keeps the platforms that a client recorded with the digest, because dropping them would replace the tasks. */
+function withImageOf(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const kept = withImage(spec, before.task?.container?.image ?? '');
+  const platforms = before.task?.placement?.platforms ?? [];
+  const given = spec.task?.placement;
+  const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
+  if (!isPinned || platforms.length === 0 || (given?.platforms.length ?? 0) > 0) return kept;
+  const placement = { constraints: [], spreadOver: [], maxReplicasPerNode: 0, ...given, platforms };
+  return { ...kept, task: { ...kept.task, placement } } as ServiceSpec;
+}
+
+function resolved({ mediaType, digest, sizeBytes, architecture, os }: FoundImage): Resolved {
+  return { mediaType, digest, sizeBytes, platforms: [{ architecture, os }] };
+}
+
+function withImage(spec: ServiceSpec, image: string): ServiceSpec {
+  const container = { ...spec.task?.container, image };
+  return { ...spec, task: { ...spec.task, container } } as ServiceSpec;
+}

@@ -1,0 +1,80 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { NamedHostRoutes } from '../../../shared/model/host-routes.ts';
+import type { Random } from '../../../shared/random.ts';
+import type { Contexts } from '../../builder/context/types.ts';
+import type { ImagePackages } from '../../builder/sbom/io/image-packages.ts';
+import type { Builder } from '../../builder/types.ts';
+import type { HealthBook } from '../../containers/common/health-book.ts';
+import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
+import type { DiskMonitor } from '../../containers/disk/monitor.ts';
+import type { EventBus } from '../../containers/events/events.ts';
+import type { ContainerFiles } from '../../containers/files/container-files.ts';
+import type { PortLink, Runtime } from '../../containers/runtime/types.ts';
+import type { StandaloneContainers } from '../../containers/standalone/containers.ts';
+import type { Lifecycle } from '../../containers/standalone/lifecycle.ts';
+import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import type { Volumes } from '../../containers/volume/types.ts';
+import type { ImageTrust } from '../../image/trust/image-trust.ts';
+import type { Images } from '../../image/types.ts';
+import type { HostNetworks } from '../../network/bridge/types.ts';
+import type { People } from '../access/people.ts';
+import type { SessionInputs } from '../buildkit/session-inputs.ts';
+import type { Sessions } from '../buildkit/sessions.ts';
+import type { HostCheck } from '../doctor/types.ts';
+import type { ControlAccess } from './control-access.ts';
+import type { HostFacts, Membership, ProcessTable } from './types.ts';
+
+/** Dependencies through which the Engine API reads and changes state. */
+export type EngineDeps = Readonly<{
+  membership: Membership;
+  access: ControlAccess;
+  /** Manages the cluster's users. Throws ShoalError `unavailable` if this host is not a manager. */
+  people: (caller: Caller) => People;
+  images: Images;
+  /** Lists the packages installed in images. */
+  packages: Pick<ImagePackages, 'document'>;
+  /** Handles image signatures. */
+  trust: ImageTrust;
+  runtime: Runtime;
+  /**
+   * Connects to a port in the process's network namespace. Throws ShoalError `failed-precondition` if nothing listens
+   * on it.
+   */
+  linkToPort: (pid: number, port: number) => Promise<PortLink>;
+  /** Creates and removes standalone containers. */
+  standalone: StandaloneContainers;
+  /** Starts and stops containers. */
+  lifecycle: Lifecycle;
+  volumes: Volumes;
+  volumeArchives: Pick<VolumeArchives, 'pack' | 'restore' | 'state'>;
+  volumeClaims: VolumeClaims;
+  files: ContainerFiles;
+  /** Networks local to this host. They are available with or without a cluster. */
+  networks: HostNetworks;
+  /** Health status of local containers that have a health check. */
+  health: Pick<HealthBook, 'of'>;
+  /** Builds images. Undefined if this host cannot build. */
+  builder?: Builder;
+  contexts: Contexts;
+  events: EventBus;
+  disk: DiskMonitor;
+  host: HostFacts;
+  processes: ProcessTable;
+  /** Returns metrics about the daemon's own resource usage. */
+  ownMetrics: () => readonly Metric[];
+  /** Returns the names of the devices that this host's CDI files describe. */
+  cdiDevices: () => readonly string[];
+  /** BuildKit sessions that clients have opened for their builds. */
+  sessions: Sessions;
+  hostRoutes: () => Promise<NamedHostRoutes>;
+  /** Runs diagnostic checks on this host. */
+  examine: (signal: AbortSignal) => Promise<HostCheck>;
+  /** Reads the inputs of a build from its client's session. */
+  sessionInputs: SessionInputs;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;

@@ -1,0 +1,196 @@
+import { connect } from 'node:net';
+import type { Caller } from '../../../../shared/access/caller.ts';
+import { claimOf } from '../../../../shared/access/claim.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import {
+  ControlService,
+  ListChunk,
+  ListRequest,
+  type ServiceStatusCount,
+  type WatchRequest,
+} from '../../../../shared/gen/shoal/v1/control.ts';
+import { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Channel,
+  localCredentials,
+  openChannel,
+  type RpcOptions,
+  serverStream,
+} from '../../../../shared/rpc/io/client.ts';
+import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
+import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
+import { type Head, headOf, openChunk } from '../list-chunk.ts';
+import type {
+  ControlClient,
+  ListFilters,
+  ObjectKind,
+  ObjectOf,
+  Reads,
+  WatchedKind,
+  WatchStart,
+} from '../types.ts';
+
+/** Timeout for a hung manager. A healthy manager responds or fails much sooner. */
+const ANSWER_WITHIN_MS = 30_000;
+/** Error for the short periods after a promotion or a restart, and during a demotion. */
+const NOT_UP =
+  'the manager of this host is not up: it starts or stops. Try again in a moment; if this lasts, the log of shoald says why';
+
+/** Creates clients that call this host's manager on behalf of a caller. */
+export type ManagerControl = Readonly<{ by(caller: Caller): ControlClient; close(): void }>;
+
+/**
+ * Returns a client factory for this host's manager, which listens on Unix sockets. Short calls use the link protocol,
+ * and long-lived streams use gRPC. Connections are opened on first use and reopened after a failure.
+ */
+export function managerControl(socketPath: string): ManagerControl {
+  const link = new LinkClient(() => connect(linkPathOf(socketPath)), { notConnected: NOT_UP });
+  let channel: Channel | undefined;
+  const streams = () => {
+    channel ??= openChannel(`unix://${socketPath}`, localCredentials());
+    return channel;
+  };
+  return {
+    by: (caller) => controlClient(link, streams, claimOf(caller)),
+    close: () => {
+      link.close();
+      channel?.close();
+    },
+  };
+}
+
+function controlClient(
+  link: LinkClient,
+  streams: () => Channel,
+  metadata: RpcOptions['metadata'],
+): ControlClient {
+  const read = (signal: AbortSignal | undefined) => ({
+    signal,
+    deadlineMs: ANSWER_WITHIN_MS,
+    metadata,
+  });
+  const write = (signal: AbortSignal | undefined) => ({ ...read(signal), mutates: true });
+  return {
+    get: async (kind, id, signal, reads) => {
+      const request = { kind, id, stale: reads?.stale ?? false };
+      const { object, index } = await link.unary(ControlService.get, request, read(signal));
+      reads?.note(index);
+      return objectOf(kind, object);
+    },
+
+    list: async <K extends ObjectKind>(
+      kind: K,
+      request: ListFilters,
+      signal?: AbortSignal,
+      reads?: Reads,
+    ) => {
+      const objects: ObjectOf<K>[] = [];
+      const serviceStatus: ServiceStatusCount[] = [];
+      let index = 0;
+      const take = (bytes: Buffer) => {
+        const chunk = ListChunk.decode(bytes);
+        for (const object of chunk.objects) objects.push(objectOf(kind, object));
+        serviceStatus.push(...chunk.serviceStatus);
+        index = chunk.index;
+      };
+      const message = ListRequest.fromPartial({ ...request, kind, stale: reads?.stale ?? false });
+      await link.each(ControlService.list, message, take, read(signal));
+      reads?.note(index);
+      return { objects, serviceStatus };
+    },
+
+    listHeads: async <K extends ObjectKind, T>(
+      kind: K,
+      request: ListFilters,
+      each: (head: Head, object: () => ObjectOf<K>) => T,
+      signal?: AbortSignal,
+      reads?: Reads,
+    ) => {
+      const items: T[] = [];
+      const serviceStatus: ServiceStatusCount[] = [];
+      let index = 0;
+      const take = (bytes: Buffer) => {
+        const chunk = openChunk(bytes);
+        for (const entry of chunk.entries) {
+          items.push(each(headOf(entry), () => objectOf(kind, StoreObject.decode(entry))));
+        }
+        serviceStatus.push(...chunk.serviceStatus);
+        index = chunk.index;
+      };
+      const message = ListRequest.fromPartial({ ...request, kind, stale: reads?.stale ?? false });
+      await link.each(ControlService.list, message, take, read(signal));
+      reads?.note(index);
+      return { items, serviceStatus };
+    },
+
+    create: (object, signal) => link.unary(ControlService.create, { object }, write(signal)),
+    update: (request, signal) => link.unary(ControlService.update, request, write(signal)),
+    remove: async (kind, id, force, signal) => {
+      await link.unary(ControlService.remove, { kind, id, force }, write(signal));
+    },
+    getCluster: (signal, reads) =>
+      link.unary(ControlService.getCluster, { stale: reads?.stale ?? false }, read(signal)),
+    updateCluster: (request, signal) =>
+      link.unary(ControlService.updateCluster, request, write(signal)),
+    autoscaling: (request, signal) =>
+      link.unary(ControlService.getAutoscaling, request, read(signal)),
+    explainService: (service, signal) =>
+      link.unary(ControlService.explainService, { service }, read(signal)),
+    planService: (change, signal) =>
+      link.unary(ControlService.planService, { change }, read(signal)),
+    metrics: async (signal) =>
+      (await link.unary(ControlService.getMetrics, {}, read(signal))).metrics,
+    nodeLoads: async (signal) =>
+      (await link.unary(ControlService.getNodeLoads, {}, read(signal))).loads,
+    issueServerCertificate: async (csrPem, names) => {
+      const request = { csrPem, names: [...names] };
+      const answer = await link.unary(
+        ControlService.issueServerCertificate,
+        request,
+        read(undefined),
+      );
+      return answer.certificatePem;
+    },
+    findTaskContainer: (request, signal) =>
+      link.unary(ControlService.findTaskContainer, request, read(signal)),
+    findVolumeHost: (request, signal) =>
+      link.unary(ControlService.findVolumeHost, request, read(signal)),
+    unlockKey: async (signal) => {
+      const { key } = await link.unary(ControlService.getUnlockKey, {}, read(signal));
+      return key;
+    },
+    watch: (kinds, start, signal) =>
+      serverStream(streams(), ControlService.watch, watchRequest(kinds, start), {
+        signal,
+        metadata,
+      }),
+    serviceLogs: async function* (subscription, signal) {
+      const request = { ...subscription, batched: true };
+      const messages = serverStream(streams(), ControlService.serviceLogs, request, {
+        signal,
+        metadata,
+      });
+      // A manager that predates batching sends one line per message.
+      for await (const message of messages) yield message.batch?.messages ?? [message];
+    },
+  };
+}
+
+export function watchRequest(kinds: readonly WatchedKind[], start: WatchStart): WatchRequest {
+  return {
+    kinds: [...kinds],
+    sinceMs: start !== 'now' && start.kind === 'since' ? start.ms : 0,
+    afterIndex: start !== 'now' && start.kind === 'after' ? start.index : 0,
+  };
+}
+
+function objectOf<K extends ObjectKind>(kind: K, object: StoreObject | undefined): ObjectOf<K> {
+  const found = object?.kind;
+  if (found?.$case !== kind) {
+    throw new ShoalError(
+      'internal',
+      `the manager answered ${found?.$case ?? 'nothing'}, not a ${kind}`,
+    );
+  }
+  return found.value as ObjectOf<K>;
+}

@@ -1,0 +1,72 @@
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { arch, cpus, machine, release, totalmem } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import type { HostFacts } from '../types.ts';
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
+
+/** Collects the facts about this host. A value that cannot be read is left empty, because it is only displayed. */
+export async function hostFacts(
+  known: Pick<
+    HostFacts,
+    | 'hostname'
+    | 'containerd'
+    | 'stateDirectory'
+    | 'labels'
+    | 'genericResources'
+    | 'registries'
+    | 'logDriver'
+    | 'forwardsIpv4'
+    | 'confinement'
+    | 'containerdVersion'
+    | 'shoalVersion'
+    | 'cgroupVersion'
+    | 'limits'
+    | 'warnings'
+  > &
+    Readonly<{ ociRuntime: string }>,
+): Promise<HostFacts> {
+  const [id, osRelease, version] = await Promise.all([
+    engineId(known.stateDirectory),
+    readFile('/etc/os-release', 'utf8').catch(() => ''),
+    versionOf(known.ociRuntime),
+  ]);
+  const field = (name: string) =>
+    new RegExp(`^${name}="?([^"\n]*)"?$`, 'm').exec(osRelease)?.[1] ?? '';
+  return {
+    ...known,
+    id,
+    kernelVersion: release(),
+    operatingSystem: field('PRETTY_NAME') || 'Linux',
+    osVersion: field('VERSION_ID'),
+    machine: machine(),
+    architecture: ARCHITECTURES[arch()] ?? arch(),
+    cpus: cpus().length,
+    memoryBytes: totalmem(),
+    ociRuntime: { name: known.ociRuntime, version },
+  };
+}
+
+/** Returns the id in the state directory, and creates one at the first start or if the file is damaged. */
+async function engineId(stateDirectory: string): Promise<string> {
+  const path = join(stateDirectory, 'engine-id');
+  const stored = (await readFile(path, 'utf8').catch(() => '')).trim();
+  if (/^[\w:-]+$/.test(stored)) return stored;
+  const id = randomUUID();
+  // A full disk must not keep shoald from starting. The next start then tries again.
+  return replaceFile(path, `${id}\n`).then(
+    () => id,
+    () => id,
+  );
+}
+
+async function versionOf(program: string): Promise<string> {
+  const found = await promisify(execFile)(program, ['--version'], { timeout: 5000 }).catch(() => ({
+    stdout: '',
+  }));
+  return / version (\S+)/.exec(found.stdout)?.[1] ?? '';
+}

@@ -1,0 +1,159 @@
+import { constants } from 'node:crypto';
+import { createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer, type SecureContextOptions, TLSSocket } from 'node:tls';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { type TcpHost, type TlsFiles, tcpHostUrl } from '../../../settings/tcp-host.ts';
+import type { Client } from '../clients.ts';
+import { readTlsCredentials, tlsFilesVersion } from './tls-credentials.ts';
+
+export type TcpListenersOptions = Readonly<{
+  hosts: readonly TcpHost[];
+  /** Called for each connection. With TLS, it is called only after the client has presented a valid certificate. */
+  accept: (socket: Socket) => void;
+  /**
+   * Connection limit per listener, including connections that are still in the handshake. Further ones are closed
+   * immediately.
+   */
+  mostConnections: number;
+  log: Log;
+}>;
+
+/** Timeout for the TLS handshake. */
+const HANDSHAKE_WITHIN_MS = 10_000;
+/** TCP keep-alive delay. Without it, `docker logs -f` from a peer that lost power would hold its connection forever. */
+const KEEP_ALIVE_AFTER_MS = 30_000;
+
+const SOCKET_OPTIONS = {
+  allowHalfOpen: true, // Like Node's HTTP server, allow clients to half-close the connection.
+  noDelay: true,
+  keepAlive: true,
+  keepAliveInitialDelay: KEEP_ALIVE_AFTER_MS,
+} as const;
+
+/**
+ * Opens all listeners, or none if one fails. Throws ShoalError `failed-precondition`, which names the address or file.
+ */
+export async function openTcpListeners(options: TcpListenersOptions): Promise<TcpListeners> {
+  const listeners = new TcpListeners(options);
+  try {
+    for (const host of options.hosts) await listeners.open(host);
+  } catch (error) {
+    await listeners.close();
+    throw error;
+  }
+  return listeners;
+}
+
+/** Checks that the listeners can be opened, so that the daemon can fail before it starts anything. */
+export async function checkTcpHosts(hosts: readonly TcpHost[], log: Log): Promise<void> {
+  const accept = (socket: Socket) => socket.destroy();
+  const listeners = await openTcpListeners({ hosts, accept, mostConnections: 1, log });
+  await listeners.close();
+}
+
+/**
+ * Returns the identity in a connection's client certificate. Returns undefined without TLS, as on Unix sockets and
+ * loopback.
+ */
+export function clientOf(socket: Socket): Client | undefined {
+  if (!(socket instanceof TLSSocket)) return undefined;
+  const { subject, valid_to: validTo } = socket.getPeerCertificate();
+  const name: unknown = subject?.CN;
+  return {
+    certificateName: typeof name === 'string' ? name : '',
+    address: socket.remoteAddress ?? '',
+    ...(validTo && { expiresAtMs: Date.parse(validTo) }),
+  };
+}
+
+class TcpListeners {
+  readonly #options: TcpListenersOptions;
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<Socket>();
+
+  constructor(options: TcpListenersOptions) {
+    this.#options = options;
+  }
+
+  async open(host: TcpHost): Promise<void> {
+    const { accept, mostConnections, log } = this.#options;
+    const server = host.tls ? this.#tlsServer(host.tls) : createServer(SOCKET_OPTIONS, accept);
+    server.maxConnections = mostConnections;
+    server.on('connection', (socket) => {
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+    });
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', (error) => reject(listenError(host, error)));
+      server.listen(host.port, host.address, resolve);
+    });
+    server.on('error', (error) =>
+      log.warn('a client of the API is not accepted', { error: error.message }),
+    );
+    this.#servers.push(server);
+  }
+
+  async close(): Promise<void> {
+    const closed = this.#servers.map(
+      (server) => new Promise<void>((resolve) => void server.close(() => resolve())),
+    );
+    for (const socket of this.#sockets) socket.destroy();
+    await Promise.all(closed);
+  }
+
+  #tlsServer(files: TlsFiles): Server {
+    const { accept, log } = this.#options;
+    let version = tlsFilesVersion(files);
+    const server = createTlsServer(
+      {
+        ...SOCKET_OPTIONS,
+        ...contextOptions(files),
+        requestCert: true,
+        rejectUnauthorized: true,
+        handshakeTimeout: HANDSHAKE_WITHIN_MS,
+      },
+      accept,
+    );
+    // Run before the TLS server's own listener, so that this connection already uses the new certificate.
+    server.prependListener('connection', () => {
+      const found = tlsFilesVersion(files);
+      if (found === version) return;
+      version = found;
+      try {
+        server.setSecureContext(contextOptions(files));
+        log.info('the certificates of the API are read again', { certificate: files.cert });
+      } catch (error) {
+        // Only some of the files may have been replaced so far. Keep the old credentials until the rest follow.
+        log.warn('new certificates of the API are not used', { error: messageOf(error) });
+      }
+    });
+    server.on('tlsClientError', (error, { remoteAddress, authorizationError }) =>
+      log.debug('a client of the API was refused', {
+        remoteAddress,
+        error: String(authorizationError ?? error.message),
+      }),
+    );
+    return server;
+  }
+}
+
+function contextOptions(files: TlsFiles): SecureContextOptions {
+  return {
+    ...readTlsCredentials(files),
+    minVersion: 'TLSv1.2',
+    // Disable session resumption, which would skip verifying a client certificate that may have expired since.
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  };
+}
+
+const LISTEN_ERRORS: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'another program has this port',
+  EADDRNOTAVAIL: 'this host has no such address',
+};
+
+function listenError(host: TcpHost, error: NodeJS.ErrnoException): ShoalError {
+  const reason = LISTEN_ERRORS[error.code ?? ''] ?? error.message;
+  const message = `cannot serve the API on ${tcpHostUrl(host)}: ${reason}`;
+  return new ShoalError('failed-precondition', message, { cause: error });
+}

@@ -1,0 +1,200 @@
+import {
+  type Codec,
+  flag,
+  int64,
+  list,
+  maybe,
+  sparse,
+  struct,
+  text,
+  textMap,
+  uint64,
+  via,
+} from '../../../../shared/codec.ts';
+import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
+import type {
+  Cluster,
+  ClusterSpec,
+  ExternalCa,
+  LogDriver,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { exactInteger } from '../../../../shared/json-integers.ts';
+import { NS_PER_MS } from '../../../../shared/model/units.ts';
+import { asciiText } from '../../../../shared/text.ts';
+import { driverConfig } from '../../../containers/common/docker-json.ts';
+import { metaFields } from './meta.ts';
+import type { TlsInfo } from './node.ts';
+import { tlsInfo } from './tls-info.ts';
+
+type WireRaft = Pick<
+  ClusterSpec,
+  | 'snapshotInterval'
+  | 'keepOldSnapshots'
+  | 'logEntriesForSlowFollowers'
+  | 'electionTick'
+  | 'heartbeatTick'
+>;
+type WireSpec = {
+  name: string;
+  labels: { [key: string]: string };
+  orchestration: { taskHistoryLimit: number | undefined };
+  raft: WireRaft;
+  dispatcher: { heartbeatNs: number };
+  ca: { expiry: CertExpiry; forceRotate: number; servers: ExternalCa[] };
+  tasks: { logDriver: LogDriver | undefined };
+  encryption: { autolock: boolean };
+};
+
+/** Default number of tasks retained per slot, as in Swarm. */
+const DEFAULT_TASK_HISTORY = 5;
+
+type CertExpiry = Pick<ClusterSpec, 'nodeCertExpiryNs' | 'longCertExpiryMs'>;
+
+/** In nanoseconds, a period of more than 104 days exceeds the safe integers. */
+const certExpiry: Codec<CertExpiry> = {
+  decode: (json, path) =>
+    typeof json === 'bigint' && json > 0n && json < 2n ** 63n
+      ? {
+          nodeCertExpiryNs: Number.MAX_SAFE_INTEGER,
+          longCertExpiryMs: Number(json / BigInt(NS_PER_MS)),
+        }
+      : { nodeCertExpiryNs: int64.decode(json, path) },
+  encode: ({ nodeCertExpiryNs, longCertExpiryMs }) =>
+    longCertExpiryMs === undefined
+      ? nodeCertExpiryNs || undefined
+      : exactInteger(String(BigInt(longCertExpiryMs) * BigInt(NS_PER_MS))),
+};
+
+const externalCa = struct<ExternalCa>({
+  protocol: ['Protocol', text],
+  url: ['URL', text],
+  options: ['Options', sparse(textMap)],
+  certificatePem: ['CACert', via(text, asciiText, (pem) => pem)],
+});
+
+export const clusterSpec: Codec<ClusterSpec> = via(
+  struct<WireSpec>({
+    name: ['Name', text],
+    labels: ['Labels', textMap],
+    orchestration: [
+      'Orchestration',
+      struct<WireSpec['orchestration']>({
+        taskHistoryLimit: ['TaskHistoryRetentionLimit', maybe(int64)],
+      }),
+    ],
+    raft: [
+      'Raft',
+      struct<WireRaft>({
+        snapshotInterval: ['SnapshotInterval', sparse(uint64)],
+        keepOldSnapshots: ['KeepOldSnapshots', uint64],
+        logEntriesForSlowFollowers: ['LogEntriesForSlowFollowers', sparse(uint64)],
+        electionTick: ['ElectionTick', int64],
+        heartbeatTick: ['HeartbeatTick', int64],
+      }),
+    ],
+    dispatcher: [
+      'Dispatcher',
+      struct<{ heartbeatNs: number }>({ heartbeatNs: ['HeartbeatPeriod', sparse(int64)] }),
+    ],
+    ca: [
+      'CAConfig',
+      struct<WireSpec['ca']>({
+        expiry: ['NodeCertExpiry', certExpiry],
+        forceRotate: ['ForceRotate', sparse(int64)],
+        servers: ['ExternalCAs', sparse(list(externalCa))],
+      }),
+    ],
+    tasks: [
+      'TaskDefaults',
+      struct<WireSpec['tasks']>({ logDriver: ['LogDriver', maybe(driverConfig)] }),
+    ],
+    encryption: [
+      'EncryptionConfig',
+      struct<{ autolock: boolean }>({ autolock: ['AutoLockManagers', flag] }),
+    ],
+  }),
+  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption }) => ({
+    name,
+    labels,
+    taskHistoryLimit: orchestration.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
+    ...raft,
+    dispatcherHeartbeatNs: dispatcher.heartbeatNs,
+    ...ca.expiry,
+    forceRotate: ca.forceRotate,
+    externalCas: ca.servers,
+    autolockManagers: encryption.autolock,
+    defaultLogDriver: tasks.logDriver,
+  }),
+  (spec) => ({
+    name: spec.name,
+    labels: spec.labels,
+    orchestration: { taskHistoryLimit: spec.taskHistoryLimit },
+    raft: spec,
+    dispatcher: { heartbeatNs: spec.dispatcherHeartbeatNs },
+    ca: {
+      expiry: spec,
+      forceRotate: spec.forceRotate,
+      servers: spec.externalCas,
+    },
+    tasks: { logDriver: spec.defaultLogDriver },
+    encryption: { autolock: spec.autolockManagers },
+  }),
+);
+
+/** Codec for a root CA that a client supplies. It is separate from the spec because its key is never returned. */
+const givenRoot = struct<{ ca: { certificatePem: string; keyPem: string } }>({
+  ca: [
+    'CAConfig',
+    struct<{ certificatePem: string; keyPem: string }>({
+      certificatePem: ['SigningCACert', text],
+      keyPem: ['SigningCAKey', text],
+    }),
+  ],
+});
+
+const givenRootOfInitSpec = struct({ spec: ['Spec', givenRoot] as const });
+
+export function givenRootOf(json: unknown): { certificatePem: string; keyPem: string } {
+  return textsOf(givenRoot.decode(json, '').ca);
+}
+
+/** Returns the root CA from a swarm init request, whose body contains the spec in a `Spec` field. */
+export function givenRootOfInit(json: unknown): { certificatePem: string; keyPem: string } {
+  return textsOf(givenRootOfInitSpec.decode(json, '').spec.ca);
+}
+
+/** Normalizes the encoding. Clients send the CA files unchanged, and files from Windows can be UTF-16. */
+function textsOf({ certificatePem, keyPem }: { certificatePem: string; keyPem: string }) {
+  return { certificatePem: asciiText(certificatePem), keyPem: asciiText(keyPem) };
+}
+
+/**
+ * Returns the cluster's trust root and certificate issuer. During a rotation, the issuer is the new root while the
+ * trust root is still the old one. A node has finished rotating when it shows the same values as the cluster.
+ */
+export function clusterTls(cluster: Cluster | undefined): TlsInfo {
+  const root = cluster?.rootCa;
+  const info = tlsInfo(root?.certificatePem ?? '');
+  if (root?.rotation === undefined) return info;
+  return { ...tlsInfo(root.rotation.certificatePem), TrustRoot: info.TrustRoot };
+}
+
+/** Returns the cluster as `GET /info` shows it. `GET /swarm` adds the join tokens. */
+export function clusterJson(cluster: Cluster) {
+  return {
+    ...metaFields(cluster),
+    Spec: clusterSpec.encode(cluster.spec ?? clusterSpec.decode(undefined, '')),
+    TLSInfo: clusterTls(cluster),
+    RootRotationInProgress: cluster.rootCa?.rotation !== undefined,
+    DataPathPort: cluster.dataPathPort,
+    DefaultAddrPool: cluster.defaultAddressPools,
+    SubnetSize: cluster.subnetSize,
+  };
+}
+
+export function swarmJson(info: ClusterInfo): Record<string, unknown> {
+  return {
+    ...(info.cluster && clusterJson(info.cluster)),
+    JoinTokens: { Worker: info.workerToken, Manager: info.managerToken },
+  };
+}

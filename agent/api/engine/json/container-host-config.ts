@@ -1,0 +1,150 @@
+// The `HostConfig` and `Mounts` of a container.
+import { withLargeIntegers } from '../../../../shared/large-integers.ts';
+import { MASKED_PATHS, READONLY_PATHS } from '../../../containers/runtime/defaults.ts';
+import { defaultSwapBytes } from '../../../containers/runtime/limits.ts';
+import type { DockerJson } from '../../../containers/runtime/standalone-record.ts';
+import type { ContainerConfig, ContainerMount } from '../../../containers/runtime/types.ts';
+import { hostConfig } from '../../../containers/standalone/options/host-config.ts';
+import { DEFAULT_NETWORK, linkOf } from '../../../containers/standalone/options/networks.ts';
+import { hostConfigJson } from '../../../containers/standalone/options/request.ts';
+import type { HostFacts } from '../types.ts';
+import { networkMode } from './container-networks.ts';
+import { portMapJson } from './ports.ts';
+
+/** Restores the digits of 64-bit integers in a stored `HostConfig`. */
+const exactHostConfig = withLargeIntegers<{ json: DockerJson }>({
+  decode: (json) => ({ json: json as DockerJson }),
+  encode: ({ json }) => json,
+});
+
+/** Returns the `HostConfig` of inspect: the stored request with the defaults that Docker fills in. */
+export function shownHostConfig(
+  config: ContainerConfig,
+  ociRuntime: string,
+  cgroupVersion: HostFacts['cgroupVersion'],
+): DockerJson {
+  const { standalone } = config;
+  const json = standalone?.hostConfig ?? taskHostConfig(config, ociRuntime);
+  const stored = hostConfig.decode(json, 'HostConfig');
+  const { privileged, securityOpt, links } = stored;
+  const isUnlabelled =
+    (privileged || stored.ipcMode === 'host' || stored.pidMode === 'host') &&
+    !securityOpt.some((option) => option.startsWith('label'));
+  const hasLinks = links.length > 0 && [DEFAULT_NETWORK, 'none'].includes(networkMode(config));
+  return {
+    ...(exactHostConfig.encode({ json, largeIntegers: standalone?.largeIntegers }) as DockerJson),
+    ConsoleSize: stored.consoleSize.length > 0 ? stored.consoleSize : [0, 0],
+    // On user-defined networks, links are listed with the endpoint.
+    Links: hasLinks
+      ? links.map(linkOf).map(([alias, target]) => `/${target}:/${config.name}/${alias}`)
+      : null,
+    ...(isUnlabelled && { SecurityOpt: [...securityOpt, 'label=disable'] }),
+    OomKillDisable: stored.oomKillDisable ?? (cgroupVersion === 1 ? false : null),
+    MaskedPaths: stored.maskedPaths ?? (privileged ? null : MASKED_PATHS),
+    ReadonlyPaths: stored.readonlyPaths ?? (privileged ? null : READONLY_PATHS),
+  };
+}
+
+/** Returns the `Mounts` field for inspect and list responses. As in Docker, `--tmpfs` mounts are omitted. */
+export function mountPointsJson({ mounts, standalone }: ContainerConfig) {
+  const request = standalone?.hostConfig;
+  const key = (path: unknown) => String(path).split('/').filter(Boolean).join('/');
+  const binds = ((request?.Binds ?? []) as string[]).map((bind) => bind.split(':'));
+  const modes = new Map(binds.map(([, target, mode = '']) => [key(target), mode]));
+  const declared = new Set(
+    ((request?.Mounts ?? []) as DockerJson[]).map(({ Target }) => key(Target)),
+  );
+  return mounts.flatMap((mount) => {
+    const target = key(mount.target);
+    const isDeclared = request === undefined || declared.has(target);
+    if (mount.type === 'tmpfs' && !isDeclared) return [];
+    // Volumes that the request names are labelled as shared by default.
+    const isShared = mount.type === 'volume' && (isDeclared || modes.has(target));
+    return mountPointJson(mount, modes.get(target) || (isShared ? 'z' : ''));
+  });
+}
+
+function mountPointJson(mount: ContainerMount, mode: string) {
+  const common = {
+    Type: mount.type,
+    Source: '',
+    Destination: mount.target,
+    Mode: mode,
+    RW: !mount.readOnly,
+    Propagation: '',
+  };
+  switch (mount.type) {
+    case 'bind':
+      return { ...common, Source: mount.source, Propagation: mount.propagation || 'rprivate' };
+    case 'volume':
+      return { ...common, Name: mount.name, Source: mount.source, Driver: mount.driver || 'local' };
+    case 'image':
+      return { ...common, Name: mount.image, Propagation: 'rprivate' };
+    default:
+      return common;
+  }
+}
+
+function hostConfigMount(mount: ContainerMount) {
+  return {
+    Type: mount.type,
+    ...(mount.type === 'bind' && { Source: mount.source }),
+    ...(mount.type === 'volume' && { Source: mount.name }),
+    Target: mount.target,
+    ...(mount.readOnly && { ReadOnly: true }),
+    ...(mount.type === 'tmpfs' && {
+      TmpfsOptions: { SizeBytes: mount.sizeBytes, Mode: mount.mode },
+    }),
+  };
+}
+
+function securityOptions({ security = {} }: ContainerConfig): string[] | null {
+  const { noNewPrivileges, seccomp, apparmor, labels = [] } = security;
+  const options = [
+    ...(noNewPrivileges ? ['no-new-privileges'] : []),
+    ...(seccomp ? [`seccomp=${seccomp}`] : []),
+    ...(apparmor ? [`apparmor=${apparmor}`] : []),
+    ...labels.map((label) => `label=${label}`),
+  ];
+  return options.length > 0 ? options : null;
+}
+
+function taskHostConfig(config: ContainerConfig, ociRuntime: string) {
+  const { resources } = config;
+  return {
+    ...hostConfigJson(hostConfig.decode({}, ''), undefined),
+    LogConfig: {
+      Type: config.logDriver ?? 'json-file',
+      Config:
+        config.logDriver === 'none'
+          ? {}
+          : (config.logOptions ?? {
+              'max-size': String(config.logMaxBytes),
+              'max-file': String(config.logMaxFiles),
+            }),
+    },
+    NetworkMode: networkMode(config),
+    PortBindings: portMapJson(config, [], ''),
+    CapAdd: config.capabilityAdd.length > 0 ? config.capabilityAdd : null,
+    CapDrop: config.capabilityDrop.length > 0 ? config.capabilityDrop : null,
+    CgroupnsMode: 'host',
+    GroupAdd: config.groups.length > 0 ? config.groups : null,
+    IpcMode: 'private',
+    OomScoreAdj: config.oomScoreAdj,
+    ReadonlyRootfs: config.readOnly,
+    SecurityOpt: securityOptions(config),
+    ShmSize: config.shmBytes ?? 67_108_864,
+    Sysctls: config.sysctls,
+    Runtime: ociRuntime,
+    Isolation: 'default',
+    Memory: resources.memoryBytes,
+    NanoCpus: resources.nanoCpus,
+    MemoryReservation: resources.memoryReservationBytes,
+    MemorySwap: resources.memorySwapBytes ?? defaultSwapBytes(resources.memoryBytes),
+    MemorySwappiness: resources.memorySwappiness ?? null,
+    PidsLimit: resources.pids > 0 ? resources.pids : null,
+    Ulimits: config.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
+    Init: config.init,
+    Mounts: config.mounts.map(hostConfigMount),
+  };
+}

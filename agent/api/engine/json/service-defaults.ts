@@ -1,0 +1,134 @@
+// Swarm stores some fields as enums, so its responses name their default values even if the request omitted them. Shoal stores
+// these fields as they were sent and fills in the defaults for responses.
+import type {
+  EndpointSpec,
+  Mount,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import { isJob } from '../../../../shared/model/jobs.ts';
+import { NS_PER_SECOND } from '../../../../shared/model/units.ts';
+import { taskSpec } from './task-spec.ts';
+
+/** Returns the spec as inspect and list show it. */
+export function shownSpec(spec: ServiceSpec): ServiceSpec {
+  const task = spec.task && shownTaskSpec(spec.task);
+  return {
+    ...spec,
+    task: task && { ...task, runtime: 'container' },
+    update: shownUpdate(spec.update),
+    rollback: shownUpdate(spec.rollback),
+    endpoint: shownEndpoint(spec.endpoint),
+  };
+}
+
+/** Returns the spec as a task shows it. Unlike a service, a task does not name its runtime. */
+export function shownTaskSpec(task: TaskSpec): TaskSpec {
+  const { container, restart } = task;
+  return {
+    ...task,
+    container: container && {
+      ...container,
+      isolation: container.isolation || 'default',
+      mounts: container.mounts.map(shownMount),
+    },
+    restart: restart && {
+      ...restart,
+      condition: restart.condition || 'any',
+      maxAttempts: restart.maxAttempts ?? 0,
+    },
+    runtime: '',
+  };
+}
+
+/** Returns the spec for `insertDefaults`, with the values that apply to the parts that it omits. */
+export function withDefaults(spec: ServiceSpec): ServiceSpec {
+  const task = spec.task ?? taskSpec.decode(undefined, '');
+  const { container, restart } = task;
+  const filled: ServiceSpec = {
+    ...spec,
+    task: {
+      ...task,
+      container: container && {
+        ...container,
+        stopGracePeriodNs: container.stopGracePeriodNs ?? 10 * NS_PER_SECOND,
+        dns: container.dns ?? { nameservers: [], search: [], options: [] },
+      },
+      restart: { condition: '', ...restart, delayNs: restart?.delayNs ?? 5 * NS_PER_SECOND },
+      resources: task.resources ?? { limits: undefined, reservations: undefined },
+      placement: task.placement ?? {
+        constraints: [],
+        spreadOver: [],
+        maxReplicasPerNode: 0,
+        platforms: [],
+      },
+    },
+  };
+  // A job with an update config is invalid, so a client could not send such a spec back.
+  if (isJob(spec)) return shownSpec(filled);
+  return shownSpec({
+    ...filled,
+    update: filledUpdate(spec.update),
+    rollback: filledUpdate(spec.rollback),
+  });
+}
+
+/**
+ * Returns `given` with each unchanged part replaced by its stored form. Clients send back the defaults that they were shown, and
+ * managers would take those for a change and replace the tasks.
+ */
+export function withStoredParts(given: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
+  if (stored === undefined) return given;
+  const keep = <T>(next: T, before: T, shown: (part: T) => T) =>
+    sameValue(shown(next), shown(before)) ? before : next;
+  return {
+    ...given,
+    task: given.task && stored.task ? withStoredTask(given.task, stored.task) : given.task,
+    update: keep(given.update, stored.update, shownUpdate),
+    rollback: keep(given.rollback, stored.rollback, shownUpdate),
+    endpoint: keep(given.endpoint, stored.endpoint, shownEndpoint),
+  };
+}
+
+/** Constraints and registry credentials can change without replacing tasks, so they do not count as a difference. */
+function withStoredTask(given: TaskSpec, stored: TaskSpec): TaskSpec {
+  const { container, placement } = given;
+  const candidate = {
+    ...stored,
+    placement,
+    container: stored.container && {
+      ...stored.container,
+      registryAuth: container?.registryAuth ?? '',
+    },
+  };
+  const isSame = sameValue(shownTaskSpec(candidate), shownTaskSpec(given));
+  return isSame && ['', 'container'].includes(given.runtime) ? candidate : given;
+}
+
+function shownMount(mount: Mount): Mount {
+  const { bind } = mount;
+  if (bind === undefined || !Object.values(bind).some(Boolean))
+    return { ...mount, bind: undefined };
+  return { ...mount, bind: { ...bind, propagation: bind.propagation || 'rprivate' } };
+}
+
+function shownUpdate(config: UpdateConfig | undefined): UpdateConfig | undefined {
+  return (
+    config && {
+      ...config,
+      failureAction: config.failureAction || 'pause',
+      order: config.order || 'stop-first',
+    }
+  );
+}
+
+function shownEndpoint(endpoint: EndpointSpec | undefined): EndpointSpec | undefined {
+  return endpoint && { ...endpoint, mode: endpoint.mode || 'vip' };
+}
+
+function filledUpdate(config: UpdateConfig | undefined): UpdateConfig {
+  const unset = { parallelism: 1, delayNs: 0, failureAction: '', maxFailureRatio: 0, order: '' };
+  return { ...unset, ...config, monitorNs: config?.monitorNs ?? 5 * NS_PER_SECOND };
+}

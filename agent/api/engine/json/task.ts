@@ -1,0 +1,99 @@
+import type { Codec } from '../../../../shared/codec.ts';
+import { words } from '../../../../shared/codec.ts';
+import {
+  type Network,
+  type NetworkAttachment,
+  type Task,
+  TaskState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs.ts';
+import { isTerminal } from '../../../../shared/model/task-state.ts';
+import { metaFields, rfc3339 } from './meta.ts';
+import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
+import { portConfig } from './service.ts';
+import { shownTaskSpec } from './service-defaults.ts';
+import { genericResource, taskSpec } from './task-spec.ts';
+
+export const taskState: Codec<TaskState> = words<TaskState>({
+  new: TaskState.NEW,
+  pending: TaskState.PENDING,
+  assigned: TaskState.ASSIGNED,
+  accepted: TaskState.ACCEPTED,
+  preparing: TaskState.PREPARING,
+  ready: TaskState.READY,
+  starting: TaskState.STARTING,
+  running: TaskState.RUNNING,
+  complete: TaskState.COMPLETE,
+  shutdown: TaskState.SHUTDOWN,
+  failed: TaskState.FAILED,
+  rejected: TaskState.REJECTED,
+  remove: TaskState.REMOVE,
+  orphaned: TaskState.ORPHANED,
+});
+
+/** Returns a task as `GET /tasks/{id}` shows it. `networkOf` looks up the networks that it is attached to. */
+export function taskJson(task: Task, networkOf: (id: string) => Network | undefined) {
+  const spec = taskSpec.encode(shownTaskSpec(task.spec ?? taskSpec.decode(undefined, '')));
+  return {
+    ...metaFields(task),
+    Labels: {},
+    Spec: spec,
+    ...(task.serviceId !== '' && { ServiceID: task.serviceId }),
+    ...(task.slot > 0 && { Slot: shownSlot(task) }),
+    ...(task.nodeId !== '' && { NodeID: task.nodeId }),
+    Status: statusJson(task),
+    DesiredState: taskState.encode(shownDesiredState(task)),
+    ...(task.networks.length > 0 && {
+      NetworksAttachments: task.networks.map((attachment) =>
+        attachmentJson(attachment, networkOf(attachment.networkId)),
+      ),
+    }),
+    ...(task.assignedResources.length > 0 && {
+      GenericResources: task.assignedResources.map((each) => genericResource.encode(each)),
+    }),
+    ...(task.jobIteration !== undefined && { JobIteration: { Index: task.jobIteration } }),
+    Volumes: null,
+  };
+}
+
+function statusJson(task: Task) {
+  const status = task.status;
+  const container = status?.container;
+  const err = status?.err || task.stopReason;
+  return {
+    Timestamp: rfc3339(status?.atMs ?? 0),
+    State: taskState.encode(status?.state ?? TaskState.NEW),
+    ...(status?.message && { Message: status.message }),
+    ...(err && { Err: err }),
+    ...(container && {
+      ContainerStatus: {
+        // The id of a rejected task's container was chosen, but the container was never created.
+        ContainerID: status?.state === TaskState.REJECTED ? '' : container.containerId,
+        PID: container.pid,
+        ExitCode: container.exitCode,
+      },
+    }),
+    PortStatus:
+      status === undefined || status.ports.length === 0 || isTerminal(status.state)
+        ? {}
+        : { Ports: status.ports.map((port) => portConfig.encode(port)) },
+  };
+}
+
+function attachmentJson(attachment: NetworkAttachment, network: Network | undefined) {
+  return {
+    Network:
+      network === undefined
+        ? { ID: attachment.networkId }
+        : {
+            ...metaFields(network),
+            Spec: swarmNetworkSpecJson(network),
+            DriverState: driverStateJson(network),
+            IPAMOptions: {
+              Driver: { Name: 'default' },
+              ...swarmIpamConfigs(network.ipam),
+            },
+          },
+    ...(attachment.addresses.length > 0 && { Addresses: attachment.addresses }),
+  };
+}

@@ -1,0 +1,26 @@
+import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
+import type { Volume } from '../../../containers/volume/types.ts';
+import { rfc3339 } from './meta.ts';
+
+/** Returns the labels that clients see. Docker marks anonymous volumes with one. */
+export function volumeLabels({ labels, anonymous }: Volume): Volume['labels'] {
+  return anonymous ? { ...labels, 'com.docker.volume.anonymous': '' } : labels;
+}
+
+export function volumeJson(volume: Volume) {
+  const labels = volumeLabels(volume);
+  const { options } = volume;
+  const names = Object.keys(options);
+  return {
+    CreatedAt: rfc3339(volume.createdAtMs),
+    Driver: volume.driver,
+    Labels: Object.keys(labels).length > 0 ? labels : null,
+    Mountpoint: volume.mountpoint,
+    Name: volume.name,
+    Options:
+      names.length > 0
+        ? Object.fromEntries(names.map((name) => [name, withoutCredentials(options[name] ?? '')]))
+        : null,
+    Scope: 'local',
+  };
+}

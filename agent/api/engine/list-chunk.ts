@@ -1,0 +1,96 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import { ListChunk, type ServiceStatusCount } from '../../../shared/gen/shoal/v1/control.ts';
+
+/** A list chunk whose objects are still encoded. Most objects are already cached and never need decoding. */
+export type OpenedChunk = Readonly<{
+  /** Encoded `StoreObject`s. The buffers share memory with the chunk. */
+  entries: readonly Buffer[];
+  serviceStatus: readonly ServiceStatusCount[];
+  index: number;
+}>;
+
+/** Protobuf field tags. Each combines a field number with a wire type, 2 for length-delimited or 0 for varint. */
+const OBJECTS = (1 << 3) | 2;
+const ID = (1 << 3) | 2;
+const META = (2 << 3) | 2;
+const VERSION = 1 << 3;
+
+/**
+ * Splits an encoded ListChunk into its entries. Throws ShoalError `internal` if it is not encoded the way managers
+ * encode it.
+ */
+export function openChunk(bytes: Buffer): OpenedChunk {
+  const entries: Buffer[] = [];
+  const at = new Cursor(bytes);
+  while (at.peek() === OBJECTS) {
+    at.skip(1);
+    entries.push(at.take(at.number()));
+  }
+  // Managers encode fields in order, so the remainder contains no objects.
+  const { objects, serviceStatus, index } = ListChunk.decode(at.rest());
+  if (objects.length > 0) throw broken();
+  return { entries, serviceStatus, index };
+}
+
+export type Head = Readonly<{ id: string; version: number }>;
+
+/**
+ * Returns the id and version of an encoded StoreObject, at a hundredth of the cost of decoding a service. Relies on
+ * every kind except the cluster starting with `id` and `meta`, and on `meta` starting with the version.
+ */
+export function headOf(entry: Buffer): Head {
+  const outer = new Cursor(entry);
+  outer.skip(1); // Skip the tag that identifies the object's kind.
+  const object = new Cursor(outer.take(outer.number()));
+  if (object.number() !== ID) throw broken();
+  const id = object.take(object.number()).toString('latin1');
+  if (object.peek() !== META) return { id, version: 0 };
+  object.skip(1);
+  const meta = new Cursor(object.take(object.number()));
+  if (meta.peek() !== VERSION) return { id, version: 0 };
+  meta.skip(1);
+  return { id, version: meta.number() };
+}
+
+class Cursor {
+  readonly #bytes: Buffer;
+  #at = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  peek(): number | undefined {
+    return this.#bytes[this.#at];
+  }
+
+  skip(bytes: number): void {
+    this.#at += bytes;
+  }
+
+  take(bytes: number): Buffer {
+    if (this.#at + bytes > this.#bytes.length) throw broken();
+    this.#at += bytes;
+    return this.#bytes.subarray(this.#at - bytes, this.#at);
+  }
+
+  rest(): Buffer {
+    return this.#bytes.subarray(this.#at);
+  }
+
+  /** Reads a varint of up to 53 bits. */
+  number(): number {
+    let value = 0;
+    for (let scale = 1; scale < 2 ** 53; scale *= 128) {
+      const byte = this.#bytes[this.#at++];
+      if (byte === undefined) throw broken();
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+    throw broken();
+  }
+}
+
+function broken(): ShoalError {
+  return new ShoalError('internal', 'the manager answered with a list that cannot be read');
+}

@@ -1,0 +1,76 @@
+import { buildkitRoutes } from '../../buildkit/routes.ts';
+import type { EngineDeps } from '../deps.ts';
+import { withDiskGuard } from '../disk-guard.ts';
+import { ExecTable } from '../exec-table.ts';
+import type { Route } from '../router.ts';
+import { archiveRoutes } from './archive.ts';
+import { attachRoutes } from './attach.ts';
+import { autoscaleRoutes } from './autoscale.ts';
+import { buildRoutes } from './build.ts';
+import { changeRoutes } from './changes.ts';
+import { clusterRoutes } from './cluster.ts';
+import { commitRoutes } from './commit.ts';
+import { containerLifeRoutes } from './container-life.ts';
+import { containerRoutes } from './containers.ts';
+import { doctorRoutes } from './doctor.ts';
+import { eventRoutes } from './events.ts';
+import { execRoutes } from './exec.ts';
+import { exportRoutes } from './export.ts';
+import { fileRoutes } from './files.ts';
+import { imageRoutes } from './images.ts';
+import { logRoutes } from './logs.ts';
+import { metricsRoutes } from './metrics.ts';
+import { networkMemberRoutes } from './network-members.ts';
+import { networkRoutes } from './networks.ts';
+import { nodeRoutes } from './nodes.ts';
+import { portRoutes } from './ports.ts';
+import { pruneRoutes } from './prune.ts';
+import { serviceRoutes } from './services.ts';
+import { signatureRoutes } from './signatures.ts';
+import { statsRoutes } from './stats.ts';
+import { swarmRoutes } from './swarm.ts';
+import { systemRoutes } from './system.ts';
+import { taskRoutes } from './tasks.ts';
+import { unsupportedRoutes } from './unsupported.ts';
+import { userRoutes } from './users.ts';
+import { volumeRoutes } from './volumes.ts';
+
+/** Returns all routes of the Engine API, in the order in which they are matched. */
+export function engineRoutes(deps: EngineDeps): Route[] {
+  const execs = new ExecTable(deps.random);
+  const routes = [
+    ...systemRoutes(deps),
+    ...metricsRoutes(deps),
+    ...doctorRoutes(deps),
+    ...eventRoutes(deps),
+    ...swarmRoutes(deps),
+    ...clusterRoutes(deps),
+    ...userRoutes(deps),
+    ...nodeRoutes(deps),
+    ...serviceRoutes(deps),
+    ...autoscaleRoutes(deps),
+    ...taskRoutes(deps),
+    ...fileRoutes(deps),
+    ...networkRoutes(deps),
+    ...networkMemberRoutes(deps),
+    ...logRoutes(deps),
+    ...containerRoutes(deps, execs),
+    ...containerLifeRoutes(deps),
+    ...archiveRoutes(deps),
+    ...changeRoutes(deps),
+    ...exportRoutes(deps),
+    ...commitRoutes(deps),
+    ...statsRoutes(deps),
+    ...execRoutes(deps, execs),
+    ...attachRoutes(deps),
+    ...portRoutes(deps),
+    ...buildRoutes(deps),
+    ...buildkitRoutes,
+    ...pruneRoutes(deps),
+    ...imageRoutes(deps),
+    ...signatureRoutes(deps),
+    ...volumeRoutes(deps),
+    ...unsupportedRoutes,
+  ];
+  return withDiskGuard(routes, deps);
+}

@@ -1,0 +1,256 @@
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
+import type { FetchedContext } from '../../../builder/context/types.ts';
+import { BuildError } from '../../../builder/errors.ts';
+import { parseErrorAt } from '../../../builder/language/source.ts';
+import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../../builder/types.ts';
+import { ProgressLog } from '../../buildkit/progress-log.ts';
+import { publishBuilt } from '../build/image-events.ts';
+import { OutputLines } from '../build/output-lines.ts';
+import { parsePruneQuery } from '../build/prune-query.ts';
+import { type BuildQuery, parseBuildQuery } from '../build/query.ts';
+import { type StepLine, StepLines } from '../build/step-lines.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type Call, empty, HttpError, json, notSupported, type Reply } from '../http.ts';
+import { primed } from '../primed.ts';
+import { registryAuths } from '../registry-auth.ts';
+import type { Route } from '../router.ts';
+import { line, progress } from './progress.ts';
+
+export type BuildDeps = Pick<
+  EngineDeps,
+  'builder' | 'contexts' | 'sessions' | 'sessionInputs' | 'events' | 'disk' | 'clock' | 'log'
+>;
+
+/** One call of `POST /build`. */
+type Job = Readonly<{ builder: Builder; query: BuildQuery; call: Call; signal: AbortSignal }>;
+type OnEvent = (event: BuildEvent) => void;
+type Inputs = Readonly<{ request: BuildRequest; close: () => Promise<void> }>;
+
+/** Routes for builds without buildx (the classic `docker build` and the SDKs), and for pruning the build cache. */
+export function buildRoutes(deps: BuildDeps): Route[] {
+  /** Running builds, keyed by the build id that the client chose. */
+  const running = new Map<string, AbortController>();
+  return [
+    ['POST /build', (call) => build(deps, running, call)],
+    [
+      'POST /build/cancel',
+      ({ query }) => {
+        const id = query.get('id') ?? '';
+        if (id === '') throw new HttpError(400, 'build ID not specified');
+        // An unknown id is not an error, because the build may have just finished.
+        running.get(id)?.abort(new ShoalError('cancelled', 'the build was cancelled'));
+        return empty(200);
+      },
+    ],
+    ['POST /build/prune', (call) => prune(deps, call)],
+  ];
+}
+
+async function build(
+  deps: BuildDeps,
+  running: Map<string, AbortController>,
+  call: Call,
+): Promise<Reply> {
+  const { builder } = deps;
+  if (builder === undefined) throw notSupported('building images (docker build)');
+  const query = parseBuildQuery(call.query);
+  const stop = new AbortController();
+  if (query.buildId !== '') running.set(query.buildId, stop);
+  const forget = () => {
+    if (running.get(query.buildId) === stop) running.delete(query.buildId);
+  };
+  const job = { builder, query, call, signal: AbortSignal.any([call.signal, stop.signal]) };
+  const lines = query.version === 2 ? traced(deps, job, forget) : told(deps, job, forget);
+  // Wait for the first line, so that an earlier failure is returned with an HTTP error status.
+  return progress(await primed(lines), deps.disk);
+}
+
+/** Runs a build with classic text output, from which clients parse the image id. */
+function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<string> {
+  const { names, isQuiet } = job.query;
+  const lines = new OutputLines();
+  const steps = new StepLines();
+  // A quiet build buffers its output and sends it only if the build fails.
+  const shown = isQuiet ? new OutputLines() : lines;
+  const tell = (each: readonly StepLine[]) => {
+    for (const { line: content, isOutput } of each) {
+      if (isOutput) shown.writeOutput(line(content));
+      else shown.write(line(content));
+    }
+  };
+  const work = async () => {
+    try {
+      const imageId = await make(deps, job, (event) => tell(steps.on(event)));
+      tell(steps.end(imageId, names));
+      if (isQuiet) lines.write(line({ stream: `${imageId}\n` }));
+      lines.end();
+    } catch (error) {
+      tell(steps.fail());
+      shown.end();
+      if (isQuiet) for await (const each of shown) lines.write(each);
+      lines.fail(error);
+    } finally {
+      onEnd();
+    }
+  };
+  void work();
+  return lines;
+}
+
+/** Runs a build with BuildKit's progress stream, for clients that render the steps themselves. */
+async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGenerator<string> {
+  const log = new ProgressLog(deps.clock);
+  const work = make(deps, job, (event) => log.add(event)).finally(() => {
+    log.end();
+    onEnd();
+  });
+  work.catch(() => undefined); // The `await` below rethrows the error.
+  for await (const status of log.watch(job.signal)) {
+    const aux = Buffer.from(StatusResponse.encode(status).finish()).toString('base64');
+    yield line({ id: 'moby.buildkit.trace', aux });
+  }
+  yield line({ id: 'moby.image.id', aux: { ID: await work } });
+}
+
+/** Builds and tags the image. Returns its id. */
+async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string> {
+  const { builder, query, signal } = job;
+  const { request, close } = await inputsOf(deps, job, onEvent);
+  try {
+    const built = await builder.build(request, onEvent, signal).catch(throwWithLine);
+    try {
+      const { imageId } = await built.store(query.names, onEvent, signal);
+      publishBuilt(deps.events, imageId, query.names);
+      return imageId;
+    } finally {
+      await built.close();
+    }
+  } finally {
+    // Clean up in the background, so that the client does not wait.
+    close().catch((error: unknown) => {
+      deps.log.warn('files of a build stay until the next start', { error: messageOf(error) });
+    });
+  }
+}
+
+/**
+ * Adds the Dockerfile line to an error, because these clients display no excerpt. Failed commands and parse errors keep
+ * Docker's exact message, which scripts match on.
+ */
+function throwWithLine(error: unknown): never {
+  if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;
+  const { name, firstLine } = error.source;
+  if (error.message.startsWith(parseErrorAt(firstLine))) throw error;
+  throw new ShoalError(error.code, `${error.message} (${name}:${firstLine})`, { cause: error });
+}
+
+async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<Inputs> {
+  const { contexts, sessions, sessionInputs } = deps;
+  const { query, call, signal } = job;
+  const { remote, dockerfile } = query;
+  if (remote === 'client-session') {
+    // Clients open the session concurrently with the build request.
+    const session = await sessions.wait(query.session, signal);
+    const options = {
+      ...query,
+      ...{ filename: dockerfile || 'Dockerfile', context: '', hostname: '' },
+      ...{ contextName: 'context', dockerfileName: 'dockerfile', isDockerfileLocal: false },
+      ...{ namedContexts: new Map<string, string>(), localCaches: [], ignoredCaches: [] },
+      platforms: [],
+    };
+    return sessionInputs.open({ options, session, results: new Map(), onEvent, signal });
+  }
+  if (remote === 'upload-request') {
+    throw notSupported('contexts from stdin by DOCKER_BUILDKIT=1 without buildx');
+  }
+  const client =
+    query.session === ''
+      ? { secrets: secretsOf(call), close: async () => undefined }
+      : sessionInputs.client(await sessions.wait(query.session, signal));
+  const close: (() => Promise<void>)[] = [client.close];
+  const closeAll = async () => {
+    for (const each of close) await each();
+  };
+  try {
+    if (remote === '') {
+      const context = await contexts.archive(call.body(), signal);
+      close.push(() => context.close());
+      return { request: await requestOf(query, context, client.secrets), close: closeAll };
+    }
+    const fetched = await contexts.remote(remote, signal);
+    if (fetched.kind === 'dockerfile') {
+      const lone = { name: 'Dockerfile', content: fetched.content };
+      return { request: requestWith(query, lone, client.secrets), close: closeAll };
+    }
+    close.push(() => fetched.files.close());
+    return { request: await requestOf(query, fetched.files, client.secrets), close: closeAll };
+  } catch (error) {
+    await closeAll();
+    throw error;
+  }
+}
+
+async function requestOf(
+  query: BuildQuery,
+  context: FetchedContext,
+  client: ClientSecrets,
+): Promise<BuildRequest> {
+  const dockerfile = await dockerfileIn(context, query.dockerfile);
+  const ignore =
+    (await context.read(`${dockerfile.name}.dockerignore`)) ??
+    (await context.read('.dockerignore'));
+  return {
+    ...requestWith(query, dockerfile, client),
+    ignore: new TextDecoder().decode(ignore),
+    context,
+  };
+}
+
+function requestWith(
+  query: BuildQuery,
+  dockerfile: BuildRequest['dockerfile'],
+  client: ClientSecrets,
+): BuildRequest {
+  const { target, platform, args, labels, noCache, pull, cacheFrom } = query;
+  const { network, extraHosts, limits, squash } = query;
+  return {
+    ...{ dockerfile, ignore: '', context: undefined, namedContexts: new Map() },
+    ...{ target, platform, args, labels, noCache, pull, cacheFrom },
+    ...{ network, extraHosts, limits, squash, hostname: '', client },
+    acceptsIdPrefixes: query.version === 1,
+  };
+}
+
+async function dockerfileIn(
+  context: FetchedContext,
+  named: string,
+): Promise<BuildRequest['dockerfile']> {
+  for (const name of named === '' ? ['Dockerfile', 'dockerfile'] : [named]) {
+    const content = await context.read(name);
+    if (content?.length === 0) {
+      throw new HttpError(400, `the Dockerfile (${name}) cannot be empty`);
+    }
+    if (content !== undefined) return { name, content };
+  }
+  throw new HttpError(400, `Cannot locate specified Dockerfile: ${named || 'Dockerfile'}`);
+}
+
+/** Returns the registry credentials from the request's headers. Secrets and SSH agents require a session. */
+function secretsOf({ headers }: Call): ClientSecrets {
+  const auths = registryAuths(headers['x-registry-config']);
+  return {
+    secret: async () => undefined,
+    sshSocket: async () => undefined,
+    credentials: async (registry) => auths.get(registry),
+  };
+}
+
+async function prune(deps: BuildDeps, call: Call): Promise<Reply> {
+  const request = parsePruneQuery(call.query, deps.clock.now());
+  const removed = (request && (await deps.builder?.prune(request))) ?? [];
+  const bytes = removed.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const attributes = { reclaimed: String(bytes) };
+  deps.events.publish({ type: 'builder', action: 'prune', actorId: '', attributes });
+  return json({ CachesDeleted: removed.map(({ id }) => id), SpaceReclaimed: bytes });
+}

@@ -1,0 +1,21 @@
+import type { Change } from '../../../containers/files/changes.ts';
+import type { EngineDeps } from '../deps.ts';
+import { json } from '../http.ts';
+import type { Route } from '../router.ts';
+import { findContainer } from './find-container.ts';
+
+const KINDS: Readonly<Record<Change['kind'], number>> = { changed: 0, added: 1, deleted: 2 };
+
+/** `docker diff`. */
+export function changeRoutes(deps: Pick<EngineDeps, 'runtime' | 'files'>): Route[] {
+  return [
+    [
+      'GET /containers/{id}/changes',
+      async ({ params, signal }) => {
+        const { config } = await findContainer(deps.runtime, params.id ?? '');
+        const changes = await deps.files.changes(config.id, signal);
+        return json(changes.map(({ kind, path }) => ({ Path: path, Kind: KINDS[kind] })));
+      },
+    ],
+  ];
+}

@@ -1,0 +1,204 @@
+import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backup.ts';
+import {
+  flag,
+  int64,
+  isObject,
+  sparse,
+  struct,
+  text,
+  texts,
+  uint32,
+} from '../../../../shared/codec.ts';
+import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
+import {
+  BackupSchedule,
+  BackupStatus,
+  type Cluster,
+  type ClusterSpec,
+  ImagePolicy,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { S3_OPTIONS_FEATURE } from '../../../../shared/model/features.ts';
+import { DEFAULT_HOST_POOL } from '../../../../shared/model/host-pool.ts';
+import { outdatedManager } from '../../../../shared/model/outdated-manager.ts';
+import { S3_OPTIONS, usesS3Options } from '../../../../shared/model/s3-options.ts';
+import { publicKey } from '../../../image/trust/io/public-key.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../http.ts';
+import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
+import type { Route } from '../router.ts';
+
+const policyJson = struct<ImagePolicy>({
+  keysPem: ['Keys', texts],
+  repositories: ['Repositories', texts],
+  vulnerabilityDb: ['VulnerabilityDb', sparse(text)],
+  leastSeverity: ['LeastSeverity', sparse(text)],
+});
+
+const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
+  schedule: ['Schedule', text],
+  timeZone: ['TimeZone', text],
+  target: ['Target', text],
+  endpoint: ['Endpoint', text],
+  region: ['Region', text],
+  passphraseSecret: ['PassphraseSecret', text],
+  credentialsSecret: ['CredentialsSecret', text],
+  credentialsProfile: ['CredentialsProfile', text],
+  virtualHosted: ['VirtualHosted', flag],
+  caSecret: ['CASecret', text],
+  keepCount: ['KeepCount', uint32],
+  keepForMs: ['KeepForMs', int64],
+});
+
+const statusJson = struct<BackupStatus>({
+  doneUntilMs: ['DoneUntilMs', int64],
+  requests: ['Requests', uint32],
+  madeAtMs: ['MadeAtMs', int64],
+  name: ['Name', text],
+  bytes: ['Bytes', int64],
+  failedAtMs: ['FailedAtMs', int64],
+  error: ['Error', text],
+});
+
+/**
+ * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy and the host pool.
+ */
+export function clusterRoutes(deps: EngineDeps): Route[] {
+  return [
+    ['GET /cluster/load', (call) => load(deps, call)],
+    ['GET /cluster/backup', (call) => backup(deps, call)],
+    ['POST /cluster/restore', (call) => restore(deps, call)],
+    ['GET /cluster/image-policy', (call) => imagePolicy(deps, call)],
+    ['POST /cluster/image-policy', (call) => setImagePolicy(deps, call)],
+    ['GET /cluster/backup-schedule', (call) => backupSchedule(deps, call)],
+    ['POST /cluster/backup-schedule', (call) => setBackupSchedule(deps, call)],
+    ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
+    ['GET /cluster/hosts', async (call) => json(hostPoolJson(await stored(deps, call)))],
+    ['POST /cluster/hosts', (call) => setHostPool(deps, call)],
+  ];
+}
+
+/** Returns the fraction of CPU and memory that each node uses. */
+async function load(deps: EngineDeps, call: Call): Promise<Reply> {
+  const loads = await deps.access.control(call.caller).nodeLoads(call.signal);
+  return json(
+    Object.entries(loads).map(([NodeID, { cpu, memory }]) => ({
+      NodeID,
+      CPU: cpu,
+      Memory: memory,
+    })),
+  );
+}
+
+async function backup(deps: EngineDeps, call: Call): Promise<Reply> {
+  deps.access.control(call.caller); // Throws if this host is not a manager.
+  const messages = deps.membership.backup(call.signal)[Symbol.asyncIterator]();
+  // Read the first message before sending the headers, so that an immediate failure becomes a normal error response.
+  const first = await messages.next().catch(asCluster);
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for (let next = first; !next.done; next = await messages.next()) yield backupFrame(next.value);
+  }
+  return { kind: 'stream', status: 200, contentType: BACKUP_CONTENT_TYPE, chunks: chunks() };
+}
+
+async function restore(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { query, signal } = call;
+  const nodeId = await deps.membership
+    .restore(
+      {
+        listenAddress: query.get('listenAddr') ?? '',
+        advertiseAddress: query.get('advertiseAddr') ?? '',
+        dataPathAddress: query.get('dataPathAddr') ?? '',
+        messages: backupFrames(call.body()),
+      },
+      signal,
+    )
+    .catch(asCluster);
+  return json({ NodeID: nodeId });
+}
+
+async function imagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
+  return json(policyJson.encode(cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({})));
+}
+
+/** Sets the cluster's image policy. An empty key list disables signature checks. */
+async function setImagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
+  const given = policyJson.decode(await call.json(), '');
+  for (const key of given.keysPem) publicKey(key);
+  await changeCluster(deps, call, () => ({ imagePolicy: given }));
+  return empty();
+}
+
+async function backupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
+  const schedule = cluster?.spec?.backupSchedule ?? BackupSchedule.fromPartial({});
+  const status = cluster?.backupStatus ?? BackupStatus.fromPartial({});
+  return json({ ...(scheduleJson.encode(schedule) as object), Status: statusJson.encode(status) });
+}
+
+/** Sets the backup schedule. An empty target disables scheduled backups. */
+async function setBackupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
+  const given = scheduleJson.decode(await call.json(), '');
+  if (usesS3Options(given)) await requireS3Options(deps, call);
+  await changeCluster(deps, call, ({ backupSchedule: before }) => ({
+    backupSchedule: { ...given, requests: before?.requests ?? 0 },
+  }));
+  return empty();
+}
+
+/** An up-to-date leader checks this too, but a leader of an earlier version would drop the options silently. */
+async function requireS3Options(deps: EngineDeps, call: Call): Promise<void> {
+  const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
+  const manager = outdatedManager(nodes, S3_OPTIONS_FEATURE);
+  if (manager === undefined) return;
+  throw new HttpError(400, `manager ${manager} does not support ${S3_OPTIONS}: upgrade it first`);
+}
+
+/**
+ * Requests a backup. Returns the value that the status's `Requests` counter reaches once the backup has succeeded or
+ * failed.
+ */
+async function runBackup(deps: EngineDeps, call: Call): Promise<Reply> {
+  let requests = 0;
+  await changeCluster(deps, call, ({ backupSchedule: before }) => {
+    requests = (before?.requests ?? 0) + 1;
+    return { backupSchedule: { ...BackupSchedule.fromPartial(before ?? {}), requests } };
+  });
+  return json({ Requests: requests });
+}
+
+async function changeCluster(
+  deps: EngineDeps,
+  call: Call,
+  change: (spec: ClusterSpec) => Partial<ClusterSpec>,
+): Promise<void> {
+  const control = deps.access.control(call.caller);
+  const { cluster } = await control.getCluster(call.signal);
+  if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not set up yet');
+  const update = UpdateClusterRequest.fromPartial({ version: cluster.meta?.version ?? 0 });
+  await control.updateCluster(
+    { ...update, spec: { ...cluster.spec, ...change(cluster.spec) } },
+    call.signal,
+  );
+}
+
+/** Updates the host pool's settings. Omitted fields keep their values. */
+async function setHostPool(deps: EngineDeps, call: Call): Promise<Reply> {
+  const given = await call.json();
+  await changeCluster(deps, call, ({ hostPool = DEFAULT_HOST_POOL }) => {
+    const before = hostPoolSpec.encode(hostPool) as object;
+    return { hostPool: hostPoolSpec.decode(isObject(given) ? { ...before, ...given } : given, '') };
+  });
+  return empty();
+}
+
+async function stored(deps: EngineDeps, call: Call): Promise<Cluster> {
+  const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
+  if (cluster === undefined) throw new HttpError(503, 'the cluster is not set up yet');
+  return cluster;
+}
+
+function asCluster(error: unknown): never {
+  const { status, message } = errorAnswer(error);
+  throw new HttpError(status === 409 ? 503 : status, message, { cause: error });
+}

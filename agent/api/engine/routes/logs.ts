@@ -1,0 +1,193 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
+import { frame } from '../../../../shared/stream-frames.ts';
+import { detailsOf } from '../../../containers/log-drivers/origin.ts';
+import type { LogLine, LogQuery } from '../../../containers/runtime/types.ts';
+import type { EngineDeps } from '../deps.ts';
+import {
+  type Call,
+  HttpError,
+  isTrue,
+  MULTIPLEXED_STREAM,
+  RAW_STREAM,
+  type Reply,
+  rpcError,
+} from '../http.ts';
+import { LineJoiner } from '../log-lines.ts';
+import type { Route } from '../router.ts';
+import { isInRange, nanoseconds, type TimeRange, timeRange } from '../times.ts';
+import { findContainer } from './find-container.ts';
+
+export function logRoutes(deps: EngineDeps): Route[] {
+  return [
+    ['GET /containers/{id}/logs', (call) => containerLogs(deps, call)],
+    ['GET /services/{id}/logs', (call) => clusterLogs(deps, call, 'service')],
+    ['GET /tasks/{id}/logs', (call) => clusterLogs(deps, call, 'task')],
+  ];
+}
+
+type LogOptions = LogQuery & Readonly<{ timestamps: boolean; details: boolean; range: TimeRange }>;
+
+function optionsOf(call: Call, nowMs: number): LogOptions {
+  const flag = (name: string) => isTrue(call.query.get(name));
+  const stdout = flag('stdout');
+  const stderr = flag('stderr');
+  if (!stdout && !stderr) {
+    throw new HttpError(400, 'Bad parameters: you must choose at least one stream');
+  }
+  const tail = call.query.get('tail') ?? 'all';
+  const range = timeRange(call.query, nowMs);
+  return {
+    stdout,
+    stderr,
+    follow: flag('follow'),
+    tail: /^\d+$/.test(tail) ? Number(tail) : -1, // As in Docker, any non-numeric value means all lines.
+    // Readers compare milliseconds, so their bounds are rounded outward. `within` applies the exact ones.
+    sinceMs: Number((range.sinceNs ?? 0n) / 1_000_000n),
+    untilMs: range.untilNs === undefined ? 0 : Number(range.untilNs / 1_000_000n) + 1,
+    range,
+    timestamps: flag('timestamps'),
+    details: flag('details'),
+  };
+}
+
+/** Drops the lines outside the range. */
+function within<T extends Readonly<{ at: string }>>(
+  batches: AsyncIterable<readonly T[]>,
+  range: TimeRange,
+): AsyncIterable<readonly T[]> {
+  if (range.sinceNs === undefined && range.untilNs === undefined) return batches;
+  return (async function* () {
+    for await (const batch of batches) {
+      yield batch.filter(({ at }) => isInRange(nanoseconds(at), range));
+    }
+  })();
+}
+
+function answer(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Reply {
+  const contentType = !tty && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM;
+  return { kind: 'stream', status: 200, contentType, chunks };
+}
+
+async function containerLogs(deps: EngineDeps, call: Call): Promise<Reply> {
+  const options = optionsOf(call, deps.clock.now());
+  const { config } = await findContainer(deps.runtime, call.params.id ?? '');
+  const details = options.details ? `${detailsOf(config, deps.host.hostname)} ` : '';
+  const lines = within(deps.runtime.logs(config.id, options, call.signal), options.range);
+  const chunks = containerChunks(lines, { ...options, details }, config.tty, call.signal);
+  return answer(call, config.tty, chunks);
+}
+
+/** Formats log lines for the client. Without a TTY, each line is wrapped in a multiplexing frame. */
+export async function* containerChunks(
+  batches: AsyncIterable<readonly LogLine[]>,
+  options: Readonly<{ timestamps: boolean; details: string }>,
+  tty: boolean,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  let continues = false;
+  const chunkOf = (line: LogLine) => {
+    // Only the first part of a long line gets the timestamp and details.
+    const time = options.timestamps ? `${line.at} ` : '';
+    const head = continues ? '' : `${time}${options.details}`;
+    const payload = withText(head, line.data, line.partial || line.isOpen ? '' : '\n');
+    continues = line.partial;
+    return tty ? payload : frame(line.stream, payload);
+  };
+  try {
+    for await (const batch of batches) yield Buffer.concat(batch.map(chunkOf));
+  } catch (error) {
+    if (!signal.aborted) yield failure(error, tty);
+  }
+}
+
+/**
+ * Formats an error with Docker's wording for a response that has already started. Stream 3 carries daemon errors and
+ * makes the CLI exit with an error. A TTY log is not multiplexed, so it gets plain text.
+ */
+function failure(error: unknown, tty: boolean): Uint8Array {
+  const text = encoder.encode(`Error grabbing logs: ${messageOf(error)}\n`);
+  return tty ? text : frame(3, text);
+}
+
+async function clusterLogs(deps: EngineDeps, call: Call, kind: 'service' | 'task'): Promise<Reply> {
+  const options = optionsOf(call, deps.clock.now());
+  const control = deps.access.control(call.caller);
+  const found = await control.get(kind, call.params.id ?? '', call.signal);
+  const spec = 'serviceId' in found ? found.spec : found.spec?.task;
+  const tty = spec?.container?.tty ?? false;
+  const selector =
+    kind === 'service'
+      ? { serviceIds: [found.id], taskIds: [] }
+      : { serviceIds: [], taskIds: [found.id] };
+  const batches = control.serviceLogs(
+    {
+      id: '',
+      selector,
+      options: {
+        stdout: options.stdout,
+        stderr: options.stderr,
+        follow: options.follow,
+        tail: options.tail,
+        sinceNs: Math.round(options.sinceMs * 1e6),
+      },
+      resume: undefined,
+      batched: true,
+    },
+    call.signal,
+  );
+  // As in Swarm, `until` does not apply to services.
+  const lines = within(batches, { ...options.range, untilNs: undefined });
+  return answer(call, tty, clusterChunks(lines, options, tty, call.signal));
+}
+
+async function* clusterChunks(
+  batches: AsyncIterable<readonly LogMessage[]>,
+  options: LogOptions,
+  tty: boolean,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const chunkOf = (message: LogMessage) => {
+    const time = options.timestamps ? `${message.at} ` : '';
+    const details = options.details ? `${messageDetails(message)} ` : '';
+    const payload = withText(`${time}${details}`, message.data, message.partial ? '' : '\n');
+    return tty ? payload : frame(message.stream === 2 ? 2 : 1, payload);
+  };
+  const joiner = new LineJoiner();
+  try {
+    for await (const batch of batches) {
+      const lines = batch.flatMap((message) => joiner.push(message) ?? []);
+      yield Buffer.concat(lines.map(chunkOf));
+    }
+    yield Buffer.concat(joiner.rest().map(chunkOf));
+  } catch (error) {
+    if (signal.aborted) return;
+    yield Buffer.concat(joiner.rest().map(chunkOf));
+    yield failure(rpcError(error), tty);
+  }
+}
+
+/**
+ * Returns the details prefix that identifies a line's origin. The CLI parses and strips this prefix, and fails without
+ * it.
+ */
+export function messageDetails(message: LogMessage): string {
+  return [
+    `com.docker.swarm.node.id=${encodeURIComponent(message.nodeId)}`,
+    `com.docker.swarm.service.id=${encodeURIComponent(message.serviceId)}`,
+    `com.docker.swarm.task.id=${encodeURIComponent(message.taskId)}`,
+  ].join(',');
+}
+
+const encoder = new TextEncoder();
+
+function withText(head: string, data: Uint8Array, tail: string): Uint8Array {
+  if (head === '' && tail === '') return data;
+  const before = encoder.encode(head);
+  const after = encoder.encode(tail);
+  const all = new Uint8Array(before.length + data.length + after.length);
+  all.set(before);
+  all.set(data, before.length);
+  all.set(after, before.length + data.length);
+  return all;
+}

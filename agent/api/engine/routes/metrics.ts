@@ -1,0 +1,83 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Metric } from '../../../../shared/gen/shoal/v1/control.ts';
+import { metricsText } from '../../../../shared/metrics.ts';
+import { diskMetrics } from '../../../containers/disk/metrics.ts';
+import type { EngineDeps } from '../deps.ts';
+import { hostMetrics } from '../host-metrics.ts';
+import type { Call, Reply } from '../http.ts';
+import type { Route } from '../router.ts';
+import { withDeadline } from './common.ts';
+
+/** Must be shorter than Prometheus's default scrape timeout of 10 s. */
+const MANAGER_WITHIN_MS = 5_000;
+const READY_WITHIN_MS = 3_000;
+
+/** Monitoring routes. They are also served at `metrics-addr`. */
+export function metricsRoutes(deps: EngineDeps): Route[] {
+  return [
+    ['GET /metrics', (call) => metrics(deps, call)],
+    ['GET /healthz', () => text(200, 'ok')],
+    ['GET /readyz', (call) => ready(deps, call)],
+  ];
+}
+
+async function metrics(deps: EngineDeps, call: Call): Promise<Reply> {
+  const [containers, ofManager] = await Promise.all([
+    deps.runtime.list(),
+    managerMetrics(deps, call),
+  ]);
+  const measured = await Promise.all(
+    containers.map(async (container) => ({
+      container,
+      stats: container.state.pid > 0 ? await deps.runtime.stats(container.config.id) : undefined,
+    })),
+  );
+  const { contentType, body } = metricsText(
+    [
+      ...hostMetrics(deps.host, deps.membership.standing(), measured),
+      ...diskMetrics(deps.disk.check()),
+      ...deps.ownMetrics(),
+      ...ofManager,
+    ],
+    call.headers.accept,
+  );
+  return { kind: 'text', status: 200, body, contentType };
+}
+
+/**
+ * Returns the manager's metrics. Returns none if this host is not a manager or the manager does not respond, which
+ * monitoring can detect by their absence.
+ */
+async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Metric[]> {
+  const control = deps.access.controlIfManager(call.caller);
+  if (control === undefined) return [];
+  try {
+    return await withDeadline(deps.clock, MANAGER_WITHIN_MS, call.signal, (within) =>
+      control.metrics(within),
+    );
+  } catch (error) {
+    deps.log.debug('the manager gives no metrics', { error: messageOf(error) });
+    return [];
+  }
+}
+
+/** Readiness check for load balancers and for scripts that wait for this host. */
+async function ready(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { localState } = deps.membership.standing();
+  if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');
+  const [pressure] = deps.disk.warnings();
+  if (pressure !== undefined) return text(503, `not ready: ${pressure}`);
+  try {
+    await withDeadline(deps.clock, READY_WITHIN_MS, call.signal, async (within) => {
+      await deps.images.list();
+      await deps.access.controlIfManager(call.caller)?.getCluster(within);
+    });
+  } catch (error) {
+    return text(503, `not ready: ${messageOf(error)}`);
+  }
+  return text(200, 'ok');
+}
+
+function text(status: number, body: string): Reply {
+  return { kind: 'text', status, body: `${body}\n`, contentType: 'text/plain; charset=utf-8' };
+}

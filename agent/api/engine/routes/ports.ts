@@ -1,0 +1,43 @@
+import { aborted } from '../../../../shared/abort.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type Call, HttpError, RAW_STREAM, type Reply } from '../http.ts';
+import type { Route } from '../router.ts';
+import { findContainer } from './find-container.ts';
+
+/** Route that connects to a port in a container, whether or not it is published. Docker has no equivalent. */
+export function portRoutes(deps: EngineDeps): Route[] {
+  return [['GET /containers/{id}/ports/{port}', (call) => link(deps, call)]];
+}
+
+async function link(deps: EngineDeps, { params, signal }: Call): Promise<Reply> {
+  const port = Number(params.port);
+  if (!Number.isInteger(port) || port < 1 || port > 65_535) {
+    throw new HttpError(400, `invalid port "${params.port}": use a number from 1 to 65535`);
+  }
+  const { config, state } = await findContainer(deps.runtime, params.id ?? '');
+  if (state.status !== 'running') {
+    throw new HttpError(409, `container ${config.id} is not running`);
+  }
+  const server = await deps.linkToPort(state.pid, port);
+  return {
+    kind: 'hijack',
+    contentType: RAW_STREAM,
+    run: async (client) => {
+      const sent = (async () => {
+        for await (const data of client.input()) await server.write(data);
+        server.end();
+      })();
+      sent.catch(() => server.close());
+      // In the input, a disconnect looks the same as a half-close. Close explicitly so that the server does not keep
+      // sending.
+      aborted(signal).then(() => server.close());
+      try {
+        for await (const data of server.output()) await client.write(data);
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      } finally {
+        server.close();
+      }
+    },
+  };
+}

@@ -1,0 +1,182 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import { imageSizes } from '../../../image/sizes.ts';
+import { isPredefined } from '../../../network/bridge/definitions.ts';
+import type { EngineDeps } from '../deps.ts';
+import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
+import { type Call, HttpError, json, type Reply } from '../http.ts';
+import { imageUsers } from '../image-users.ts';
+import { orNull } from '../json/meta.ts';
+import type { Route } from '../router.ts';
+import { parseTime } from '../times.ts';
+import { publishRemoved, type Removed, removedJson } from './images.ts';
+import { volumeUsers } from './volumes.ts';
+
+/**
+ * Routes that remove unused objects. Each object is removed independently, and one that has come into use meanwhile is
+ * skipped.
+ */
+export function pruneRoutes(deps: EngineDeps): Route[] {
+  return [
+    ['POST /containers/prune', (call) => pruneContainers(deps, call)],
+    ['POST /images/prune', (call) => pruneImages(deps, call)],
+    ['POST /volumes/prune', (call) => pruneVolumes(deps, call)],
+    ['POST /networks/prune', (call) => pruneNetworks(deps, call)],
+  ];
+}
+
+type Labels = Readonly<Record<string, string>>;
+type Wanted = (labels: Labels, createdAtMs: number) => boolean;
+
+const COMMON_FILTERS = ['label', 'label!', 'until'];
+
+/**
+ * Returns the prune predicate. `until` selects objects created before a time, and `label!` excludes objects with any of
+ * the labels.
+ */
+function wantedBy(filters: Filters, nowMs: number): Wanted {
+  const untils = valuesIn(filters, 'until');
+  if (untils.length > 1) throw new HttpError(400, 'more than one until filter specified');
+  const untilMs = parseTime('until', untils[0] ?? null, nowMs) ?? Number.POSITIVE_INFINITY;
+  const refused = valuesIn(filters, 'label!').map((label) => new Map([['label', [label]]]));
+  return (labels, createdAtMs) =>
+    createdAtMs <= untilMs &&
+    labelsMatch(filters, labels) &&
+    !refused.some((one) => labelsMatch(one, labels));
+}
+
+/** Removes stopped containers. A task's container in the `created` state is kept, because it is about to start. */
+async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { runtime, clock } = deps;
+  const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), clock.now());
+  const removed: string[] = [];
+  let reclaimedBytes = 0;
+  for (const { config, state } of await runtime.list()) {
+    const isNew = state.status === 'created' && config.standalone !== undefined;
+    const isOver = state.status === 'exited' || state.status === 'dead' || isNew;
+    if (!isOver || deps.lifecycle.isRestarting(config.id)) continue;
+    if (!isWanted(config.labels, config.createdAtMs)) continue;
+    await unlessUsed(deps, config.id, async () => {
+      const bytes = await runtime.writtenBytes(config.id);
+      await deps.standalone.remove(config.id, { force: false, volumes: false });
+      removed.push(config.id);
+      reclaimedBytes += bytes;
+    });
+  }
+  return answer(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
+}
+
+/** Removes dangling images. With `dangling=false`, removes all images that no container uses. */
+async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { images, clock } = deps;
+  const filters = parseFilters(call.query, [...COMMON_FILTERS, 'dangling']);
+  const isWanted = wantedBy(filters, clock.now());
+  const onlyDangling = booleanIn(filters, 'dangling') ?? true;
+  const before = await images.list();
+  const removed: Removed[number][] = [];
+  for (const image of before) {
+    if (onlyDangling && image.tags.length > 0) continue;
+    if (!isWanted(image.config.labels, Date.parse(image.createdAt) || 0)) continue;
+    // Check again for each image, because removals take time and containers can be created meanwhile.
+    const inUse = await imageUsers(deps.runtime);
+    if (inUse(image.id) !== undefined) continue;
+    await unlessUsed(deps, image.id, async () => {
+      const own = await images.remove(image.id, { force: true, inUse });
+      publishRemoved(deps, image, own);
+      removed.push(...own);
+    });
+  }
+  const left = new Set((await images.list()).map(({ id }) => id));
+  const kept = before.filter(({ id }) => left.has(id));
+  const bytes = imageSizes(before).totalBytes - imageSizes(kept).totalBytes;
+  return answer(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
+}
+
+/** Removes unused volumes. Since API 1.42, only anonymous volumes are removed unless the `all` filter is set. */
+async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { runtime, volumes, clock } = deps;
+  const filters = parseFilters(call.query, ['label', 'label!', 'all']);
+  const isWanted = wantedBy(filters, clock.now());
+  const all = call.api < 42 || booleanIn(filters, 'all') === true;
+  const removed: string[] = [];
+  let reclaimedBytes = 0;
+  for (const volume of await volumes.list()) {
+    const { name, driver, labels, options, createdAtMs, anonymous } = volume;
+    // Skip a damaged volume, because its labels and driver are unknown.
+    if (volume.damage !== undefined) continue;
+    // As in Docker, skip volumes whose data may be stored elsewhere, because removing them frees no space.
+    if (driver !== 'local' || Object.keys(options).length > 0) continue;
+    if (!(all || anonymous) || !isWanted(labels, createdAtMs)) continue;
+    if (volumeUsers(await runtime.list(), deps, name).length > 0) continue;
+    await unlessUsed(deps, name, async () => {
+      const bytes = await volumes.sizeBytes(name);
+      // Check again, because measuring a large volume is slow and a container may have started using it.
+      const users = volumeUsers(await runtime.list(), deps, name);
+      await volumes.remove(name, { force: false, users });
+      removed.push(name);
+      reclaimedBytes += bytes;
+    });
+  }
+  return answer(deps, 'volume', 'VolumesDeleted', removed, reclaimedBytes);
+}
+
+/**
+ * Removes host-local networks without containers, and cluster networks without services or tasks. Workers remove only
+ * the former.
+ */
+async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
+  const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), deps.clock.now());
+  const control = deps.access.controlIfManager(call.caller);
+  const networks = (await control?.list('network', {}, call.signal))?.objects ?? [];
+  const removed: string[] = [];
+  for (const network of deps.networks.list()) {
+    const { id, name, labels, createdAtMs } = network;
+    if (isPredefined(network) || !isWanted(labels, createdAtMs)) continue;
+    // Keep config-only networks, because tasks that need them can arrive at any time.
+    if (network.configOnly || deps.networks.members(id).length > 0) continue;
+    await unlessUsed(deps, id, async () => {
+      await deps.networks.remove(id);
+      removed.push(name);
+    });
+  }
+  for (const { id, spec, meta } of networks) {
+    if (spec === undefined || spec.ingress) continue;
+    if (!isWanted(spec.labels, meta?.createdAtMs ?? 0)) continue;
+    await unlessUsed(deps, id, async () => {
+      await control?.remove('network', id, false);
+      removed.push(spec.name);
+    });
+  }
+  deps.events.publish({
+    type: 'network',
+    action: 'prune',
+    actorId: '',
+    attributes: { reclaimed: '0' },
+  });
+  return json({ NetworksDeleted: orNull(removed) });
+}
+
+/** Runs a removal, and ignores the error if the object is in use or was already removed. */
+async function unlessUsed(deps: EngineDeps, id: string, remove: () => Promise<void>) {
+  try {
+    await remove();
+  } catch (error) {
+    const cause = error instanceof HttpError ? error.cause : error;
+    const isLeft =
+      cause instanceof ShoalError &&
+      (cause.code === 'failed-precondition' || cause.code === 'not-found');
+    if (!isLeft) throw error;
+    deps.log.debug('not pruned', { id, error: cause.message });
+  }
+}
+
+function answer(
+  { events }: EngineDeps,
+  type: string,
+  field: string,
+  removed: readonly unknown[] | null,
+  reclaimedBytes: number,
+): Reply {
+  const attributes = { reclaimed: String(reclaimedBytes) };
+  events.publish({ type, action: 'prune', actorId: '', attributes });
+  return json({ [field]: removed, SpaceReclaimed: reclaimedBytes });
+}

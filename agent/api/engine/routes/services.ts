@@ -1,0 +1,322 @@
+import { isObject } from '../../../../shared/codec.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type {
+  ListRequest,
+  PlanServiceRequest,
+  ServiceStatusCount,
+  UpdateRequest,
+} from '../../../../shared/gen/shoal/v1/control.ts';
+import {
+  Service,
+  type ServiceSpec,
+  type StoreObject,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { effectiveAutoscale } from '../../../../shared/model/autoscale-labels.ts';
+import { endpointWarnings } from '../../../../shared/model/endpoint-options.ts';
+import { labelWarnings } from '../../../../shared/model/service-labels.ts';
+import { checkTemplates } from '../../../containers/common/task-template.ts';
+import { autoscaleWarnings } from '../autoscale-warnings.ts';
+import { withPinnedImage } from '../cluster-image.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type Filters, parseFilters, valuesIn } from '../filters.ts';
+import {
+  type Call,
+  empty,
+  HttpError,
+  isTrue,
+  json,
+  jsonText,
+  jsonTexts,
+  type Reply,
+} from '../http.ts';
+import { ignoredSettingWarnings, withoutIgnoredSettings } from '../ignored-settings.ts';
+import { autoscaleStatusJson } from '../json/autoscaling.ts';
+import { explanationJson, planJson } from '../json/placement.ts';
+import { serviceJson, serviceSpec } from '../json/service.ts';
+import { withStoredParts } from '../json/service-defaults.ts';
+import { Rendered } from '../rendered.ts';
+import { asRequested, comparesImages } from '../requested-image.ts';
+import type { Route } from '../router.ts';
+import { versionOf, withDeadline } from './common.ts';
+
+/** Short timeout for the autoscaling status, which is an optional part of the response. */
+const STATUS_WITHIN_MS = 1_000;
+const SERVICE_FILTERS = ['id', 'name', 'label', 'mode', 'runtime'];
+
+export function serviceRoutes(deps: EngineDeps): Route[] {
+  const rendered = new Rendered((service: Service) => serviceJson(service));
+  return [
+    ['GET /services', (call) => list(deps, rendered, call)],
+    ['POST /services/create', (call) => create(deps, call)],
+    ['GET /services/{id}', (call) => inspect(deps, rendered, call)],
+    ['POST /services/{id}/update', (call) => update(deps, call)],
+    // Not in Docker's API.
+    ['POST /services/{id}/rollout', (call) => changeRollout(deps, call)],
+    ['POST /services/{id}/rebalance', (call) => rebalance(deps, call)],
+    ['POST /services/{id}/volume-move', (call) => moveVolume(deps, call)],
+    ['GET /services/{id}/explain', (call) => explain(deps, call)],
+    ['POST /services/plan', (call) => planCreate(deps, call)],
+    ['POST /services/{id}/plan', (call) => planUpdate(deps, call)],
+    ['DELETE /services/{id}', (call) => remove(deps, call)],
+  ];
+}
+
+async function list(deps: EngineDeps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+  const filters = parseFilters(call.query, SERVICE_FILTERS);
+  const withStatus = isTrue(call.query.get('status'));
+  const control = deps.access.control(call.caller, call.reads);
+  const runtimes = valuesIn(filters, 'runtime');
+  if (runtimes.length > 0 && !runtimes.includes('container')) return json([]);
+  const request = { ...serviceListRequest(filters), withStatus };
+  const { items, serviceStatus } = await control.listHeads(
+    'service',
+    request,
+    (head, service) => rendered.text(head, service),
+    call.signal,
+  );
+  const texts = items.map((text, index) => {
+    const status = serviceStatus[index];
+    return withStatus && status !== undefined ? withField(text, statusField(status)) : text;
+  });
+  return jsonTexts(texts);
+}
+
+function statusField(status: ServiceStatusCount): string {
+  return `"ServiceStatus":${JSON.stringify({
+    RunningTasks: status.runningTasks,
+    DesiredTasks: status.desiredTasks,
+    CompletedTasks: status.completedTasks,
+  })}`;
+}
+
+/** Appends a field to a serialized JSON object. */
+function withField(text: Buffer, field: string): Buffer {
+  return Buffer.concat([text.subarray(0, -1), Buffer.from(`,${field}}`)]);
+}
+
+const MODE_WORDS = ['replicated', 'global', 'replicated-job', 'global-job'];
+
+export function serviceListRequest(filters: Filters): Partial<ListRequest> {
+  const modes = valuesIn(filters, 'mode');
+  const unknown = modes.find((mode) => !MODE_WORDS.includes(mode));
+  if (unknown !== undefined) throw new HttpError(400, `invalid filter 'mode=${unknown}'`);
+  return {
+    ids: valuesIn(filters, 'id'),
+    names: valuesIn(filters, 'name'),
+    labels: valuesIn(filters, 'label'),
+    modes,
+  };
+}
+
+async function inspect(deps: EngineDeps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+  const control = deps.access.control(call.caller, call.reads);
+  const service = await control.get('service', call.params.id ?? '', call.signal);
+  const status = await autoscaleStatus(deps, service, call);
+  const shown = comparesImages(call) ? asRequested(service) : service;
+  const insertDefaults = isTrue(call.query.get('insertDefaults'));
+  if (insertDefaults || shown !== service) {
+    return json({
+      ...serviceJson(
+        insertDefaults && !call.hasVersion ? withEndpointSpec(shown) : shown,
+        insertDefaults,
+      ),
+      ...(status && { AutoscaleStatus: status }),
+    });
+  }
+  const text = rendered.textOf(service);
+  return jsonText(
+    status === undefined ? text : withField(text, `"AutoscaleStatus":${JSON.stringify(status)}`),
+  );
+}
+
+/** Docker's defaults include no endpoint spec. Requests without a version keep it, as scripts may read it. */
+function withEndpointSpec(service: Service): Service {
+  const { spec } = service;
+  return {
+    ...service,
+    spec: spec && { ...spec, endpoint: spec.endpoint ?? { mode: '', ports: [] } },
+  };
+}
+
+/** Fetches an autoscaled service's status from the leader. Returns undefined if the leader does not respond in time. */
+async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Call) {
+  if (spec === undefined || effectiveAutoscale(spec) === undefined) return undefined;
+  const request = { services: [id], records: true, replay: false };
+  try {
+    const { services } = await withDeadline(deps.clock, STATUS_WITHIN_MS, call.signal, (limited) =>
+      deps.access.control(call.caller).autoscaling(request, limited),
+    );
+    const [only] = services;
+    return only && autoscaleStatusJson(only);
+  } catch (error) {
+    deps.log.debug('the state of autoscaling is not known', { error: messageOf(error) });
+    return undefined;
+  }
+}
+
+async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { given, object, warnings } = await createdBy(deps, call);
+  const created = await deps.access.control(call.caller).create(object);
+  if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
+  const service = created.kind.value;
+  return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
+}
+
+async function createdBy(deps: EngineDeps, call: Call) {
+  const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
+  checkTemplates(given);
+  const { spec, warnings } = await withPinnedImage(deps, withoutIgnoredSettings(given), call);
+  const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
+  return { given, object, warnings };
+}
+
+async function update(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { given, before, request, warnings } = await updateBy(deps, call);
+  const updated = await deps.access.control(call.caller).update(request);
+  const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
+  const isTold = after !== undefined && !request.rollback;
+  return json({ Warnings: isTold ? warningsOf(given, before, after, warnings) : null });
+}
+
+function warningsOf(
+  spec: ServiceSpec,
+  before: Service | undefined,
+  after: Service,
+  imageWarnings: readonly string[],
+): string[] | null {
+  const all = [
+    ...imageWarnings,
+    ...(autoscaleWarnings(spec, before, after) ?? []),
+    ...ignoredSettingWarnings(spec),
+    ...labelWarnings(spec.labels, spec.task?.container?.labels),
+    ...(spec.task?.networks ?? []).flatMap(({ driverOptions }) => endpointWarnings(driverOptions)),
+  ];
+  return all.length > 0 ? all : null;
+}
+
+async function updateBy(deps: EngineDeps, call: Call) {
+  const body = await call.json();
+  const given = withCredentials(serviceSpec.decode(body, ''), call);
+  const version = versionOf(call, 'service');
+  const rollback = call.query.get('rollback') || 'none';
+  if (rollback !== 'none' && rollback !== 'previous') {
+    throw new HttpError(400, `unrecognized rollback option ${rollback}`);
+  }
+  const before = await deps.access.control(call.caller).get('service', call.params.id ?? '');
+  const { id } = before;
+  if (rollback === 'none') checkTemplates(given);
+  const wanted = withoutIgnoredSettings(given);
+  // A rollback ignores the given spec.
+  const { spec: pinned, warnings } =
+    rollback === 'none'
+      ? await withPinnedImage(deps, wanted, call, before.spec)
+      : { spec: wanted, warnings: [] };
+  const spec = withStoredParts(pinned, before.spec);
+  const request: UpdateRequest = {
+    id,
+    version,
+    object: { kind: { $case: 'service', value: Service.fromPartial({ id, spec }) } },
+    rollback: rollback === 'previous',
+    registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
+    removeAutoscale: saysNull(body, 'autoscale'),
+  };
+  return { given, before, request, warnings };
+}
+
+async function explain(deps: EngineDeps, call: Call): Promise<Reply> {
+  const control = deps.access.control(call.caller);
+  return json(explanationJson(await control.explainService(call.params.id ?? '', call.signal)));
+}
+
+/** Dry run of `/services/create`, which takes the same request. */
+async function planCreate(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { object } = await createdBy(deps, call);
+  return plan(deps, call, { $case: 'create', value: { object } });
+}
+
+/** Dry run of `/services/{id}/update`, which takes the same request. */
+async function planUpdate(deps: EngineDeps, call: Call): Promise<Reply> {
+  const { request } = await updateBy(deps, call);
+  return plan(deps, call, { $case: 'update', value: request });
+}
+
+async function plan(
+  deps: EngineDeps,
+  call: Call,
+  change: NonNullable<PlanServiceRequest['change']>,
+): Promise<Reply> {
+  const control = deps.access.control(call.caller);
+  return json(planJson(await control.planService(change, call.signal)));
+}
+
+/** Applies `?action=pause|resume|promote` to the update in progress. */
+async function changeRollout(deps: EngineDeps, call: Call): Promise<Reply> {
+  await actOn(deps, call, { serviceAction: call.query.get('action') ?? '' });
+  return empty();
+}
+
+/** Rebalances at most `?budget=N` tasks, and returns the ids of the tasks that move. */
+async function rebalance(deps: EngineDeps, call: Call): Promise<Reply> {
+  const budget = Number(call.query.get('budget') ?? Number.NaN);
+  if (!Number.isSafeInteger(budget)) throw new HttpError(400, 'budget: expected a number of tasks');
+  const { moves } = await actOn(deps, call, { serviceAction: 'rebalance', budget });
+  return json({ Tasks: moves?.taskIds ?? [] });
+}
+
+/**
+ * Runs one step of `shoal volume move`. The query is `?step=hold|renew|place|release&volume=NAME&from=NODE&to=NODE`,
+ * with node ids.
+ */
+async function moveVolume(deps: EngineDeps, call: Call): Promise<Reply> {
+  const [step, volume, fromNodeId, toNodeId] = ['step', 'volume', 'from', 'to'].map(
+    (name) => call.query.get(name) ?? '',
+  ) as [string, string, string, string];
+  const volumeMove = { volume, fromNodeId, toNodeId, untilMs: 0 };
+  // Skip the version check, because each step depends only on the previous step and not on other changes to the
+  // service.
+  await actOn(deps, call, { serviceAction: step, volumeMove }, 0);
+  return empty();
+}
+
+async function actOn(
+  deps: EngineDeps,
+  call: Call,
+  action: Pick<UpdateRequest, 'serviceAction' | 'budget' | 'volumeMove'>,
+  version = versionOf(call, 'service'),
+): Promise<Service> {
+  const control = deps.access.control(call.caller);
+  const { id } = await control.get('service', call.params.id ?? '');
+  const object: StoreObject = { kind: { $case: 'service', value: Service.fromPartial({ id }) } };
+  const request = { id, version, object, rollback: false, registryAuthFrom: '', ...action };
+  const { kind } = await control.update(request);
+  return kind?.$case === 'service' ? kind.value : Service.fromPartial({ id });
+}
+
+async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+  const control = deps.access.control(call.caller);
+  const { id } = await control.get('service', call.params.id ?? '');
+  await control.remove('service', id, false);
+  return empty();
+}
+
+/** Reports whether the body sets a field to an explicit null. Clients that do not support a field omit it instead. */
+function saysNull(body: unknown, field: string): boolean {
+  return (
+    isObject(body) &&
+    Object.entries(body).some(([name, value]) => name.toLowerCase() === field && value === null)
+  );
+}
+
+/**
+ * Copies the registry credentials from the request header into the spec. Clients send `e30=`, which is `{}`, for no
+ * credentials.
+ */
+function withCredentials(spec: ServiceSpec, call: Call): ServiceSpec {
+  const registryAuth = call.headers['x-registry-auth'] ?? '';
+  const container = spec.task?.container;
+  if (registryAuth === '' || registryAuth === 'e30=' || container === undefined) return spec;
+  return {
+    ...spec,
+    task: { ...spec.task, container: { ...container, registryAuth } },
+  } as ServiceSpec;
+}

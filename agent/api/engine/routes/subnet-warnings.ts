@@ -1,0 +1,43 @@
+import { sleep } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { overlapWarnings } from '../../../../shared/model/host-routes.ts';
+import { isNodeLocal } from '../../../../shared/model/node-local.ts';
+import type { EngineDeps } from '../deps.ts';
+import type { Call } from '../http.ts';
+
+/** The leader allocates subnets right after the network is created. */
+const ALLOCATION_POLLS = 40;
+const POLL_MS = 25;
+
+/**
+ * Returns warnings for the subnets of a new overlay network that overlap a route of a node. The ingress network hides no addresses.
+ * It never throws, because the network has been created.
+ */
+export async function subnetWarnings(
+  deps: EngineDeps,
+  id: string,
+  spec: NetworkSpec,
+  { caller, signal }: Call,
+): Promise<string[]> {
+  if (spec.ingress || isNodeLocal(spec)) return [];
+  const control = deps.access.control(caller);
+  try {
+    const { objects: nodes } = await control.list('node', {}, signal);
+    // Nodes report their routes with a delay, so this host's are read again.
+    const hosts = [
+      await deps.hostRoutes(),
+      ...nodes.flatMap(({ description }) => description ?? []),
+    ];
+    if (hosts.every(({ routes }) => routes.length === 0)) return [];
+    for (let poll = 0; poll < ALLOCATION_POLLS; poll++) {
+      const { ipam, allocationError } = await control.get('network', id, signal);
+      const subnets = ipam.map(({ subnet }) => subnet);
+      if (subnets.length > 0 || allocationError) return overlapWarnings(spec.name, subnets, hosts);
+      await sleep(deps.clock, POLL_MS, signal);
+    }
+  } catch (error) {
+    deps.log.debug('cannot compare subnets with routes', { id, error: messageOf(error) });
+  }
+  return [];
+}

@@ -1,0 +1,296 @@
+import type {
+  ClusterInfo,
+  ExplainServiceResponse,
+  FindTaskContainerRequest,
+  FindVolumeHostRequest,
+  GetAutoscalingRequest,
+  GetAutoscalingResponse,
+  GetNodeLoadsResponse,
+  ListRequest,
+  Metric,
+  PlanServiceRequest,
+  PlanServiceResponse,
+  ServiceStatusCount,
+  TaskContainer,
+  UpdateClusterRequest,
+  UpdateRequest,
+  WatchChunk,
+} from '../../../shared/gen/shoal/v1/control.ts';
+import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
+import type {
+  ClusterSpec,
+  GenericResource,
+  Network,
+  NodeAvailability,
+  NodeDescription,
+  StoreObject,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
+import type { ProxySettings } from '../../host/http/proxy.ts';
+import type { FoundImage } from '../../image/found-image.ts';
+import type { Head } from './list-chunk.ts';
+
+/** This host's cluster status, as `docker info` shows it. */
+export type NodeStanding = Readonly<{
+  localState: 'inactive' | 'active' | 'locked' | 'error';
+  /** Set in the `error` state. Names the damaged file and the remedy. */
+  error?: string | undefined;
+  nodeId: string; // Empty when inactive.
+  nodeAddress: string;
+  isManager: boolean;
+  remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
+  clusterId: string;
+  description: NodeDescription;
+  /** Problems that need the attention of this host's administrator. */
+  warnings: readonly string[];
+}>;
+
+export type InitRequest = Readonly<{
+  listenAddress: string;
+  advertiseAddress: string;
+  dataPathAddress: string;
+  dataPathPort: number;
+  defaultAddressPools: readonly string[];
+  subnetSize: number;
+  forceNewCluster: boolean;
+  availability: NodeAvailability;
+  /** Fields that the client omitted are 0 or empty. */
+  spec: ClusterSpec;
+  autoLock: boolean;
+}>;
+
+export type JoinRequest = Readonly<{
+  remoteAddresses: readonly string[];
+  joinToken: string;
+  listenAddress: string;
+  advertiseAddress: string;
+  dataPathAddress: string;
+  availability: NodeAvailability;
+}>;
+
+export type RestoreRequest = Readonly<{
+  listenAddress: string;
+  advertiseAddress: string;
+  dataPathAddress: string;
+  /** Encoded BackupMessages. */
+  messages: AsyncIterable<Uint8Array>;
+}>;
+
+/** This host's membership in a cluster; implemented by the node supervisor (agent/cluster/node). */
+export interface Membership {
+  standing(): NodeStanding;
+  /**
+   * Creates a cluster and returns the node id once the manager responds. Throws ShoalError `unavailable` with Docker's
+   * message if this host already belongs to a cluster.
+   */
+  init(request: InitRequest, signal: AbortSignal): Promise<string>;
+  /** Resolves to a warning if the node has joined but does not accept inbound connections. */
+  join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
+  leave(force: boolean, signal: AbortSignal): Promise<void>;
+  /**
+   * Unlocks the manager with the key from `docker swarm unlock-key`. Throws `failed-precondition` if it is not locked.
+   */
+  unlock(key: string, signal: AbortSignal): Promise<void>;
+  /** Returns undefined if this host is not a manager. */
+  clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
+  /** Returns the cluster networks that this host uses, which is also available on workers. Empty outside a cluster. */
+  networks(): readonly Network[];
+  /**
+   * Finds an image with this name on another node. Returns undefined if there is none or this host is not a manager.
+   */
+  findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
+  /**
+   * Streams a backup of the cluster as encoded BackupMessages. Throws ShoalError `unavailable` if this host is not a
+   * manager.
+   */
+  backup(signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /**
+   * Like `init`, but starts from the state in a backup. This host becomes the first manager of the restored cluster.
+   */
+  restore(request: RestoreRequest, signal: AbortSignal): Promise<string>;
+}
+
+export type ListFilters = Partial<Omit<ListRequest, 'kind' | 'stale'>>;
+
+type StoreKinds = NonNullable<StoreObject['kind']>;
+export type ObjectKind = Exclude<StoreKinds['$case'], 'cluster'>;
+export type WatchedKind = StoreKinds['$case'];
+export type ObjectOf<K extends ObjectKind> = Extract<StoreKinds, { $case: K }>['value'];
+
+/** Sets the consistency of one request's reads and records the index of each. */
+export interface Reads {
+  /** If true, reads use this manager's replica however old it is, and work without a leader. */
+  readonly stale: boolean;
+  /** Called with the replica's index for each read. */
+  note(index: number): void;
+}
+
+/** Starting point of a watch: the present, a past time, or the index of the last change received. */
+export type WatchStart =
+  | 'now'
+  | Readonly<{ kind: 'since'; ms: number }>
+  | Readonly<{ kind: 'after'; index: number }>;
+
+/**
+ * Client for the cluster's control API, served by this host's manager. Reads are linearizable unless `reads` specifies
+ * otherwise. Results always have the requested kind. Errors are ShoalErrors with the manager's message.
+ */
+export interface ControlClient {
+  /** Looks up an object by full id, then by exact name, then by unique id prefix. */
+  get<K extends ObjectKind>(
+    kind: K,
+    id: string,
+    signal?: AbortSignal,
+    reads?: Reads,
+  ): Promise<ObjectOf<K>>;
+  list<K extends ObjectKind>(
+    kind: K,
+    request: ListFilters,
+    signal?: AbortSignal,
+    reads?: Reads,
+  ): Promise<
+    Readonly<{
+      objects: readonly ObjectOf<K>[];
+      /** When services are listed with `withStatus`, has one entry per object in the same order. */
+      serviceStatus: readonly ServiceStatusCount[];
+    }>
+  >;
+  /**
+   * Lists objects without decoding them up front. Calls `each` for every object in order, with its id, its version and
+   * a function that decodes it.
+   */
+  listHeads<K extends ObjectKind, T>(
+    kind: K,
+    request: ListFilters,
+    each: (head: Head, object: () => ObjectOf<K>) => T,
+    signal?: AbortSignal,
+    reads?: Reads,
+  ): Promise<Readonly<{ items: readonly T[]; serviceStatus: readonly ServiceStatusCount[] }>>;
+  create(object: StoreObject, signal?: AbortSignal): Promise<StoreObject>;
+  update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject>;
+  remove(kind: ObjectKind, id: string, force: boolean, signal?: AbortSignal): Promise<void>;
+  /** Does not report the index of the read. */
+  getCluster(signal?: AbortSignal, reads?: Pick<Reads, 'stale'>): Promise<ClusterInfo>;
+  updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo>;
+  /**
+   * Returns the leader's current autoscaling state for `services`, or for all autoscaled services if none are given.
+   */
+  autoscaling(
+    request: GetAutoscalingRequest,
+    signal?: AbortSignal,
+  ): Promise<GetAutoscalingResponse>;
+  /** Explains the placement of a service's tasks, and why any are pending. */
+  explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
+  /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
+  planService(
+    change: NonNullable<PlanServiceRequest['change']>,
+    signal?: AbortSignal,
+  ): Promise<PlanServiceResponse>;
+  /** Returns the metrics of this host's manager. Works without a leader. */
+  metrics(signal?: AbortSignal): Promise<readonly Metric[]>;
+  /** Returns the CPU and memory usage by node id. Nodes that do not report usage are omitted. */
+  nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse['loads']>;
+  /**
+   * Issues a certificate for a user-facing server on this host, valid for the given host names and IP addresses. The
+   * result includes the issuer's chain.
+   */
+  issueServerCertificate(csrPem: string, names: readonly string[]): Promise<string>;
+  /**
+   * Finds the node that runs a task's container, and records the action in the audit log. Throws ShoalError
+   * `not-found`.
+   */
+  findTaskContainer(
+    request: FindTaskContainerRequest,
+    signal?: AbortSignal,
+  ): Promise<TaskContainer>;
+  /**
+   * Finds the address at which a node serves its volumes, and records the action in the audit log. Throws ShoalError
+   * `not-found`.
+   */
+  findVolumeHost(request: FindVolumeHostRequest, signal?: AbortSignal): Promise<TaskContainer>;
+  /** Returns the key that unlocks managers. Empty if autolock is disabled. */
+  unlockKey(signal: AbortSignal): Promise<Uint8Array>;
+  /**
+   * Streams changes until the signal aborts. Throws if the manager becomes unavailable, and throws
+   * `failed-precondition` if the changes after the start index are no longer retained. A chunk without events reports
+   * the index up to which all changes were delivered. In a watch that starts at a past time, such a chunk also marks
+   * the end of the history.
+   */
+  watch(
+    kinds: readonly WatchedKind[],
+    start: WatchStart,
+    signal: AbortSignal,
+  ): AsyncIterable<WatchChunk>;
+  /**
+   * Streams log lines. Ends after the last line unless the subscription follows. If some logs are missing, throws after
+   * the last line.
+   */
+  serviceLogs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly LogMessage[]>;
+}
+
+/** Static facts about this host for `docker info` and `docker version`. They are read once. */
+export type HostFacts = Readonly<{
+  /** Identifies this daemon, in a cluster or not, for as long as its state directory exists. */
+  id: string;
+  containerd: Readonly<{ address: string; namespace: string }>;
+  hostname: string;
+  kernelVersion: string;
+  operatingSystem: string;
+  osVersion: string;
+  /** Architecture as `uname -m` prints it, such as x86_64. */
+  machine: string;
+  /** Architecture as Go names it, such as amd64. */
+  architecture: string;
+  cpus: number;
+  memoryBytes: number;
+  cgroupVersion: 1 | 2;
+  limits: CgroupLimits;
+  stateDirectory: string;
+  /** Engine labels set by the host's administrator, as `KEY=VALUE`. */
+  labels: readonly string[];
+  genericResources: readonly GenericResource[];
+  registries: Readonly<{
+    insecure: readonly string[];
+    mirrors: readonly string[];
+    proxies: ProxySettings;
+  }>;
+  /** Default log driver for tasks whose service does not specify one. */
+  logDriver: string;
+  /** Whether IPv4 forwarding is enabled, or Shoal enables it for the first container that needs it. */
+  forwardsIpv4: boolean;
+  /** Security features that apply to all containers, in addition to seccomp. */
+  confinement?: Readonly<{ apparmor: boolean; selinux: boolean; noNewPrivileges: boolean }>;
+  containerdVersion: string;
+  /** The OCI runtime, `crun` or `runc`. */
+  ociRuntime: Readonly<{ name: string; version: string }>;
+  /** Shoal's own version. */
+  shoalVersion: string;
+  /** Warnings about shoald's configuration, for `docker info`. */
+  warnings: readonly string[];
+}>;
+
+/** One process as `ps -ef` shows it. */
+export type ProcessRow = Readonly<{
+  user: string;
+  pid: number;
+  parentPid: number;
+  cpuPercent: number;
+  /** Unix seconds. */
+  startedAt: number;
+  tty: string;
+  cpuSeconds: number;
+  command: string;
+}>;
+
+/** The host's process table. Processes that have exited are omitted. */
+export interface ProcessTable {
+  describe(pids: readonly number[]): Promise<readonly ProcessRow[]>;
+  /**
+   * Runs the host's `ps` with these arguments. The output covers at least the given processes. Throws ShoalError
+   * `internal` with the error message of `ps`.
+   */
+  print(psArgs: readonly string[], pids: readonly number[]): Promise<string>;
+}

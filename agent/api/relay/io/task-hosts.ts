@@ -1,0 +1,175 @@
+import type { IncomingMessage } from 'node:http';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { connect, type TLSSocket } from 'node:tls';
+import { CLAIM_KEY, claimOf } from '../../../../shared/access/claim.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { TaskContainer } from '../../../../shared/gen/shoal/v1/control.ts';
+import type { IdentitySource } from '../../../../shared/pki/identity.ts';
+import { holderOf } from '../../../../shared/pki/roles.ts';
+import { parseTarget } from '../../../../shared/rpc/io/cluster-listener.ts';
+import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../engine/http.ts';
+import { TASKS_PROTOCOL } from '../protocol.ts';
+import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
+
+// Importing node:http evaluates all of its exports, which loads fetch and WebSocket and costs 1 MiB.
+const { request } = process.getBuiltinModule('node:http');
+
+/** The timeout is short because latency within a cluster is low. */
+const CONNECT_WITHIN_MS = 10_000;
+/** TCP keepalive detects a host that lost power without closing its connections. */
+const KEEP_ALIVE_AFTER_MS = 15_000;
+const PASSED_HEADERS = ['x-docker-container-path-stat'];
+
+/**
+ * Sends calls to other hosts over mutual TLS. Each call has its own connection, so a slow client delays only its own
+ * stream.
+ */
+export class RemoteTaskHosts implements TaskHosts {
+  readonly #identity: () => IdentitySource | undefined;
+
+  /** `identity` returns this node's identity, or undefined if it is not in a cluster. */
+  constructor(identity: () => IdentitySource | undefined) {
+    this.#identity = identity;
+  }
+
+  async send(place: TaskContainer, call: RelayedCall): Promise<Reply> {
+    call.signal.throwIfAborted(); // An aborted signal does not fire its event again.
+    const socket = await this.#connect(place, call.signal);
+    const abort = () => socket.destroy();
+    call.signal.addEventListener('abort', abort, { once: true });
+    socket.once('close', () => call.signal.removeEventListener('abort', abort));
+    try {
+      return await answerOf(socket, call);
+    } catch (error) {
+      socket.destroy();
+      call.signal.throwIfAborted();
+      // An HttpError concerns the client's request, such as a stalled upload, and not the remote node.
+      if (error instanceof HttpError) throw error;
+      throw unreachable(place, messageOf(error), error);
+    }
+  }
+
+  async #connect(place: TaskContainer, signal: AbortSignal): Promise<TLSSocket> {
+    const identity = this.#identity()?.current();
+    if (identity === undefined) throw unreachable(place, 'this host is in no cluster');
+    if (place.address === '') {
+      const why = 'it is down, or does not listen for other hosts, as earlier versions of Shoal';
+      throw unreachable(place, why);
+    }
+    const socket = connect({
+      ...contextOptions(identity),
+      ...parseTarget(place.address),
+      ALPNProtocols: [TASKS_PROTOCOL, 'http/1.1'],
+      checkServerIdentity: (_name, { subject }) => {
+        const holder = holderOf(subject);
+        const isRight =
+          holder?.nodeId === place.nodeId && holder.clusterId === identity.holder.clusterId;
+        return isRight ? undefined : new Error(`another node answers at ${place.address}`);
+      },
+    });
+    const late = setTimeout(
+      () => socket.destroy(new Error(`no answer within ${CONNECT_WITHIN_MS / 1_000} seconds`)),
+      CONNECT_WITHIN_MS,
+    );
+    try {
+      await connected(socket, signal);
+    } catch (error) {
+      socket.destroy();
+      signal.throwIfAborted();
+      throw unreachable(place, messageOf(error), error);
+    } finally {
+      clearTimeout(late);
+    }
+    if (socket.alpnProtocol !== TASKS_PROTOCOL) {
+      socket.destroy();
+      const why = `node ${place.nodeName} runs an earlier version of Shoal, which lets no other host into its containers: update it, or ask its own daemon`;
+      throw new ShoalError('unimplemented', why);
+    }
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
+    return socket;
+  }
+}
+
+function unreachable(place: TaskContainer, why: string, cause?: unknown): ShoalError {
+  const { nodeName, address } = place;
+  const at = address === '' ? '' : ` at ${address}`;
+  return new ShoalError('unavailable', `cannot reach node ${nodeName}${at}: ${why}`, { cause });
+}
+
+function connected(socket: TLSSocket, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    signal.addEventListener('abort', abort, { once: true });
+    socket.on('error', reject); // This also absorbs later errors, which the stream's reader reports.
+    socket.once('secureConnect', () => {
+      signal.removeEventListener('abort', abort);
+      resolve();
+    });
+  });
+}
+
+function answerOf(socket: TLSSocket, call: RelayedCall): Promise<Reply> {
+  const { caller, method, target, body, isStream } = call;
+  const claim = claimOf(caller)?.[CLAIM_KEY];
+  return new Promise((resolve, reject) => {
+    const sent = request({
+      createConnection: () => socket,
+      method,
+      path: target,
+      headers: {
+        host: 'shoal',
+        ...(claim !== undefined && { authorization: claim }),
+        ...(isStream && { connection: 'Upgrade', upgrade: 'tcp' }),
+        ...(typeof body === 'string' && {
+          'content-type': 'application/json',
+          'content-length': Buffer.byteLength(body),
+        }),
+        ...(typeof body === 'function' && { 'content-type': 'application/x-tar' }),
+      },
+    });
+    sent.on('error', reject);
+    sent.once('response', (response) => resolve(replyOf(method, response)));
+    sent.once('upgrade', (response, _socket, head: Buffer) => {
+      if (head.length > 0) socket.unshift(head);
+      const contentType = response.headers['content-type'] ?? RAW_STREAM;
+      resolve({ kind: 'hijack', contentType, run: (duplex) => join(socket, duplex, call.signal) });
+    });
+    if (typeof body === 'function') pipeline(Readable.from(body()), sent).catch(reject);
+    else sent.end(body);
+  });
+}
+
+function replyOf(method: string, response: IncomingMessage): Reply {
+  const { statusCode: status = 502, headers: all } = response;
+  const headers = Object.fromEntries(
+    PASSED_HEADERS.flatMap((name) => {
+      const value = all[name];
+      return typeof value === 'string' ? [[name, value]] : [];
+    }),
+  );
+  if (method === 'HEAD' || status === 204 || status === 304) {
+    response.resume();
+    return { kind: 'empty', status, headers };
+  }
+  const contentType = all['content-type'] ?? 'text/plain';
+  return { kind: 'stream', status, contentType, headers, chunks: response };
+}
+
+/**
+ * Copies data in both directions until the remote host closes the stream. Forwards the client's end of input or
+ * disconnection.
+ */
+async function join(socket: TLSSocket, client: Duplex, gone: AbortSignal): Promise<void> {
+  const typed = pipeline(Readable.from(client.input()), socket, { end: true });
+  typed.catch(() => socket.destroy());
+  try {
+    for await (const data of socket) await client.write(data);
+  } catch (error) {
+    if (!gone.aborted) throw error; // A client can disconnect at any time.
+  } finally {
+    socket.destroy();
+  }
+}

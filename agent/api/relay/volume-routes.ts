@@ -1,0 +1,52 @@
+import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Call, Handler, Reply } from '../engine/http.ts';
+import { HttpError } from '../engine/http.ts';
+import type { Route } from '../engine/router.ts';
+import type { ControlClient } from '../engine/types.ts';
+import { type RelayDeps, relayed } from './relayed-routes.ts';
+
+/** The volume calls that managers can relay to a host, mapped to their audit log action. */
+const VOLUME_CALLS: Readonly<Record<string, string>> = {
+  'GET /volumes/{name}/state': '',
+  'GET /volumes/{name}/archive': 'copy-from',
+  'POST /volumes/{name}/archive': 'copy-to',
+  'DELETE /volumes/{name}': 'remove',
+};
+
+export type VolumeRelayDeps = Pick<RelayDeps, 'hosts'> &
+  Readonly<{
+    control: (caller: Call['caller']) => Pick<ControlClient, 'findVolumeHost'> | undefined;
+    /** Returns the id of this node, or '' if it is not in a cluster. */
+    nodeId: () => string;
+  }>;
+
+export function volumeRoutes(routes: readonly Route[]): Route[] {
+  return routes.filter(([pattern]) => Object.hasOwn(VOLUME_CALLS, pattern));
+}
+
+/** Returns the routes `/nodes/{node}/volumes/...`, through which a manager relays volume calls to any node. */
+export function volumeRoutesOfNodes(routes: readonly Route[], deps: VolumeRelayDeps): Route[] {
+  return volumeRoutes(routes).map(([pattern, handler]) => [
+    pattern.replace(' ', ' /nodes/{node}'),
+    (call) => atNode(deps, pattern, handler, call),
+  ]);
+}
+
+async function atNode(
+  { control, hosts, nodeId }: VolumeRelayDeps,
+  pattern: string,
+  handler: Handler,
+  call: Call,
+): Promise<Reply> {
+  const manager = control(call.caller);
+  if (manager === undefined) {
+    throw new HttpError(503, 'this host is no manager: ask one for volumes of other hosts');
+  }
+  const { node = '', name: volume = '' } = call.params;
+  const request = { node, volume, action: VOLUME_CALLS[pattern] ?? '' };
+  const place: TaskContainer = await manager.findVolumeHost(request, call.signal);
+  if (place.nodeId === nodeId()) return handler(call);
+  const path = call.path.replace(/^\/nodes\/[^/]+/, '');
+  const body = pattern.startsWith('POST ') ? call.body : undefined;
+  return hosts.send(place, relayed(call, pattern, path, body));
+}

@@ -1,0 +1,207 @@
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock, Timer } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import type { ProxySettings } from '../../../host/http/proxy.ts';
+import { beginningOf, compressionOf, decompressed } from '../../../image/io/decompress.ts';
+import type { ClientSecrets } from '../../types.ts';
+import { parseGitUrl } from '../git-url.ts';
+import type { Contexts, FetchedContext, RemoteContext } from '../types.ts';
+import { contextPath } from './context-path.ts';
+import { fetchRepository } from './git.ts';
+
+/** Maximum size of a Dockerfile or ignore file. Real files are far smaller. */
+const MOST_TEXT_BYTES = 8 * 1024 * 1024;
+/** Fraction of the disk's space and inodes that must remain free. */
+const LEFT_SHARE = 0.02;
+const CHECK_ROOM_MS = 500;
+const TAR_HEADER_BYTES = 512;
+/** All files in a context are owned by root, regardless of their original owner. */
+const OWNER = '0:0';
+
+export type FetchedContextsOptions = Readonly<{
+  /** Directory for the contexts. It must not contain anything else. */
+  folder: string;
+  tool: FileTool;
+  /** Downloads a file over HTTP. */
+  download: (url: string, signal: AbortSignal) => AsyncIterable<Uint8Array>;
+  proxies: ProxySettings;
+  clock: Clock;
+}>;
+
+/** Stores build contexts in local directories. */
+export class FetchedContexts implements Contexts {
+  readonly #options: FetchedContextsOptions;
+  #ready: Promise<void> | undefined;
+
+  constructor(options: FetchedContextsOptions) {
+    this.#options = options;
+  }
+
+  /** Removes contexts left by a crash. New contexts are created only after this has finished. */
+  open(): Promise<void> {
+    this.#ready ??= this.#sweep().catch((error: unknown) => {
+      this.#ready = undefined;
+      throw error;
+    });
+    return this.#ready;
+  }
+
+  async #sweep(): Promise<void> {
+    const { folder } = this.#options;
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    for (const name of await readdir(folder)) await removeTree(join(folder, name));
+  }
+
+  archive(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<FetchedContext> {
+    return this.#fill(signal, async (folder, limited) => {
+      const args = ['unpack', folder, '/', '-', OWNER];
+      await this.#options.tool.feed(args, decompressed(tar), limited);
+      return new FolderContext(folder, folder);
+    });
+  }
+
+  async remote(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<RemoteContext> {
+    if (parseGitUrl(url) !== undefined) {
+      return { kind: 'files', files: await this.#repository(url, signal, client) };
+    }
+    if (!/^https?:\/\//i.test(url)) {
+      throw new ShoalError(
+        'invalid-argument',
+        `unable to prepare context: "${url}" is neither a git repository nor an http(s) URL`,
+      );
+    }
+    const { isArchive, bytes } = await sniffed(this.#options.download(url, signal));
+    if (isArchive) return { kind: 'files', files: await this.archive(bytes, signal) };
+    return { kind: 'dockerfile', content: await textOf(bytes, url) };
+  }
+
+  #repository(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<FetchedContext> {
+    const source = parseGitUrl(url);
+    if (source === undefined) {
+      throw new ShoalError('invalid-argument', `"${url}" is not a git repository`);
+    }
+    const { proxies } = this.#options;
+    return this.#fill(signal, async (folder, limited) => {
+      const commit = await fetchRepository(source, folder, { proxies, client, signal: limited });
+      const chosen = await contextPath(folder, source.folder);
+      if (chosen === undefined || !(await stat(chosen)).isDirectory()) {
+        const message = `the repository has no folder "${source.folder}" at ${commit}`;
+        throw new ShoalError('not-found', message);
+      }
+      return new FolderContext(folder, chosen, `git:${commit}:${source.folder}`);
+    });
+  }
+
+  /**
+   * Creates a directory and calls `fill` to populate it. Aborts if the disk is nearly full, and removes the directory
+   * on failure.
+   */
+  async #fill(
+    signal: AbortSignal,
+    fill: (folder: string, signal: AbortSignal) => Promise<FetchedContext>,
+  ): Promise<FetchedContext> {
+    await this.open();
+    signal.throwIfAborted();
+    const folder = await mkdtemp(join(this.#options.folder, 'context-'));
+    const full = new AbortController();
+    const watch = this.#watchRoom(folder, full);
+    try {
+      return await fill(folder, AbortSignal.any([signal, full.signal]));
+    } catch (error) {
+      await removeTree(folder);
+      throw full.signal.aborted ? full.signal.reason : error;
+    } finally {
+      watch.stop();
+    }
+  }
+
+  #watchRoom(folder: string, full: AbortController): { stop: () => void } {
+    const { clock } = this.#options;
+    let timer: Timer | undefined;
+    let isOver = false;
+    const check = async () => {
+      const { blocks, bavail, files, ffree } = await statfs(folder);
+      const isFull = bavail < blocks * LEFT_SHARE || (files > 0 && ffree < files * LEFT_SHARE);
+      if (isFull) {
+        const message = `the build context does not fit on this host: the disk of ${this.#options.folder} is nearly full`;
+        full.abort(new ShoalError('resource-exhausted', message));
+      } else if (!isOver) again();
+    };
+    const again = () => {
+      timer = clock.after(CHECK_ROOM_MS, () => {
+        check().catch((error: unknown) => full.abort(error));
+      });
+    };
+    again();
+    return {
+      stop: () => {
+        isOver = true;
+        timer?.cancel();
+      },
+    };
+  }
+}
+
+class FolderContext implements FetchedContext {
+  readonly identity?: string;
+  readonly #whole: string;
+  readonly #folder: string;
+
+  /** `folder` is the root of the context inside `whole`. close() removes `whole`. */
+  constructor(whole: string, folder: string, identity?: string) {
+    this.#whole = whole;
+    this.#folder = folder;
+    if (identity !== undefined) this.identity = identity;
+  }
+
+  async folder(): Promise<string> {
+    return this.#folder;
+  }
+
+  async read(path: string): Promise<Uint8Array | undefined> {
+    const found = await contextPath(this.#folder, path);
+    if (found === undefined) return undefined;
+    const file = await stat(found);
+    if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
+    if (file.size > MOST_TEXT_BYTES) throw tooLarge(path);
+    return readFile(found);
+  }
+
+  close(): Promise<void> {
+    return removeTree(this.#whole);
+  }
+}
+
+async function removeTree(folder: string): Promise<void> {
+  await rm(folder, { recursive: true, force: true, maxRetries: 3 });
+}
+
+/**
+ * Detects an archive by its first bytes, because servers often send the wrong content type. `bytes` is the complete
+ * stream.
+ */
+async function sniffed(
+  source: AsyncIterable<Uint8Array>,
+): Promise<{ isArchive: boolean; bytes: AsyncIterable<Uint8Array> }> {
+  const { head, rest } = await beginningOf(source, TAR_HEADER_BYTES);
+  // Every tar header contains NUL bytes, and text never does.
+  return { isArchive: compressionOf(head) !== 'none' || head.includes(0), bytes: rest };
+}
+
+async function textOf(bytes: AsyncIterable<Uint8Array>, url: string): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of bytes) {
+    size += chunk.length;
+    if (size > MOST_TEXT_BYTES) throw tooLarge(url);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+function tooLarge(name: string): ShoalError {
+  const message = `${name} is larger than ${MOST_TEXT_BYTES} bytes, which no Dockerfile is`;
+  return new ShoalError('invalid-argument', message);
+}

@@ -1,0 +1,177 @@
+import { randomUUID } from 'node:crypto';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { DiffService } from '../../../../shared/gen/containerd/diff.ts';
+import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import type { ContentStore } from '../../../image/io/content.ts';
+import { sha256 } from '../../../image/io/digest.ts';
+import { type Descriptor, OCI_LAYER } from '../../../image/manifest.ts';
+import type { KeptResult } from '../cache-table.ts';
+import type { StepCache } from '../step-cache.ts';
+import type { LayerFiles } from './layer-files.ts';
+import { type BuildSnapshots, type Draft, viewOf } from './snapshots.ts';
+
+type Layer = NonNullable<KeptResult['layer']>;
+type Layered = KeptResult & Required<Pick<KeptResult, 'layer'>>;
+
+/** The deadline is long because a diff reads both file systems in full. */
+const DIFF_DEADLINE_MS = 1_800_000;
+
+/** Creates layers for the steps that become part of an image. */
+export class ImageLayers {
+  readonly #client: ContainerdClient;
+  readonly #content: ContentStore;
+  readonly #snapshots: BuildSnapshots;
+  readonly #files: LayerFiles;
+  readonly #cache: StepCache;
+
+  constructor(
+    deps: Readonly<{
+      client: ContainerdClient;
+      content: ContentStore;
+      snapshots: BuildSnapshots;
+      files: LayerFiles;
+      cache: StepCache;
+    }>,
+  ) {
+    this.#client = deps.client;
+    this.#content = deps.content;
+    this.#snapshots = deps.snapshots;
+    this.#files = deps.files;
+    this.#cache = deps.cache;
+  }
+
+  /** Returns the cache entry with its layer, creating the layer if necessary. */
+  async blobOf(result: KeptResult, signal: AbortSignal): Promise<Layered> {
+    const { layer } = result;
+    if (layer !== undefined && (await this.#content.hasIntact(layer.digest))) {
+      return { ...result, layer };
+    }
+    const [folder = ''] = await this.#snapshots.folders(result.snapshot);
+    return { ...result, layer: await this.#layerOf(folder, signal) };
+  }
+
+  /**
+   * Creates the layer of a finished draft on top of the chain `below`. Also returns the chain ID, under which the draft
+   * must be committed for containers to find it.
+   */
+  async seal(
+    draft: Draft,
+    below: string,
+    signal: AbortSignal,
+  ): Promise<Readonly<{ layer: Layer; name: string }>> {
+    const layer = await this.#layerOf(draft.folders[0] ?? '', signal);
+    const name = chainId(below, layer);
+    // The snapshot may already exist as part of an image.
+    await this.#snapshots.hold(name);
+    return { layer, name };
+  }
+
+  async #layerOf(folder: string, signal: AbortSignal): Promise<Layer> {
+    if (!(await this.#files.deletes(folder, signal))) {
+      // Letting containerd create the layer takes half the CPU time of uploading it. This method cannot represent
+      // deletions.
+      const all = { type: 'bind', source: folder, target: '', options: ['ro', 'rbind'] };
+      const { digest, size } = await this.#diff([], [all], signal);
+      return plainLayer(digest, size);
+    }
+    return this.#packed(folder, signal);
+  }
+
+  /**
+   * Creates the step's layer with timestamps clamped to `latestMs`. The blob is kept while builds are running or an
+   * image uses it.
+   */
+  async dated({ snapshot }: KeptResult, latestMs: number, signal: AbortSignal): Promise<Layer> {
+    const [folder = ''] = await this.#snapshots.folders(snapshot);
+    const layer = await this.#packed(folder, signal, latestMs);
+    await this.#cache.needBlob(layer.digest);
+    return layer;
+  }
+
+  async #packed(folder: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
+    const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
+    const writing = this.#content.write(upload, async () => ({
+      from: 0,
+      data: this.#files.layer(folder, signal, latestMs),
+    }));
+    const { digest, sizeBytes } = await this.#discardOnFailure(upload.ref, writing);
+    return plainLayer(digest, sizeBytes);
+  }
+
+  /** The builder's lease never expires, so it would keep a partial layer on the disk. */
+  async #discardOnFailure<T>(ref: string, writing: Promise<T>): Promise<T> {
+    try {
+      return await writing;
+    } catch (error) {
+      await this.#content.discard(ref);
+      throw error;
+    }
+  }
+
+  /** Creates one layer with all differences between the snapshots `below` and `top`. Reads both in full. */
+  async between(below: string, top: string, signal: AbortSignal): Promise<Descriptor> {
+    const [left, right] = [
+      await this.#snapshots.folders(below),
+      await this.#snapshots.folders(top),
+    ];
+    const layer = await this.#diff(
+      left.length === 0 ? [] : [viewOf(left)],
+      [viewOf(right)],
+      signal,
+    );
+    await this.#cache.needBlob(layer.digest);
+    return layer;
+  }
+
+  async #diff(left: Mount[], right: Mount[], signal: AbortSignal): Promise<Descriptor> {
+    const ref = `build-layer-${randomUUID()}`;
+    const request = { left, right, mediaType: OCI_LAYER, ref, labels: {} };
+    const call = { lease: this.#snapshots.lease, signal, deadlineMs: DIFF_DEADLINE_MS };
+    const { diff } = await this.#discardOnFailure(
+      ref,
+      this.#client.call(DiffService.diff, request, call),
+    );
+    if (diff === undefined) throw new ShoalError('internal', 'containerd made no layer');
+    return { mediaType: OCI_LAYER, digest: diff.digest, size: diff.size };
+  }
+
+  /**
+   * Makes the step's snapshot available under its chain ID, which is how containers look it up, and returns that ID. A
+   * step that was not sealed is copied, and the cache keeps the copy. `below` is the parent chain ID, or '' if there is
+   * none.
+   */
+  async chain(result: Layered, below: string, signal: AbortSignal): Promise<string> {
+    const name = chainId(below, result.layer);
+    if (result.snapshot !== name) {
+      await this.#snapshots.hold(name);
+      if (!(await this.#snapshots.exists(name))) await this.#clone(result, below, name, signal);
+    }
+    await this.#cache.moved(result, name);
+    return name;
+  }
+
+  async #clone(
+    result: KeptResult,
+    below: string,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const [from = ''] = await this.#snapshots.folders(result.snapshot);
+    await this.#snapshots.make(below, async ({ folders: [to = ''] }) => {
+      await this.#files.clone(from, to, signal);
+      return name;
+    });
+  }
+}
+
+/**
+ * Describes an uncompressed layer. Its digest equals its diff ID, and the build does not have to wait for compression.
+ */
+function plainLayer(digest: string, sizeBytes: number): Layer {
+  return { diffId: digest, digest, sizeBytes, mediaType: OCI_LAYER };
+}
+
+function chainId(below: string, { diffId }: Layer): string {
+  return below === '' ? diffId : sha256(`${below} ${diffId}`);
+}

@@ -1,0 +1,115 @@
+import { mkdirSync, statfsSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import type { Clock } from '../../../../shared/clock.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { RestingRoots } from '../../../containers/runtime/io/container-root.ts';
+import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import type { ProxySettings } from '../../../host/http/proxy.ts';
+import type { ContainerdImages } from '../../../image/images.ts';
+import { ContentStore } from '../../../image/io/content.ts';
+import { hostArchitecture } from '../../../image/io/host.ts';
+import { toOci } from '../../../image/manifest.ts';
+import type { ImageGate } from '../../../image/trust/types.ts';
+import type { HostNetworks } from '../../../network/bridge/types.ts';
+import { EngineBuilder } from '../builder.ts';
+import type { BuiltIndexDeps } from '../built-index.ts';
+import { Recent } from '../recent.ts';
+import { StepCache } from '../step-cache.ts';
+import { BuildMark } from './build-mark.ts';
+import { BuildSteps } from './build-steps.ts';
+import { CacheFiles } from './cache-files.ts';
+import { CacheFolders } from './cache-folders.ts';
+import { ImageLayers } from './image-layers.ts';
+import { LayerFiles } from './layer-files.ts';
+import { RemoteSources } from './remote-files.ts';
+import { BuildSnapshots } from './snapshots.ts';
+import { StepMountMaker } from './step-mounts.ts';
+import { StepRuntime, type StepRuntimeOptions } from './step-runtime.ts';
+
+export type BuilderOptions = Readonly<{
+  client: ContainerdClient;
+  images: ContainerdImages;
+  packages: BuiltIndexDeps['packages'];
+  gate: ImageGate;
+  networks: Pick<HostNetworks, 'attach' | 'detach'>;
+  /** On-disk directory for the exclusive use of the builder. */
+  stateDir: string;
+  /** Directory on a tmpfs for the exclusive use of the builder. */
+  runDir: string;
+  toolPath: string;
+  loggerPath: string;
+  cgroupParent: () => string;
+  hostGateway: string;
+  proxies: ProxySettings;
+  defaults: StepRuntimeOptions['defaults'];
+  /** Must match the snapshotter of the image store. Defaults to `overlayfs`. */
+  snapshotter?: string;
+  /** Maximum size of the cache. Defaults to a tenth of the disk. */
+  mostCacheBytes?: number;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;
+
+const STEPS_PER_CORE = 2;
+const MOST_CONFIGS = 16;
+const CACHE_PART = 0.1;
+
+/** Assembles a builder. The builder does no work until it is first used. */
+export function openBuilder(options: BuilderOptions): EngineBuilder {
+  const { client, stateDir, runDir, snapshotter = 'overlayfs', clock, random } = options;
+  for (const folder of [stateDir, runDir]) mkdirSync(folder, { recursive: true, mode: 0o711 });
+  const content = new ContentStore(client);
+  const snapshots = new BuildSnapshots(client, snapshotter);
+  const cache = new StepCache(
+    new CacheFiles(join(stateDir, 'results'), options.log),
+    snapshots,
+    clock,
+  );
+  const tool = new FileTool(options.toolPath);
+  const files = new LayerFiles(tool, join(runDir, 'mounts'));
+  const layers = new ImageLayers({ client, content, snapshots, files, cache });
+  const folders = new CacheFolders(join(stateDir, 'folders'), cache);
+  const runtime = new StepRuntime({ ...options, runDir, stateDir });
+  const mounts = new StepMountMaker(folders, files, join(stateDir, 'written'));
+  const remote = new RemoteSources(join(stateDir, 'remote'), options.images, options.proxies);
+  const diskBytes = () => {
+    const { blocks, bsize } = statfsSync(stateDir);
+    return blocks * bsize;
+  };
+  return new EngineBuilder({
+    ...options,
+    steps: new BuildSteps({
+      snapshots,
+      cache,
+      files,
+      layers,
+      runtime,
+      mounts,
+      remote,
+      folder: join(stateDir, 'texts'),
+      random,
+    }),
+    layers,
+    roots: new RestingRoots(join(runDir, 'roots'), tool),
+    remote,
+    runtime,
+    mark: new BuildMark(join(stateDir, 'building')),
+    snapshots,
+    cache,
+    folders,
+    content,
+    configs: new Recent(MOST_CONFIGS),
+    platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
+    limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
+    diskFreeBytes: () => {
+      const { bavail, bsize } = statfsSync(stateDir);
+      return bavail * bsize;
+    },
+    mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_PART,
+  });
+}

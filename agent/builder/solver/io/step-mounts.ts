@@ -1,0 +1,179 @@
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { unreachable } from '../../../../shared/unreachable.ts';
+import { placeIn } from '../../../containers/runtime/io/user-files.ts';
+import type { OciMount } from '../../../containers/runtime/oci.ts';
+import { orMissing } from '../../errors.ts';
+import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
+import type { StepWork } from '../types.ts';
+import type { CacheFolders } from './cache-folders.ts';
+import { emptyDirectory } from './empty-directory.ts';
+import type { LayerFiles, Root } from './layer-files.ts';
+import { toolMount, viewOf } from './snapshots.ts';
+import type { StepMounts } from './step-runtime.ts';
+
+type RootOf = (from: FilesFrom, path: string) => Promise<Root>;
+type OfKind<Kind extends RunMount['kind']> = Extract<RunMount, { kind: Kind }>;
+
+/** The mounts and environment variables collected for one command. */
+type Made = { outside: string[]; inside: OciMount[]; env: string[] };
+
+/** Sets up the mounts of `RUN --mount` and cleans them up after the command. */
+export class StepMountMaker {
+  readonly #caches: CacheFolders;
+  readonly #files: LayerFiles;
+  readonly #folder: string;
+
+  /** `folder` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
+  constructor(caches: CacheFolders, files: LayerFiles, folder: string) {
+    this.#caches = caches;
+    this.#files = files;
+    this.#folder = folder;
+    emptyDirectory(folder);
+  }
+
+  async use<T>(
+    step: RunStep,
+    work: StepWork,
+    rootOf: RootOf,
+    run: (make: (folder: string) => Promise<StepMounts>) => Promise<T>,
+  ): Promise<T> {
+    await using cleanup = new AsyncDisposableStack();
+    return await run(async (folder) => {
+      const made: Made = { outside: [], inside: [], env: [] };
+      for (const [index, mount] of step.mounts.entries()) {
+        await this.#make(mount, join(folder, `mount-${index}`), { made, work, rootOf, cleanup });
+      }
+      for (const [index, { path, content }] of step.scripts.entries()) {
+        const file = join(folder, `script-${index}`);
+        writeFileSync(file, content, { mode: 0o755 });
+        made.inside.push(bind(file, path, true));
+      }
+      made.inside.sort((a, b) => depth(a.destination) - depth(b.destination));
+      return made;
+    });
+  }
+
+  async #make(
+    mount: RunMount,
+    place: string,
+    to: Readonly<{ made: Made; work: StepWork; rootOf: RootOf; cleanup: AsyncDisposableStack }>,
+  ): Promise<void> {
+    const { made, work, rootOf, cleanup } = to;
+    switch (mount.kind) {
+      case 'bind':
+        return this.#bind(mount, place, await rootOf(mount.from, mount.source), made, cleanup);
+      case 'cache': {
+        const fill = async (folder: string) => {
+          if (mount.from === undefined) return;
+          const draft = { key: '', folders: [folder], mounts: [writable(folder)] };
+          const choice = { patterns: [mount.source], keepParents: false, ignore: [], exclude: [] };
+          const options = { target: '/', owner: '', mode: '' };
+          const root = await rootOf(mount.from, mount.source);
+          await this.#files.copy(root, choice, draft, options, work.signal);
+        };
+        const cache = await this.#caches.take(mount, fill, work.signal);
+        cleanup.defer(cache.release);
+        made.inside.push(bind(cache.folder, mount.target, mount.isReadOnly));
+        return;
+      }
+      case 'tmpfs': {
+        const size = mount.sizeBytes === undefined ? [] : [`size=${mount.sizeBytes}`];
+        const options = ['nosuid', 'nodev', 'mode=1777', ...size];
+        made.inside.push({ destination: mount.target, type: 'tmpfs', source: 'tmpfs', options });
+        return;
+      }
+      case 'secret':
+        return secret(mount, place, work, made);
+      case 'ssh':
+        return ssh(mount, work, made);
+      default:
+        return unreachable(mount);
+    }
+  }
+
+  async #bind(
+    { source, target, isWritable }: OfKind<'bind'>,
+    place: string,
+    root: Root,
+    made: Made,
+    cleanup: AsyncDisposableStack,
+  ): Promise<void> {
+    const layers = 'folder' in root ? [root.folder] : root.layers;
+    const isWhole = source.split('/').every((part) => part === '' || part === '.');
+    const inside = isWhole ? '' : placeIn(layers, source);
+    if (inside === undefined) throw new ShoalError('invalid-argument', `"${source}": not found`);
+    mkdirSync(place);
+    if (!isWritable) made.outside.push(...toolMount(viewOf(layers), place));
+    else {
+      const own = mkdtempSync(join(this.#folder, 'written-'));
+      cleanup.defer(async () => rmSync(own, { recursive: true, force: true }));
+      for (const name of ['upper', 'work', 'empty']) mkdirSync(join(own, name));
+      const lower = layers.length === 0 ? [join(own, 'empty')] : layers;
+      const options = [
+        `lowerdir=${lower.join(':')}`,
+        `upperdir=${join(own, 'upper')}`,
+        `workdir=${join(own, 'work')}`,
+      ];
+      made.outside.push('/', 'overlay', 'overlay', options.join(','), place);
+    }
+    made.inside.push(bind(join(place, inside), target, !isWritable));
+  }
+}
+
+async function secret(
+  { id, target, env, isRequired, mode, uid, gid }: OfKind<'secret'>,
+  place: string,
+  { request, signal }: StepWork,
+  made: Made,
+): Promise<void> {
+  const value = await orMissing(request.client.secret(id, signal));
+  if (value === undefined) {
+    if (isRequired)
+      throw new ShoalError(
+        'invalid-argument',
+        `secret ${id}: not found: build with buildx and --secret id=${id},src=FILE`,
+      );
+    return;
+  }
+  if (env !== undefined) made.env.push(`${env}=${Buffer.from(value)}`);
+  if (target === undefined) return;
+  writeFileSync(place, value, { mode: 0o600 });
+  chownSync(place, uid, gid);
+  chmodSync(place, mode);
+  made.inside.push(bind(place, target, true));
+}
+
+async function ssh(
+  { id, target, isRequired, mode, uid, gid }: OfKind<'ssh'>,
+  { request, signal }: StepWork,
+  made: Made,
+): Promise<void> {
+  const path = await orMissing(request.client.sshSocket(id, signal));
+  if (path === undefined) {
+    if (isRequired)
+      throw new ShoalError(
+        'invalid-argument',
+        `no SSH key "${id}" forwarded from the client: build with buildx and --ssh ${id}`,
+      );
+    return;
+  }
+  chownSync(path, uid, gid);
+  chmodSync(path, mode);
+  made.inside.push(bind(path, target, false));
+  made.env.push(`SSH_AUTH_SOCK=${target}`);
+}
+
+function bind(source: string, destination: string, isReadOnly: boolean): OciMount {
+  const options = ['rbind', 'rprivate', 'nosuid', 'nodev', ...(isReadOnly ? ['ro'] : [])];
+  return { destination, type: 'bind', source, options };
+}
+
+function writable(source: string) {
+  return { type: 'bind', source, target: '', options: ['rw', 'rbind'] };
+}
+
+function depth(path: string): number {
+  return path.split('/').filter(Boolean).length;
+}

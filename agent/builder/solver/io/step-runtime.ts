@@ -1,0 +1,390 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { newHexId } from '../../../../shared/ids.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
+import { hostsFile, resolvConf } from '../../../containers/common/name-files.ts';
+import type { TaskDefaults } from '../../../containers/common/task-defaults.ts';
+import { cgroupPath, isSlice } from '../../../containers/runtime/cgroup-place.ts';
+import { CompiledFilters } from '../../../containers/runtime/compiled-filters.ts';
+import { CgroupFiles, cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import { ApparmorHost, selinuxHost } from '../../../containers/runtime/io/confinement.ts';
+import { hostFacts } from '../../../containers/runtime/io/host.ts';
+import { LogHelper } from '../../../containers/runtime/io/log-helper.ts';
+import { chooseOciRuntime } from '../../../containers/runtime/io/oci-runtime.ts';
+import { labelledMounts } from '../../../containers/runtime/io/root-folder.ts';
+import { placeIn, readUserFiles } from '../../../containers/runtime/io/user-files.ts';
+import { type OciMount, type OciSpec, ociJson } from '../../../containers/runtime/oci.ts';
+import type { ContainerDefaults } from '../../../containers/runtime/options.ts';
+import { plainExecError, refusalText } from '../../../containers/runtime/refusal.ts';
+import { buildSpec, type HostFacts } from '../../../containers/runtime/spec.ts';
+import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
+import type { HostNetworks, HostWiring } from '../../../network/bridge/types.ts';
+import type { RunStep } from '../../plan-types.ts';
+import type { BuildRequest } from '../../types.ts';
+import { hostnameOf, networkOf, runConfig } from '../run-config.ts';
+import type { StepOutput } from '../types.ts';
+import { within } from './layer-files.ts';
+import { type Draft, toolMount } from './snapshots.ts';
+
+export type StepRuntimeOptions = Readonly<{
+  /** Directory on a tmpfs for the exclusive use of this object. */
+  runDir: string;
+  stateDir: string;
+  /** Path of the file tool binary. */
+  toolPath: string;
+  loggerPath: string;
+  cgroupParent: () => string;
+  networks: Pick<HostNetworks, 'attach' | 'detach'>;
+  /** The address for `host-gateway`. If empty, the gateway address of the container's network is used. */
+  hostGateway: string;
+  defaults: ContainerDefaults &
+    Partial<Pick<TaskDefaults, 'nameservers' | 'dnsSearch' | 'dnsOptions'>>;
+  random: Random;
+  log: Log;
+}>;
+
+/** The mounts for one command. */
+export type StepMounts = Readonly<{
+  /** File tool arguments for the mounts that are created before the container starts. */
+  outside: readonly string[];
+  inside: readonly OciMount[];
+  env: readonly string[];
+}>;
+
+/** A step's output is truncated at this size. */
+const MOST_OUTPUT_BYTES = 16 << 20;
+const CLIPPED = `\n[output clipped, log limit ${MOST_OUTPUT_BYTES >> 20}MiB reached]\n`;
+const KILLED = 137;
+/** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
+const EXIT_MS = 60_000;
+/** Matches the output of a step whose binary the kernel cannot execute. */
+const FOREIGN = /^exec \S+: exec format error\s*$/;
+const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
+
+type Host = Readonly<{
+  facts: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
+  apparmor: ApparmorHost;
+  ociRuntime: string;
+  filters: CompiledFilters;
+}>;
+
+/**
+ * Runs build commands directly with the OCI runtime. The containers are confined like those of `docker run`, but do not
+ * appear in container lists. All mounts are in the runtime's private mount namespace and disappear when it exits.
+ */
+export class StepRuntime {
+  readonly #options: StepRuntimeOptions;
+  readonly #cgroups = new CgroupFiles(cgroupMounts());
+  readonly #bundles: string;
+  readonly #roots: string;
+  #host: Host | undefined;
+
+  constructor(options: StepRuntimeOptions) {
+    this.#options = options;
+    this.#bundles = join(options.runDir, 'steps');
+    this.#roots = join(options.runDir, 'runtime');
+    for (const folder of [this.#bundles, this.#roots])
+      mkdirSync(folder, { recursive: true, mode: 0o700 });
+  }
+
+  get hasLeftovers(): boolean {
+    return readdirSync(this.#bundles).length > 0;
+  }
+
+  /** Kills steps that an earlier process left running and removes their resources. */
+  async sweep(): Promise<void> {
+    for (const id of readdirSync(this.#bundles)) await this.#remove(id);
+  }
+
+  /** Kills any running steps and releases all resources. */
+  async close(): Promise<void> {
+    await this.sweep();
+    this.#cgroups.close();
+  }
+
+  /**
+   * Runs the step's command with the draft as its root file system. Returns the exit code after all of its processes
+   * have exited. Throws `invalid-argument` if the command cannot be started. `mounts` is called with a private
+   * directory on a tmpfs.
+   */
+  async run(
+    step: RunStep,
+    request: BuildRequest,
+    draft: Draft,
+    mounts: (folder: string) => Promise<StepMounts>,
+    onOutput: (output: StepOutput) => void,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const id = newHexId(this.#options.random);
+    const bundle = join(this.#bundles, id);
+    mkdirSync(join(bundle, 'rootfs'), { recursive: true, mode: 0o700 });
+    try {
+      const wiring = await this.#wire(id, step, request, signal);
+      const { outside, inside, env } = await mounts(bundle);
+      const host = this.#readHost();
+      const { spec, config } = await this.#specify(id, step, request, draft, {
+        wiring,
+        env,
+        host,
+        bundle,
+      });
+      const all: OciSpec = { ...spec, mounts: [...spec.mounts, ...inside] };
+      writeFileSync(join(bundle, 'config.json'), ociJson(host.filters.applyTo(all)), {
+        mode: 0o600,
+      });
+      const stubs = missingPlaces(draft, all.mounts);
+      const roots = labelledMounts(draft.mounts, host.facts.selinux, config).flatMap((mount) =>
+        toolMount(mount, join(bundle, 'rootfs')),
+      );
+      const isScope = isSlice(request.limits.cgroupParent ?? '');
+      const args = [
+        ...within([...roots, ...outside]),
+        'run-piped',
+        host.ociRuntime,
+        '--root',
+        this.#roots,
+        '--log',
+        join(bundle, 'log'),
+        ...(isScope ? ['--systemd-cgroup'] : []),
+        'run',
+        '--bundle',
+        bundle,
+        id,
+      ];
+      signal.throwIfAborted();
+      const child = spawn(this.#options.toolPath, args, {
+        stdio: ['ignore', 'pipe', 'pipe'],
+        env: { PATH },
+      });
+      let isForeign = false;
+      let isFirst = true;
+      const onPart = (output: StepOutput) => {
+        const text = isFirst && output.data.length < 1_000 ? `${Buffer.from(output.data)}` : '';
+        isFirst = false;
+        const plain = plainExecError(text);
+        isForeign ||= FOREIGN.test(plain ?? text);
+        onOutput(plain === undefined ? output : { ...output, data: Buffer.from(plain) });
+      };
+      const code = await this.#end(child, id, onPart, signal);
+      signal.throwIfAborted();
+      removeStubs(draft, stubs);
+      if (code !== 0 && isForeign) throw foreignProgram(step.args[0] ?? '');
+      if (code !== 0) this.#checkStarted(bundle, step.args[0] ?? '');
+      return code;
+    } finally {
+      await this.#remove(id);
+    }
+  }
+
+  async #wire(
+    id: string,
+    step: RunStep,
+    request: BuildRequest,
+    signal: AbortSignal,
+  ): Promise<HostWiring | undefined> {
+    const network = networkOf(step, request);
+    if (network === 'none' || network === 'host') return undefined;
+    const hostname = hostnameOf(request);
+    const name = `build-${id.slice(0, 12)}`;
+    const endpoints = [{ network }];
+    const servers = this.#options.defaults.nameservers;
+    const nameservers = servers?.length ? servers : undefined;
+    return this.#options.networks.attach(
+      { containerId: id, name, hostname, endpoints, ports: [], nameservers },
+      signal,
+    );
+  }
+
+  async #specify(
+    id: string,
+    step: RunStep,
+    request: BuildRequest,
+    draft: Draft,
+    known: Readonly<{
+      wiring: HostWiring | undefined;
+      env: readonly string[];
+      host: Host;
+      bundle: string;
+    }>,
+  ) {
+    const { wiring, env, host, bundle } = known;
+    const { cgroupParent, defaults, hostGateway } = this.#options;
+    const isOfHost = networkOf(step, request) === 'host';
+    const network: ContainerNetwork =
+      wiring === undefined
+        ? { mode: isOfHost ? 'host' : 'none' }
+        : { mode: 'netns', path: wiring.netnsPath, endpoints: [] };
+    const { noNewPrivileges, shmBytes } = defaults;
+    const base = runConfig(id, step, request, { network, sysctls: wiring?.sysctls ?? {} }, env);
+    const config = {
+      ...(shmBytes === undefined ? {} : { shmBytes }),
+      ...base,
+      ...(noNewPrivileges ? { security: { noNewPrivileges, ...base.security } } : {}),
+    };
+    const names = await hostNameFiles();
+    const gateway = wiring?.interfaces.find((link) => link.gateway !== '')?.gateway ?? '';
+    const extra = request.extraHosts.map(({ name, address }) => `${address} ${name}`);
+    const files = {
+      hostname: `${config.hostname}\n`,
+      hosts: hostsFile(
+        extra,
+        config.hostname,
+        hostGateway || gateway || '127.0.0.1',
+        wiring,
+        isOfHost ? names : undefined,
+      ),
+      resolvConf: resolvConf(
+        {
+          nameservers: defaults.nameservers,
+          search: defaults.dnsSearch,
+          options: defaults.dnsOptions,
+        },
+        wiring,
+        names,
+      ),
+    };
+    const paths = { hostname: '', hosts: '', resolvConf: '', files: [] };
+    for (const key of ['hostname', 'hosts', 'resolvConf'] as const) {
+      paths[key] = join(bundle, key);
+      writeFileSync(paths[key], files[key], { mode: 0o644 });
+    }
+    const facts = {
+      ...host.facts,
+      cgroupParent: cgroupParent(),
+      apparmorProfile: host.apparmor.profile(),
+      processOf: () => {
+        throw new ShoalError('internal', 'a step of a build has no other container');
+      },
+    };
+    return { config, spec: buildSpec(config, facts, paths, readUserFiles(draft.folders)) };
+  }
+
+  /** Waits for the step and returns its exit code. If the signal aborts, kills all of the step's processes first. */
+  #end(
+    child: ChildProcess,
+    id: string,
+    onOutput: (output: StepOutput) => void,
+    signal: AbortSignal,
+  ): Promise<number> {
+    let left = MOST_OUTPUT_BYTES;
+    for (const stream of ['stdout', 'stderr'] as const) {
+      child[stream]?.on('data', (data: Buffer) => {
+        if (left <= 0) return;
+        left -= data.length;
+        onOutput({ stream, data, atMs: Date.now() });
+        if (left <= 0) onOutput({ stream, data: Buffer.from(CLIPPED), atMs: Date.now() });
+      });
+    }
+    return new Promise((resolve, reject) => {
+      const kill = () => {
+        child.kill('SIGKILL');
+        void this.#removeCgroup(id);
+      };
+      signal.addEventListener('abort', kill, { once: true });
+      child.once('error', reject);
+      child.once('close', (code) => {
+        signal.removeEventListener('abort', kill);
+        resolve(code ?? KILLED);
+      });
+    });
+  }
+
+  #checkStarted(bundle: string, program: string): void {
+    const text = readOr(join(bundle, 'log'));
+    if (text === '') return;
+    const [line = ''] = text.trim().split('\n').slice(-1);
+    const reason = line.replace(/^\S+: /, '').replace(/^\[.*?\] /, '');
+    const message = refusalText(`OCI runtime create failed: ${reason}`, program);
+    throw new ShoalError('invalid-argument', message.replace(/: unknown(?=$|: )/, ''));
+  }
+
+  async #removeCgroup(id: string): Promise<void> {
+    const cgroup = this.#cgroupOf(id);
+    if (cgroup !== '') await this.#cgroups.remove(cgroup, EXIT_MS);
+  }
+
+  async #remove(id: string): Promise<void> {
+    await this.#removeCgroup(id);
+    await this.#options.networks.detach(id);
+    rmSync(join(this.#roots, id), { recursive: true, force: true });
+    rmSync(join(this.#bundles, id), { recursive: true, force: true });
+  }
+
+  /** Returns the cgroup of a step, or '' if its OCI spec has not been written yet. */
+  #cgroupOf(id: string): string {
+    const text = readOr(join(this.#bundles, id, 'config.json'));
+    return text === '' ? '' : cgroupPath((JSON.parse(text) as OciSpec).linux.cgroupsPath);
+  }
+
+  /** Detects the host's features on first use, because most daemons never build. */
+  #readHost(): Host {
+    if (this.#host !== undefined) return this.#host;
+    const { log, loggerPath, stateDir } = this.#options;
+    const mounts = cgroupMounts();
+    const helper = new LogHelper(loggerPath);
+    this.#host = {
+      facts: hostFacts(mounts, { selinux: selinuxHost(log), log }),
+      apparmor: new ApparmorHost(log),
+      ociRuntime: chooseOciRuntime(mounts, join(stateDir, 'bin'), helper),
+      filters: new CompiledFilters(process.arch),
+    };
+    return this.#host;
+  }
+}
+
+function foreignProgram(program: string): ShoalError {
+  return new ShoalError(
+    'failed-precondition',
+    `"${program}" is for another processor than this host's: install qemu-user-static here, or run the command in a stage that begins with FROM --platform=$BUILDPLATFORM`,
+  );
+}
+
+/** Returns the mount points that the runtime will have to create, deepest first. */
+function missingPlaces({ folders }: Draft, mounts: readonly OciMount[]): readonly string[] {
+  const missing = new Set<string>();
+  for (const { destination } of mounts) {
+    const names = destination.split('/').filter(Boolean);
+    for (let length = names.length; length > 0; length -= 1) {
+      const path = names.slice(0, length).join('/');
+      if (missing.has(path) || placeIn(folders, path) !== undefined) break;
+      missing.add(path);
+    }
+  }
+  return [...missing].sort((a, b) => b.length - a.length);
+}
+
+/**
+ * Removes the mount points that the runtime created so that they do not end up in the layer. Keeps those that the
+ * command wrote to.
+ */
+function removeStubs({ folders: [own = ''] }: Draft, places: readonly string[]): void {
+  for (const place of places) {
+    const inside = placeIn([own], place);
+    if (inside === undefined) continue;
+    const path = join(own, inside);
+    const found = lstatSync(path);
+    if (found.isDirectory() && readdirSync(path).length === 0) rmdirSync(path);
+    else if (found.isFile() && found.size === 0) unlinkSync(path);
+  }
+}
+
+function readOr(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return ''; // The file has not been written yet.
+  }
+}

@@ -1,0 +1,82 @@
+import type { ContainerConfig, ContainerNetwork } from '../../containers/runtime/types.ts';
+import type { RunStep } from '../plan-types.ts';
+import type { BuildRequest } from '../types.ts';
+
+const HOSTNAME = 'buildkitsandbox';
+const DEFAULT = 'default';
+
+/** Returns the network of a RUN step, which is `none`, `host` or the name of a local network. */
+export function networkOf(
+  step: Pick<RunStep, 'network'>,
+  request: Pick<BuildRequest, 'network'>,
+): string {
+  const asked = step.network || request.network || DEFAULT;
+  return asked === DEFAULT ? 'bridge' : asked;
+}
+
+export function hostnameOf({ hostname }: Pick<BuildRequest, 'hostname'>): string {
+  return hostname || HOSTNAME;
+}
+
+/**
+ * Returns the container configuration for a RUN step. It uses the defaults of `docker run` and the build's resource
+ * limits.
+ */
+export function runConfig(
+  id: string,
+  step: RunStep,
+  request: Pick<BuildRequest, 'limits' | 'hostname'>,
+  wired: Readonly<{ network: ContainerNetwork; sysctls: Readonly<Record<string, string>> }>,
+  secretEnv: readonly string[],
+): ContainerConfig {
+  const { limits } = request;
+  return {
+    id,
+    name: `build-${id.slice(0, 12)}`,
+    image: '',
+    imageId: '',
+    chainId: '',
+    createdAtMs: 0,
+    entrypoint: [],
+    cmd: step.args,
+    env: [...step.env, ...step.uncountedEnv, ...secretEnv],
+    workingDir: step.workingDir,
+    user: step.user,
+    groups: [],
+    tty: false,
+    openStdin: false,
+    hostname: hostnameOf(request),
+    readOnly: false,
+    init: false,
+    labels: {},
+    stopSignal: '',
+    stopGraceMs: 0,
+    mounts: [],
+    files: [],
+    resources: {
+      nanoCpus: 0,
+      memoryBytes: limits.memoryBytes ?? 0,
+      memoryReservationBytes: 0,
+      pids: 0,
+      ...(limits.memorySwapBytes ? { memorySwapBytes: limits.memorySwapBytes } : {}),
+      ...(limits.cpuShares ? { cpuShares: limits.cpuShares } : {}),
+      ...(limits.cpuPeriodUs ? { cpuPeriodUs: limits.cpuPeriodUs } : {}),
+      ...(limits.cpuQuotaUs ? { cpuQuotaUs: limits.cpuQuotaUs } : {}),
+      ...(limits.cpusetCpus ? { cpuset: limits.cpusetCpus } : {}),
+      ...(limits.cpusetMems ? { memoryNodes: limits.cpusetMems } : {}),
+    },
+    capabilityAdd: [],
+    capabilityDrop: [],
+    sysctls: wired.sysctls,
+    ulimits: limits.ulimits ?? [],
+    oomScoreAdj: 0,
+    ...(step.isPrivileged ? { security: { privileged: true } } : {}),
+    ...(limits.cgroupParent ? { cgroupParent: limits.cgroupParent } : {}),
+    ...(limits.shmSizeBytes ? { shmBytes: limits.shmSizeBytes } : {}),
+    network: wired.network,
+    resolvConf: '',
+    hosts: '',
+    logMaxBytes: 0,
+    logMaxFiles: 0,
+  };
+}

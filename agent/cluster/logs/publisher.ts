@@ -1,0 +1,131 @@
+import { messageOf } from '../../../shared/errors.ts';
+import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
+import type { Log } from '../../../shared/log.ts';
+import { logTimeMs } from '../../containers/runtime/logs.ts';
+import type { LogQuery, Runtime } from '../../containers/runtime/types.ts';
+import type { Session } from '../session/types.ts';
+import { Merged } from './merge.ts';
+import { unseen } from './unseen.ts';
+
+export type LogPublisherDeps = Readonly<{
+  runtime: Pick<Runtime, 'logs'>;
+  session: Pick<Session, 'publishLogs'>;
+  nodeId: string;
+  /** Returns the container and service of a task, or undefined if the task has no container. */
+  find(taskId: string): Readonly<{ containerId: string; serviceId: string }> | undefined;
+  log: Log;
+}>;
+
+type Batch = readonly LogMessage[];
+type Open = {
+  readonly end: AbortController;
+  readonly merged: Merged<Batch>;
+  readonly tasks: Set<string>;
+  /** Error messages for the tasks whose logs could not be read completely. */
+  readonly failures: string[];
+};
+
+/** Sends the logs of this host's tasks to the managers, with one stream per subscription. */
+export class LogPublisher {
+  readonly #deps: LogPublisherDeps;
+  readonly #open = new Map<string, Open>();
+
+  constructor(deps: LogPublisherDeps) {
+    this.#deps = deps;
+  }
+
+  /** Opens a subscription, adds tasks to one that is following, or closes one. */
+  handle(change: LogSubscriptionChange): void {
+    const subscription = change.subscription;
+    if (subscription === undefined) return;
+    const { id } = subscription;
+    if (change.close) {
+      this.#open.get(id)?.end.abort(new Error('nobody reads it any more'));
+      return;
+    }
+    if (subscription.options === undefined) return;
+    const open = this.#open.get(id) ?? this.#start(subscription);
+    for (const taskId of change.taskIds) this.#add(open, taskId, subscription);
+    if (!subscription.options.follow) open.merged.finish();
+  }
+
+  close(): void {
+    for (const { end } of this.#open.values()) end.abort(new Error('the agent goes'));
+  }
+
+  #start({ id, resume }: LogSubscription): Open {
+    const { session, log } = this.#deps;
+    const end = new AbortController();
+    const open: Open = { end, merged: new Merged(end.signal), tasks: new Set(), failures: [] };
+    this.#open.set(id, open);
+    session
+      .publishLogs(id, readAll(open), resume !== undefined, open.end.signal)
+      .catch((error) =>
+        log.warn('cannot publish logs', { subscription: id, error: messageOf(error) }),
+      )
+      .finally(() => {
+        open.end.abort();
+        this.#open.delete(id);
+      });
+    return open;
+  }
+
+  #add(open: Open, taskId: string, subscription: LogSubscription): void {
+    if (open.tasks.has(taskId)) return;
+    open.tasks.add(taskId);
+    open.merged.add(this.#lines(taskId, subscription, open.end.signal), (cause) => {
+      if (open.end.signal.aborted) return;
+      const error = messageOf(cause);
+      open.failures.push(`cannot read the log of task ${taskId}: ${error}`);
+      this.#deps.log.warn('cannot read the log of a task', { task: taskId, error });
+    });
+  }
+
+  async *#lines(
+    taskId: string,
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncGenerator<Batch> {
+    const found = this.#deps.find(taskId);
+    if (found === undefined) return;
+    const { nodeId, runtime } = this.#deps;
+    const { containerId, serviceId } = found;
+    const seen = subscription.resume?.seen.find((position) => position.taskId === taskId);
+    const isUnseen = unseen(seen);
+    for await (const lines of runtime.logs(containerId, queryOf(subscription, seen?.at), signal)) {
+      yield lines.filter(isUnseen).map((line) => ({
+        nodeId,
+        serviceId,
+        taskId,
+        stream: line.stream,
+        at: line.at,
+        data: Buffer.from(line.data.buffer, line.data.byteOffset, line.data.byteLength),
+        partial: line.partial,
+        batch: undefined,
+      }));
+    }
+  }
+}
+
+/** Yields all lines, then throws if any task's log could not be read. */
+async function* readAll({ merged, failures }: Open): AsyncGenerator<Batch> {
+  yield* merged;
+  if (failures.length > 0) throw new Error(failures.join(', '));
+}
+
+function queryOf({ options, resume }: LogSubscription, seenAt: string | undefined): LogQuery {
+  const { stdout = false, stderr = false, follow = false, tail = -1, sinceNs = 0 } = options ?? {};
+  const both = !stdout && !stderr;
+  const sinceMs = sinceNs / 1e6;
+  return {
+    stdout: stdout || both,
+    stderr: stderr || both,
+    follow,
+    // When resuming, send everything after the last seen line. The tail limit was applied when the stream first
+    // started.
+    tail: seenAt === undefined ? (resume?.tail ?? tail) : -1,
+    sinceMs: seenAt === undefined ? sinceMs : Math.max(sinceMs, Math.floor(logTimeMs(seenAt))),
+    untilMs: 0,
+  };
+}

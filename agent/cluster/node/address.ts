@@ -1,0 +1,52 @@
+import { ShoalError } from '../../../shared/errors.ts';
+
+/** An address of one of this host's network interfaces. */
+export type InterfaceAddress = Readonly<{ name: string; address: string; internal: boolean }>;
+
+/**
+ * Resolves the address to advertise. `asked` is an IP address, an interface name, or empty to use the host's only
+ * address. Throws `invalid-argument` with Docker's message if the choice is invalid or ambiguous.
+ */
+export function resolveAdvertised(asked: string, interfaces: readonly InterfaceAddress[]): string {
+  const outside = interfaces.filter(({ internal }) => !internal);
+  if (asked === '') {
+    const [only, ...others] = outside;
+    if (only !== undefined && others.length === 0) return only.address;
+    throw new ShoalError(
+      'invalid-argument',
+      only === undefined
+        ? "could not find the system's IP address: specify one with --advertise-addr"
+        : `could not choose an IP address to advertise since this system has multiple addresses (${outside
+            .map(({ name, address }) => `${address} on ${name}`)
+            .join(', ')}) - specify one with --advertise-addr`,
+    );
+  }
+  const named = interfaces.find(({ name }) => name === asked);
+  if (named !== undefined) return named.address;
+  if (/^[\d.]+$|:/.test(asked)) return asked;
+  throw new ShoalError(
+    'invalid-argument',
+    `advertise address must be a non-zero IP address or network interface, "${asked}" is neither`,
+  );
+}
+
+/**
+ * Returns the address to advertise after a restart. `recorded` is the previous one.
+ *
+ * The daemon's flag takes precedence if it has changed. Otherwise, the recorded address is kept if it was requested
+ * explicitly or if the host still has it. If neither applies, the address is resolved again in the same way as
+ * originally.
+ */
+export function advertisedNow(
+  recorded: string,
+  found: Readonly<{ asked: string; flag: string }> | undefined,
+  flag: string,
+  interfaces: readonly InterfaceAddress[],
+): string {
+  if (found === undefined) return recorded; // The record is from a version that did not store this.
+  if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
+  const way = found.asked || flag;
+  const isNamed = way !== '' && !interfaces.some(({ name }) => name === way);
+  if (isNamed || interfaces.some(({ address }) => address === recorded)) return recorded;
+  return resolveAdvertised(way, interfaces);
+}

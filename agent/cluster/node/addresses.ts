@@ -1,0 +1,63 @@
+import { messageOf } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { CONTROL_PORT } from '../../../shared/manager-start.ts';
+import { joinHostPort, splitHostPort } from '../../../shared/model/host-port.ts';
+import { advertisedNow, type InterfaceAddress, resolveAdvertised } from './address.ts';
+import type { NodeRecord } from './record.ts';
+
+/** This host's interfaces and the daemon's `--advertise-address` flag, which is empty if it is not set. */
+export type HostAddresses = Readonly<{ flag: string; interfaces: readonly InterfaceAddress[] }>;
+
+type Where = Pick<
+  NodeRecord,
+  'listenAddress' | 'advertiseAddress' | 'advertise' | 'dataPathAddress'
+>;
+
+/**
+ * Returns the listen, advertise and data path addresses for an init or join. Throws `invalid-argument` with Docker's
+ * message.
+ */
+export function whereAsked(
+  request: Readonly<{ listenAddress: string; advertiseAddress: string; dataPathAddress: string }>,
+  { flag, interfaces }: HostAddresses,
+): Where {
+  const listen = splitHostPort(request.listenAddress || '0.0.0.0', CONTROL_PORT);
+  const asked = splitHostPort(request.advertiseAddress, listen.port);
+  const isAnywhere = listen.host === '0.0.0.0' || listen.host === '::';
+  // A node that listens on one address is reachable only there, so advertise that address by default.
+  const host = resolveAdvertised(asked.host || (isAnywhere ? flag : listen.host), interfaces);
+  const listenHost = isAnywhere ? listen.host : resolveAdvertised(listen.host, interfaces);
+  return {
+    listenAddress: joinHostPort(listenHost, listen.port),
+    advertiseAddress: joinHostPort(host, asked.port),
+    advertise: { asked: asked.host, flag },
+    dataPathAddress:
+      request.dataPathAddress === ''
+        ? host
+        : resolveAdvertised(request.dataPathAddress, interfaces),
+  };
+}
+
+/** Returns the record updated with the host's current address, or the same object if the address has not changed. */
+export function whereNow(
+  record: NodeRecord,
+  { flag, interfaces }: HostAddresses,
+  log: Log,
+): NodeRecord {
+  const before = splitHostPort(record.advertiseAddress, CONTROL_PORT);
+  let host: string;
+  try {
+    host = advertisedNow(before.host, record.advertise, flag, interfaces);
+  } catch (error) {
+    log.warn('keeping the address of before', { error: messageOf(error) });
+    return record;
+  }
+  if (host === before.host) return record;
+  log.warn('this host has another address now', { before: before.host, now: host });
+  return {
+    ...record,
+    advertiseAddress: joinHostPort(host, before.port),
+    advertise: { asked: record.advertise?.asked ?? '', flag },
+    dataPathAddress: record.dataPathAddress === before.host ? host : record.dataPathAddress,
+  };
+}

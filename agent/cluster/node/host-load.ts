@@ -1,0 +1,34 @@
+import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+
+/** Contents of `/proc/stat` and `/proc/meminfo`. */
+export type LoadTexts = Readonly<{ stat: string; memory: string }>;
+
+/**
+ * Returns the fraction of CPU used between two readings and of memory used at the second. Returns undefined for
+ * unusable readings.
+ */
+export function loadBetween(before: LoadTexts, now: LoadTexts): NodeLoad | undefined {
+  const [from, to] = [ticksOf(before.stat), ticksOf(now.stat)];
+  const all = to.all - from.all;
+  const total = kibibytes(now.memory, 'MemTotal');
+  const free = kibibytes(now.memory, 'MemAvailable');
+  if (!(all > 0) || !(total > 0) || Number.isNaN(free)) return undefined;
+  return { cpu: share(1 - (to.idle - from.idle) / all), memory: share(1 - free / total) };
+}
+
+/**
+ * Parses the first line, which sums all CPUs. Its fields are user, nice, system, idle, iowait, irq, softirq and steal.
+ * Guest time is included in user.
+ */
+function ticksOf(stat: string): { all: number; idle: number } {
+  const [line = ''] = stat.split('\n', 1);
+  const ticks = line.split(/\s+/).slice(1, 9).map(Number);
+  const [, , , idle = 0, waiting = 0] = ticks;
+  return { all: ticks.reduce((sum, each) => sum + each, 0), idle: idle + waiting };
+}
+
+function kibibytes(memory: string, name: string): number {
+  return Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(memory)?.[1]);
+}
+
+const share = (value: number) => Math.min(1, Math.max(0, value));

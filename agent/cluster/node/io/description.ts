@@ -1,0 +1,76 @@
+import { execFileSync } from 'node:child_process';
+import { cpus, networkInterfaces, totalmem } from 'node:os';
+import { type GenericResource, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { FEATURES } from '../../../../shared/model/features.ts';
+import { LOG_DRIVERS } from '../../../../shared/model/log-driver.ts';
+import { NANO_CPUS_PER_CPU } from '../../../../shared/model/units.ts';
+import { SHOAL_VERSION } from '../../../../shared/version.ts';
+import { ENGINE_VERSION } from '../../../api/engine/version.ts';
+import { isOwnBridge } from '../../../network/bridge/names.ts';
+import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
+import type { InterfaceAddress } from '../address.ts';
+
+const VXLAN_OVERHEAD_BYTES = 50; // outer Ethernet, IPv4, UDP and VXLAN headers
+const DEFAULT_MTU = 1500;
+const PLUGINS = [
+  'Network/overlay',
+  'Network/bridge',
+  'Network/macvlan',
+  'Network/ipvlan',
+  'Network/host',
+  'Network/null',
+  'Volume/local',
+  ...LOG_DRIVERS.filter((name) => name !== 'none').map((name) => `Log/${name}`),
+];
+const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
+
+/** Returns this host's IPv4 addresses, except those of Shoal's bridges, which other hosts cannot reach. */
+export function hostInterfaces(): InterfaceAddress[] {
+  return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
+    (addresses ?? [])
+      .filter(({ family }) => family === 'IPv4' && !isOwnBridge(name))
+      .map(({ address, internal }) => ({ name, address, internal })),
+  );
+}
+
+/** Returns the description that this host reports to the cluster. */
+export function describeHost(options: {
+  hostname: string;
+  labels: Readonly<Record<string, string>>;
+  genericResources: readonly GenericResource[];
+  dataPathAddress: string;
+}): NodeDescription {
+  return NodeDescription.fromPartial({
+    hostname: options.hostname,
+    platform: { architecture: ARCHITECTURES[process.arch] ?? process.arch, os: 'linux' },
+    resources: {
+      nanoCpus: cpus().length * NANO_CPUS_PER_CPU,
+      memoryBytes: totalmem(),
+      generic: [...options.genericResources],
+    },
+    engineVersion: ENGINE_VERSION,
+    shoalVersion: SHOAL_VERSION,
+    features: [...FEATURES],
+    engineLabels: { ...options.labels },
+    plugins: PLUGINS,
+    networkFeatures: networkFeatures(),
+    dataPathAddress: options.dataPathAddress,
+    overlayMtu: underlayMtu(options.dataPathAddress) - VXLAN_OVERHEAD_BYTES,
+  });
+}
+
+/** Returns the MTU of the interface that has the address or, behind NAT, the default route. */
+function underlayMtu(address: string): number {
+  const name =
+    hostInterfaces().find((candidate) => candidate.address === address)?.name ??
+    firstOf<{ dev?: string }>('-4', 'route', 'show', 'default')?.dev;
+  if (name === undefined) return DEFAULT_MTU;
+  // Do not read /sys, because a daemon in a network namespace may see the /sys of another namespace.
+  return firstOf<{ mtu?: number }>('link', 'show', 'dev', name)?.mtu ?? DEFAULT_MTU;
+}
+
+/** Returns the first item that an `ip` command lists. */
+function firstOf<Item>(...args: string[]): Item | undefined {
+  const items: unknown = JSON.parse(execFileSync('ip', ['-j', ...args], { encoding: 'utf8' }));
+  return Array.isArray(items) ? items[0] : undefined;
+}

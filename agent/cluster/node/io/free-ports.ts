@@ -1,0 +1,39 @@
+import { createServer } from 'node:net';
+import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { joinHostPort } from '../../../../shared/model/host-port.ts';
+
+/** A manager that has just been stopped may hold its ports briefly. */
+const RELEASED_WITHIN_MS = 3_000;
+const RETRY_MS = 100;
+
+export type Listening = Readonly<{ host: string; port: number }>;
+
+/**
+ * Checks that a new cluster's first manager can listen on its ports. A failure in the manager process would appear only
+ * in the log. Throws `failed-precondition` with the port number.
+ */
+export async function needFreePorts(wanted: readonly Listening[], clock: Clock): Promise<void> {
+  const end = clock.monotonicMs() + RELEASED_WITHIN_MS;
+  for (const address of wanted) {
+    while (await isTaken(address)) {
+      if (clock.monotonicMs() > end) {
+        const { host, port } = address;
+        throw new ShoalError(
+          'failed-precondition',
+          `port ${port} is taken on this host (${joinHostPort(host, port)}): stop what listens there, for example Docker's swarm mode, or choose another port: see --listen-addr of swarm init, and --raft-port of shoald`,
+        );
+      }
+      await sleep(clock, RETRY_MS);
+    }
+  }
+}
+
+/** Reports whether a port is in use. Other errors are left to the manager, which reports them in more detail. */
+function isTaken({ host, port }: Listening): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', (error) => resolve('code' in error && error.code === 'EADDRINUSE'));
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(false)));
+  });
+}

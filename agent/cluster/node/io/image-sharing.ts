@@ -1,0 +1,209 @@
+import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { DispatcherService, ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import type { IdentitySource } from '../../../../shared/pki/identity.ts';
+import {
+  clusterCredentials,
+  localCredentials,
+  openChannel,
+  unary,
+} from '../../../../shared/rpc/io/client.ts';
+import { managerControl } from '../../../api/engine/io/control-client.ts';
+import { ImageDesk } from '../../../image/peers/desk.ts';
+import { ImageFinder, type NodesImage } from '../../../image/peers/finder.ts';
+import { PeerClient } from '../../../image/peers/io/peer-client.ts';
+import { PeerServer, type PeerServerDeps } from '../../../image/peers/io/peer-server.ts';
+import type {
+  ImageNeighbours,
+  Located,
+  PeerSignature,
+  SharedImages,
+} from '../../../image/peers/types.ts';
+import type { ManagerDirectory } from '../../session/managers.ts';
+
+/**
+ * Timeout for asking a manager where an image is. It is short so that a slow manager does not delay the task's start.
+ */
+const LOCATED_WITHIN_MS = 3_000;
+const ANSWERED_WITHIN_MS = 2_000;
+/** Timeout for a search, for which the manager queries all nodes. */
+const SEARCHED_WITHIN_MS = 10_000;
+
+export type ImageSharingDeps = Readonly<{
+  nodeId: string;
+  identity: IdentitySource;
+  managers: ManagerDirectory;
+  managerSocket: string;
+  images: SharedImages;
+  /** Returns the signatures that this host stores for an image. */
+  signatures: (digest: string) => Promise<readonly PeerSignature[]>;
+  /** Handles connections from managers to this host's tasks, which use the same port. */
+  managerConnections: NonNullable<PeerServerDeps['managers']>;
+  log: Log;
+}>;
+
+/**
+ * Shares images between the nodes of a cluster. It serves this host's images and fetches images for its tasks from
+ * other nodes.
+ */
+export class ImageSharing {
+  readonly #deps: ImageSharingDeps;
+  readonly #client: PeerClient;
+  readonly #server: PeerServer;
+  readonly #finder: ImageFinder;
+  #control: ReturnType<typeof managerControl> | undefined;
+
+  constructor(deps: ImageSharingDeps) {
+    this.#deps = deps;
+    const { identity, managers, images, log } = deps;
+    const clock = systemClock;
+    this.#client = new PeerClient(identity, () => this.#server.port);
+    this.#finder = new ImageFinder({
+      nodes: (signal) => this.#nodes(signal),
+      has: (address, digest, signal) =>
+        this.#soon(signal, (limited) => this.#client.has(address, digest, limited), false),
+      named: (address, name, signal) =>
+        this.#soon(signal, (limited) => this.#client.named(address, name, limited), undefined),
+      signatures: (address, digest, signal) =>
+        this.#soon(signal, (limited) => this.#client.signatures(address, digest, '', limited), []),
+      clock,
+    });
+    const finder = () => this.#ownFinder();
+    this.#server = new PeerServer({
+      identity,
+      images,
+      signatures: deps.signatures,
+      finder,
+      desk: new ImageDesk({ images, finder, clock }),
+      isManager: (nodeId) => managers.all().some((each) => each.nodeId === nodeId),
+      managers: deps.managerConnections,
+      clock,
+      log,
+    });
+  }
+
+  /** The port on which this host serves images, or undefined if it does not. */
+  get port(): number | undefined {
+    return this.#server.port || undefined;
+  }
+
+  /**
+   * Starts the image server. A failure is only logged, because tasks can still run and other nodes can get images
+   * elsewhere.
+   */
+  async listen(host: string, port: number): Promise<void> {
+    if (port === 0) return;
+    await this.#server.listen(host, port).catch((error: unknown) => {
+      const why = 'other nodes cannot fetch images from this one';
+      this.#deps.log.warn(why, { port, error: messageOf(error) });
+    });
+  }
+
+  neighboursOf(taskId: string): ImageNeighbours {
+    return {
+      peers: this.#client,
+      locate: (signal) => this.#locate(taskId, signal),
+      finder: this.#ownFinder(),
+      signatures: (digest, signal) => this.#signatures(taskId, digest, signal),
+    };
+  }
+
+  /** Searches all nodes for an image by name. This works only on a manager. */
+  findByName(name: string, signal: AbortSignal): Promise<NodesImage | undefined> {
+    return this.#finder.byName(name, signal);
+  }
+
+  async close(): Promise<void> {
+    this.#control?.close();
+    await this.#server.close();
+  }
+
+  #ownFinder(): ImageFinder | undefined {
+    return this.#deps.managers.hasLocal ? this.#finder : undefined;
+  }
+
+  async #signatures(
+    taskId: string,
+    digest: string,
+    signal: AbortSignal,
+  ): Promise<readonly PeerSignature[]> {
+    const finder = this.#ownFinder();
+    if (finder !== undefined) return finder.signatures(digest, signal);
+    const located = await this.#locate(taskId, signal);
+    if (located === undefined) return [];
+    for (const manager of located.managers) {
+      const found = await this.#soon(
+        signal,
+        (limited) => this.#client.signatures(manager, digest, located.ticket, limited),
+        [],
+        SEARCHED_WITHIN_MS,
+      );
+      if (found.length > 0) return found;
+    }
+    return [];
+  }
+
+  /**
+   * Asks the managers where a task's image is. Returns undefined if none answers, which includes managers of earlier
+   * versions.
+   */
+  async #locate(taskId: string, signal: AbortSignal): Promise<Located | undefined> {
+    const { managers, identity, log } = this.#deps;
+    for (const target of managers.targets()) {
+      const credentials = target.startsWith('unix:')
+        ? localCredentials()
+        : clusterCredentials(identity);
+      const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
+      try {
+        const options = { signal, deadlineMs: LOCATED_WITHIN_MS };
+        const found = await unary(channel, DispatcherService.locateImage, { taskId }, options);
+        if (found.ticket === undefined) return undefined;
+        const ticket = Buffer.from(ImageTicket.encode(found.ticket).finish()).toString('base64');
+        return { ...found, ticket };
+      } catch (error) {
+        signal.throwIfAborted();
+        log.debug('a manager does not say where an image is', { target, error: messageOf(error) });
+      } finally {
+        channel.close();
+      }
+    }
+    return undefined;
+  }
+
+  async #nodes(signal: AbortSignal): Promise<readonly string[]> {
+    this.#control ??= managerControl(this.#deps.managerSocket);
+    const reads = { stale: true, note: () => undefined };
+    const { objects } = await this.#control.by(SOCKET_CALLER).list('node', {}, signal, reads);
+    return objects.flatMap(({ id, description, status }) => {
+      const port = description?.imagePort ?? 0;
+      const isAsked =
+        id !== this.#deps.nodeId &&
+        port !== 0 &&
+        status !== undefined &&
+        status.address !== '' &&
+        status.state !== NodeState.DOWN;
+      return isAsked ? [joinHostPort(status.address, port)] : [];
+    });
+  }
+
+  /** Queries a node with a timeout. Returns `nothing` if the node is unreachable or slow. */
+  async #soon<T>(
+    signal: AbortSignal,
+    ask: (signal: AbortSignal) => Promise<T>,
+    nothing: T,
+    withinMs = ANSWERED_WITHIN_MS,
+  ): Promise<T> {
+    try {
+      return await ask(AbortSignal.any([signal, AbortSignal.timeout(withinMs)]));
+    } catch (error) {
+      signal.throwIfAborted();
+      const isLate = error instanceof DOMException && error.name === 'TimeoutError';
+      if (error instanceof ShoalError || isLate) return nothing;
+      throw error;
+    }
+  }
+}

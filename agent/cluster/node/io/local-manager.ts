@@ -1,0 +1,122 @@
+import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { isShoalError } from '../../../../shared/errors.ts';
+import { ControlService, ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
+import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { PeerService } from '../../../../shared/gen/shoal/v1/peer.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { ManagerMode, ManagerStart } from '../../../../shared/manager-start.ts';
+import type { IdentitySource } from '../../../../shared/pki/identity.ts';
+import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
+import {
+  clusterCredentials,
+  localCredentials,
+  openChannel,
+  serverStream,
+  unary,
+} from '../../../../shared/rpc/io/client.ts';
+import { Supervisor } from '../../../host/process/io/supervisor.ts';
+import type { LocalManager } from '../member-side.ts';
+import { cpuDemandMs } from './cpu-demand.ts';
+
+const STOP_GRACE_MS = 5_000;
+const CALL_WITHIN_MS = 5_000;
+const RETRY_MS = 500;
+
+/** Returns this host's supervised manager process. It first starts in `mode`, and it restarts as an existing member. */
+export function localManager(options: {
+  argv: readonly [string, ...string[]];
+  pidFile: string;
+  start: Omit<ManagerStart, 'mode' | 'unlockKey'>;
+  mode: ManagerMode;
+  identity: IdentitySource;
+  /** Returns the key that decrypts the Raft log if autolock is on. Called at each start of the process. */
+  unlockKey(): Uint8Array | undefined;
+  /** Returns the managers to join through while the Raft log is empty. */
+  remotes(): readonly string[];
+  clock: Clock;
+  log: Log;
+}): LocalManager {
+  const { start, mode, identity, clock, log } = options;
+  const channel = openChannel(`unix://${start.socketPath}`, localCredentials());
+  const supervisor = new Supervisor(
+    {
+      name: 'shoal-manager',
+      argv: options.argv,
+      pidFile: options.pidFile,
+      input: (starts) => {
+        const later: ManagerMode = { kind: 'run', remotes: options.remotes() };
+        const key = options.unlockKey();
+        const message: ManagerStart = {
+          ...start,
+          ...(key === undefined ? {} : { unlockKey: formatUnlockKey(key) }),
+          mode: starts === 0 ? mode : later,
+        };
+        return JSON.stringify(message);
+      },
+    },
+    clock,
+    log,
+  );
+  return {
+    start: () => supervisor.start(),
+    ended: () => supervisor.lastEnd,
+    demandMs: () => cpuDemandMs(supervisor.pid),
+    async stop() {
+      await supervisor.stop(STOP_GRACE_MS);
+      channel.close();
+    },
+    async release() {
+      await supervisor.release();
+      channel.close();
+    },
+    followUnlockKey: (signal) =>
+      serverStream(channel, ControlService.followUnlockKey, {}, { signal }),
+    clusterInfo: (signal) =>
+      unary(channel, ControlService.getCluster, {}, { signal, deadlineMs: CALL_WITHIN_MS }),
+    async quorum(signal) {
+      const request = ListRequest.fromPartial({ kind: 'node', roles: [NodeRole.MANAGER] });
+      const options = { signal, deadlineMs: CALL_WITHIN_MS };
+      let [reachable, unreachable, isDemoted] = [0, 0, true];
+      for await (const { objects } of serverStream(
+        channel,
+        ControlService.list,
+        request,
+        options,
+      )) {
+        for (const { kind } of objects) {
+          if (kind?.$case !== 'node') continue;
+          const { id, spec, managerStatus } = kind.value;
+          if (id === start.nodeId) isDemoted = spec?.role !== NodeRole.MANAGER;
+          if (managerStatus?.reachable) reachable++;
+          else if (managerStatus !== undefined) unreachable++;
+        }
+      }
+      return { reachable, unreachable, isDemoted };
+    },
+    backup: (signal) => serverStream(channel, ControlService.backup, {}, { signal }),
+    async resign(signal) {
+      // Stop supervising first. A removed member exits, and it would rejoin if it were restarted.
+      await supervisor.release();
+      const request = { nodeId: start.nodeId };
+      // The local manager may be starting or stopping, so also try the others, which forward the request too.
+      for (let last: unknown; ; ) {
+        for (const target of ['', ...options.remotes()]) {
+          const other =
+            target === '' ? undefined : openChannel(target, clusterCredentials(identity));
+          try {
+            const limits = { signal, deadlineMs: CALL_WITHIN_MS };
+            await unary(other ?? channel, PeerService.leaveRaft, request, limits);
+            return;
+          } catch (error) {
+            last = error;
+            if (!isShoalError(error) || error.code === 'failed-precondition') throw error;
+          } finally {
+            other?.close();
+          }
+        }
+        if (signal.aborted) throw last;
+        await sleep(clock, RETRY_MS, signal);
+      }
+    },
+  };
+}

@@ -1,0 +1,51 @@
+import { accessSync, constants } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { ShoalError } from '../../../../shared/errors.ts';
+
+/** Commands that shoald requires. Optional ones are not listed. */
+const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
+
+/**
+ * Checks the requirements for starting shoald before anything on the host is changed. Throws `failed-precondition` with
+ * a remedy.
+ */
+export async function preflight(flags: Readonly<{ socket: string; containerd: string }>) {
+  if (process.getuid?.() !== 0) throw failed('must run as root: use sudo, or the service');
+  const needed = flags.containerd === '' ? TOOLS : TOOLS.filter((tool) => tool !== 'containerd');
+  const missing = needed.filter((tool) => !isOnPath(tool));
+  if (missing.length > 0) {
+    throw failed(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
+  }
+  // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
+  // use.
+  if (await answers(flags.socket)) {
+    throw failed(`another daemon answers on ${flags.socket}: stop it first`);
+  }
+}
+
+function isOnPath(command: string): boolean {
+  return (process.env.PATH ?? '').split(':').some((folder) => {
+    try {
+      accessSync(join(folder, command), constants.X_OK);
+      return true;
+    } catch {
+      return false; // Try the next directory.
+    }
+  });
+}
+
+function answers(socket: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const probe = connect(socket);
+    probe.once('connect', () => {
+      probe.destroy();
+      resolve(true);
+    });
+    probe.once('error', () => resolve(false));
+  });
+}
+
+function failed(why: string): ShoalError {
+  return new ShoalError('failed-precondition', why);
+}

@@ -1,0 +1,109 @@
+import type { Clock } from '../../../shared/clock.ts';
+import type { BackupMessage, ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
+import type {
+  Network,
+  NodeAvailability,
+  NodeDescription,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { ManagerMode } from '../../../shared/manager-start.ts';
+import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { FoundImage } from '../../image/found-image.ts';
+import type { InterfaceAddress } from './address.ts';
+import type { QuorumView } from './quorum.ts';
+import type { NodeRecord } from './record.ts';
+
+/**
+ * Everything that runs on a node because it is in a cluster, which is the manager process, the session, the tasks and
+ * the data plane.
+ */
+export interface ClusterSide {
+  /** The current record. The role and the list of managers can change at run time. */
+  readonly record: NodeRecord;
+  /** Certificate and key of this node. */
+  readonly identity: IdentitySource;
+  /**
+   * Resolves when the node has a session and its manager, if any, responds. Throws if the manager process exits first.
+   */
+  ready(signal: AbortSignal): Promise<void>;
+  /** Returns the CPU time that the manager process has used or waited for, or 0 if there is no manager. */
+  demandMs(): number;
+  clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
+  /** Returns the cluster's view of its managers, or undefined if this host is not a manager. */
+  quorum(signal: AbortSignal): Promise<QuorumView | undefined>;
+  /** Resolves when the node has stopped its manager and recorded the worker role. */
+  demoted(): Promise<void>;
+  /** Streams a backup of the cluster state. Returns undefined if this host is not a manager. */
+  backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined;
+  /** Returns the image names of all tasks on this host. */
+  taskImages(): readonly string[];
+  /** Returns the cluster networks that this host uses. */
+  networks(): readonly Network[];
+  /** Searches all nodes for an image with this name. This works only on a manager. */
+  findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
+  managers(): readonly Readonly<{ nodeId: string; address: string }>[];
+  /** Returns warnings for the administrator of this host. */
+  warnings(): readonly string[];
+  /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
+  inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
+  /** Asks the cluster to remove this manager from the Raft group. */
+  resign(signal: AbortSignal): Promise<void>;
+  /** Stops and removes all containers, links and processes that belong to the membership. */
+  tearDown(): Promise<void>;
+  /** Shuts down without removing anything. Containers and networks keep running. */
+  close(): Promise<void>;
+}
+
+export interface MembershipStore {
+  /** Loads the saved membership. The identity is undefined while the TLS key is locked. */
+  load(): Promise<{ record: NodeRecord; identity: TlsIdentity | undefined } | undefined>;
+  saveRecord(record: NodeRecord): Promise<void>;
+  saveIdentity(identity: TlsIdentity): Promise<void>;
+  /** Decrypts a locked TLS key. Throws `unauthenticated` if `key` is wrong. */
+  unlock(key: Uint8Array): Promise<TlsIdentity>;
+  clear(): Promise<void>;
+}
+
+export type Founding = Readonly<{
+  nodeId: string;
+  clusterId: string;
+  identity: TlsIdentity;
+  rootCertificatePem: string;
+  rootKeyPem: string;
+}>;
+
+export type Enrolment = Readonly<{
+  nodeId: string;
+  clusterId: string;
+  role: NodeRecord['role'];
+  identity: TlsIdentity;
+  managers: NodeRecord['managers'];
+}>;
+
+export type MembershipDeps = Readonly<{
+  store: MembershipStore;
+  clock: Clock;
+  log: Log;
+  hostname: string;
+  /** The default for requests that do not specify an address. */
+  advertiseAddress: string;
+  interfaces(): readonly InterfaceAddress[];
+  describe(): NodeDescription;
+  found(validityMs: number): Founding;
+  /** Issues a first manager's certificate from an existing cluster's root CA, for restoring a backup. */
+  refound(
+    root: Readonly<{ clusterId: string; certificatePem: string; keyPem: string }>,
+    validityMs: number,
+  ): Founding;
+  enroll(
+    remotes: readonly string[],
+    token: string,
+    availability: NodeAvailability,
+    signal: AbortSignal,
+  ): Promise<Enrolment>;
+  /** Stops a manager process that a previous daemon left running, if there is one. */
+  endManager(): Promise<void>;
+  /** Stops and removes the containers of a membership that is not running because it is locked or damaged. */
+  endTasks(record: NodeRecord): Promise<void>;
+  startSide(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<ClusterSide>;
+}>;

@@ -1,0 +1,407 @@
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { BackupMessage, type ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CONTROL_PORT, DATA_PATH_PORT, type ManagerMode } from '../../../shared/manager-start.ts';
+import {
+  certExpiryMs,
+  DEFAULT_CLUSTER_SPEC,
+  newAddressPools,
+  newClusterSpec,
+  newDataPathPort,
+} from '../../../shared/model/cluster-spec.ts';
+import { joinHostPort, splitHostPort } from '../../../shared/model/host-port.ts';
+import type { TlsIdentity } from '../../../shared/pki/identity.ts';
+import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
+import { within } from '../../../shared/within.ts';
+import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-words.ts';
+import type {
+  InitRequest,
+  JoinRequest,
+  Membership,
+  NodeStanding,
+  RestoreRequest,
+} from '../../api/engine/types.ts';
+import type { FoundImage } from '../../image/found-image.ts';
+import { type HostAddresses, whereAsked, whereNow } from './addresses.ts';
+import { readBackup } from './backup.ts';
+import type { ClusterSide, MembershipDeps } from './membership-ports.ts';
+import { leaveRefusal } from './quorum.ts';
+import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
+import { StartLimit } from './start-limit.ts';
+
+const ALREADY_PART =
+  'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
+const NOT_LOCKED = 'swarm is not locked';
+const INVALID_KEY = 'swarm could not be unlocked: invalid key provided';
+const UNLOCKED_WITHIN_MS = 10_000;
+const RESIGN_WITHIN_MS = 10_000;
+const DEMOTED_WITHIN_MS = 10_000;
+
+/** Creates, joins and leaves clusters on behalf of this host. Only one such operation runs at a time. */
+export class NodeMembership implements Membership {
+  readonly #deps: MembershipDeps;
+  #side: ClusterSide | undefined;
+  #locked: NodeRecord | undefined;
+  #state: NodeStanding['localState'] = 'inactive';
+  #damage: string | undefined;
+  #busy = false;
+
+  constructor(deps: MembershipDeps) {
+    this.#deps = deps;
+  }
+
+  get side(): ClusterSide | undefined {
+    return this.#side;
+  }
+
+  /** Resumes the saved membership when the daemon starts. */
+  async resume(record: NodeRecord, identity: TlsIdentity): Promise<void> {
+    const remotes = record.managers.map(({ address }) => address);
+    const moved = whereNow(record, this.#host(), this.#deps.log);
+    if (moved !== record) {
+      // A manager that outlived the daemon still advertises the old address.
+      await this.#deps.endManager();
+      await this.#deps.store.saveRecord(moved);
+    }
+    this.#side = await this.#deps.startSide(moved, identity, { kind: 'run', remotes });
+    this.#state = 'active';
+  }
+
+  /** Enters the locked state at startup when the TLS key is encrypted. The node then waits for `unlock`. */
+  lock(record: NodeRecord): void {
+    this.#locked = record;
+    this.#state = 'locked';
+  }
+
+  /** Enters the error state at startup when a membership file is damaged. Only a forced `leave` is then possible. */
+  damaged(message: string): void {
+    this.#deps.log.error('this node cannot take part in its swarm', { error: message });
+    this.#damage = message;
+    this.#state = 'error';
+  }
+
+  /** Unlocks the node. `key` has the format that `swarm unlock-key` prints. */
+  unlock(key: string, signal: AbortSignal): Promise<void> {
+    return this.#exclusively(async () => {
+      const record = this.#locked;
+      if (record === undefined) throw new ShoalError('failed-precondition', NOT_LOCKED);
+      const parsed = parseUnlockKey(key);
+      if (parsed === undefined) throw new ShoalError('invalid-argument', 'invalid key string');
+      const identity = await this.#deps.store.unlock(parsed).catch((error: unknown) => {
+        if (!isShoalError(error, 'unauthenticated')) throw error;
+        throw new ShoalError('unauthenticated', INVALID_KEY, { cause: error });
+      });
+      await this.resume(record, identity);
+      this.#locked = undefined;
+      // The unlock has succeeded even if the node does not become ready, because other managers may still be locked.
+      await this.#side
+        ?.ready(AbortSignal.any([signal, AbortSignal.timeout(UNLOCKED_WITHIN_MS)]))
+        .catch((error) => {
+          this.#deps.log.warn('unlocked, but not ready yet', { error: messageOf(error) });
+        });
+    }, true);
+  }
+
+  standing(): NodeStanding {
+    const record = this.#side?.record ?? this.#locked;
+    const { describe } = this.#deps;
+    return {
+      localState: this.#state,
+      ...(this.#damage !== undefined && { error: this.#damage }),
+      nodeId: record?.nodeId ?? '',
+      nodeAddress:
+        record === undefined ? '' : splitHostPort(record.advertiseAddress, CONTROL_PORT).host,
+      isManager: record?.role === 'manager',
+      remoteManagers: this.#side?.managers() ?? [],
+      clusterId: record?.clusterId ?? '',
+      warnings: this.#side?.warnings() ?? [],
+      // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
+      get description() {
+        return describe();
+      },
+    };
+  }
+
+  init(request: InitRequest, signal: AbortSignal): Promise<string> {
+    if (request.forceNewCluster && this.#locked !== undefined) {
+      return Promise.reject(new ShoalError('unavailable', LOCKED));
+    }
+    // As in Docker, `--force-new-cluster` is a normal init on a host that is not in a cluster.
+    if (request.forceNewCluster && this.#side !== undefined) {
+      return this.#exclusively(() => this.#forceNewCluster(request, signal), true);
+    }
+    return this.#exclusively(async () => {
+      const where = whereAsked(request, this.#host());
+      // Validate everything here. On invalid input, the manager process would only exit and be restarted.
+      const autolockManagers = request.spec.autolockManagers || request.autoLock;
+      const spec = newClusterSpec({ ...request.spec, autolockManagers });
+      const pools = newAddressPools(request);
+      const dataPathPort = newDataPathPort(request.dataPathPort);
+      const founding = this.#deps.found(certExpiryMs(spec));
+      const record: NodeRecord = {
+        ...where,
+        nodeId: founding.nodeId,
+        clusterId: founding.clusterId,
+        role: 'manager',
+        dataPathPort,
+        managers: [{ nodeId: founding.nodeId, address: where.advertiseAddress }],
+      };
+      await this.#enter(record, founding.identity, signal, {
+        kind: 'bootstrap',
+        bootstrap: {
+          rootCertificatePem: founding.rootCertificatePem,
+          rootKeyPem: founding.rootKeyPem,
+          hostname: this.#deps.hostname,
+          availability: request.availability,
+          ...pools,
+          dataPathPort,
+          spec,
+        },
+      });
+      return record.nodeId;
+    });
+  }
+
+  join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined> {
+    return this.#exclusively(async () => {
+      if (request.remoteAddresses.length === 0) {
+        throw new ShoalError('invalid-argument', 'at least one RemoteAddr is required to join');
+      }
+      const where = whereAsked(request, this.#host());
+      const remotes = request.remoteAddresses.map((text) => {
+        const { host, port } = splitHostPort(text, CONTROL_PORT);
+        return joinHostPort(host, port);
+      });
+      const enrolment = await this.#deps.enroll(
+        remotes,
+        request.joinToken,
+        request.availability,
+        signal,
+      );
+      const record: NodeRecord = {
+        ...where,
+        nodeId: enrolment.nodeId,
+        clusterId: enrolment.clusterId,
+        role: enrolment.role,
+        dataPathPort: DATA_PATH_PORT,
+        managers:
+          enrolment.managers.length > 0
+            ? enrolment.managers
+            : remotes.map((address) => ({ nodeId: '', address })),
+      };
+      await this.#enter(record, enrolment.identity, signal, {
+        kind: 'run',
+        remotes: record.managers.map(({ address }) => address),
+      });
+      return this.#side?.inboundProblem();
+    });
+  }
+
+  restore(request: RestoreRequest, signal: AbortSignal): Promise<string> {
+    return this.#exclusively(async () => {
+      const where = whereAsked(request, this.#host());
+      const { header, chunks } = await readBackup(request.messages);
+      const { clusterId, rootCertificatePem, rootKeyPem, index, dataPathPort } = header;
+      const founding = this.#deps.refound(
+        { clusterId, certificatePem: rootCertificatePem, keyPem: rootKeyPem },
+        certExpiryMs(DEFAULT_CLUSTER_SPEC),
+      );
+      const record: NodeRecord = {
+        ...where,
+        nodeId: founding.nodeId,
+        clusterId,
+        role: 'manager',
+        dataPathPort: dataPathPort || DATA_PATH_PORT,
+        managers: [{ nodeId: founding.nodeId, address: where.advertiseAddress }],
+      };
+      await this.#enter(record, founding.identity, signal, {
+        kind: 'restore',
+        restore: {
+          hostname: this.#deps.hostname,
+          index,
+          chunks: chunks.map((chunk) => Buffer.from(chunk).toString('base64')),
+        },
+      });
+      return record.nodeId;
+    });
+  }
+
+  async *backup(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const messages = this.#side?.backup(signal);
+    if (messages === undefined) throw new ShoalError('unavailable', NOT_A_MANAGER);
+    for await (const message of messages) yield BackupMessage.encode(message).finish();
+  }
+
+  leave(force: boolean, signal: AbortSignal): Promise<void> {
+    return this.#exclusively(async () => {
+      const side = this.#side;
+      if (side === undefined && (this.#locked !== undefined || this.#damage !== undefined)) {
+        if (!force) throw new ShoalError('unavailable', this.#damage ?? LOCKED);
+        // A manager process can outlive the daemon that started it.
+        if (this.#damage !== undefined) await this.#deps.endManager();
+        await this.#deps.endTasks(this.#locked ?? UNKNOWN_NODE);
+        await this.#deps.store.clear();
+        this.#locked = undefined;
+        this.#damage = undefined;
+        this.#state = 'inactive';
+        return;
+      }
+      if (side === undefined) {
+        throw new ShoalError('unavailable', 'This node is not part of a swarm');
+      }
+      if (side.record.role === 'manager') await this.#leaveAsManager(side, force, signal);
+      await this.#forget(side);
+    }, true);
+  }
+
+  /**
+   * Cleans up as for a leave after the cluster has removed this node. Does nothing during another operation, because
+   * the session reports the removal again on each attempt.
+   */
+  async dismissed(): Promise<void> {
+    const side = this.#side;
+    if (side === undefined || this.#busy) return;
+    const { nodeId } = side.record;
+    this.#deps.log.warn('this node was removed from the cluster', { nodeId });
+    await this.#exclusively(() => this.#forget(side), true);
+  }
+
+  async #forget(side: ClusterSide): Promise<void> {
+    await side.tearDown();
+    await this.#deps.store.clear();
+    this.#side = undefined;
+    this.#state = 'inactive';
+  }
+
+  async clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined> {
+    return this.#side?.clusterInfo(signal);
+  }
+
+  networks(): readonly Network[] {
+    return this.#side?.networks() ?? [];
+  }
+
+  async findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined> {
+    return this.standing().isManager ? this.#side?.findImage(name, signal) : undefined;
+  }
+
+  async close(): Promise<void> {
+    await this.#side?.close();
+  }
+
+  async #leaveAsManager(side: ClusterSide, force: boolean, signal: AbortSignal): Promise<void> {
+    const counts = await side
+      .quorum(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
+      .catch((error) => {
+        this.#deps.log.warn('cannot ask the cluster before leaving it', {
+          error: messageOf(error),
+        });
+        return undefined;
+      });
+    if (!force) {
+      // The cluster shows a demotion as complete before the node has stopped its manager. In between, that manager is outside
+      // the Raft group and may not answer at all.
+      const mayBeDemoted = counts === undefined || counts.isDemoted;
+      if (mayBeDemoted && (await within(this.#deps.clock, DEMOTED_WITHIN_MS, side.demoted())))
+        return;
+      throw new ShoalError('unavailable', leaveRefusal(counts));
+    }
+    if (counts !== undefined && counts.reachable + counts.unreachable <= 1) return;
+    await side
+      .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
+      .catch((error) => {
+        // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
+        this.#deps.log.warn('left without leaving the quorum', { error: messageOf(error) });
+      });
+  }
+
+  /**
+   * Makes this node the only manager after the others were lost. Its tasks keep running. On failure, the node remains
+   * an ordinary manager, possibly without a quorum.
+   */
+  async #forceNewCluster(request: InitRequest, signal: AbortSignal): Promise<string> {
+    const { store, startSide, log } = this.#deps;
+    const before = this.#side;
+    if (before?.record.role !== 'manager') throw new ShoalError('unavailable', NOT_A_MANAGER);
+    const where = request.advertiseAddress === '' ? {} : whereAsked(request, this.#host());
+    const record: NodeRecord = { ...before.record, ...where };
+    const saved = await store.load();
+    if (saved?.identity === undefined)
+      throw new ShoalError('internal', 'the certificate of this node is gone');
+    log.warn('going on as the only manager of the cluster', { nodeId: record.nodeId });
+    await before.close();
+    await store.saveRecord(record);
+    try {
+      this.#side = await startSide(record, saved.identity, { kind: 'force-new' });
+    } catch (error) {
+      const remotes = record.managers.map(({ address }) => address);
+      this.#side = await startSide(record, saved.identity, { kind: 'run', remotes });
+      throw error;
+    }
+    await this.#ready(this.#side, signal);
+    return record.nodeId;
+  }
+
+  /** Saves the membership and starts it. On failure, everything is rolled back. */
+  async #enter(
+    record: NodeRecord,
+    identity: TlsIdentity,
+    signal: AbortSignal,
+    mode: ManagerMode,
+  ): Promise<void> {
+    const { store } = this.#deps;
+    let side: ClusterSide | undefined;
+    try {
+      await store.saveIdentity(identity);
+      await store.saveRecord(record);
+      side = await this.#deps.startSide(record, identity, mode);
+      await this.#ready(side, signal);
+    } catch (error) {
+      // A manager that the others cannot connect to never becomes ready.
+      const problem = record.role === 'manager' ? await side?.inboundProblem() : undefined;
+      await side?.tearDown();
+      await store.clear();
+      if (problem === undefined) throw error;
+      throw new ShoalError('unavailable', `cannot join as a manager: ${problem}`, { cause: error });
+    }
+    this.#side = side;
+    this.#state = 'active';
+  }
+
+  async #ready(side: ClusterSide, signal: AbortSignal): Promise<void> {
+    const limit = new StartLimit(this.#deps.clock, () => side.demandMs());
+    try {
+      await side.ready(AbortSignal.any([signal, limit.signal]));
+    } catch (cause) {
+      if (!limit.signal.aborted) throw cause;
+      const why = `what runs on this host for a cluster is ${messageOf(limit.signal.reason)}: the log of shoald says why`;
+      throw new ShoalError('deadline-exceeded', why, { cause });
+    } finally {
+      limit.end();
+    }
+  }
+
+  #host(): HostAddresses {
+    const { advertiseAddress, interfaces } = this.#deps;
+    return { flag: advertiseAddress, interfaces: interfaces() };
+  }
+
+  async #exclusively<T>(work: () => Promise<T>, leaving = false): Promise<T> {
+    if (this.#busy) {
+      throw new ShoalError(
+        'unavailable',
+        'another init, join or leave of this node is under way: try again when it has ended',
+      );
+    }
+    if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);
+    // A locked node is still in its cluster, so its state must not be overwritten.
+    const isPart = this.#side !== undefined || this.#locked !== undefined;
+    if (!leaving && isPart) throw new ShoalError('unavailable', ALREADY_PART);
+    this.#busy = true;
+    try {
+      return await work();
+    } finally {
+      this.#busy = false;
+    }
+  }
+}

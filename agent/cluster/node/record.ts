@@ -1,0 +1,39 @@
+import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { CertificateRole } from '../../../shared/pki/roles.ts';
+
+/** A placeholder for an unreadable record, so that the node's tasks and networks can still be removed. */
+export const UNKNOWN_NODE: NodeRecord = {
+  nodeId: '',
+  clusterId: '',
+  role: 'worker',
+  listenAddress: '',
+  advertiseAddress: '',
+  dataPathAddress: '127.0.0.1',
+  dataPathPort: 0,
+  managers: [],
+};
+
+/** The persistent state of a node's membership, apart from its certificates. */
+export type NodeRecord = Readonly<{
+  nodeId: string;
+  clusterId: string;
+  role: CertificateRole;
+  /** Address in the form host:port. */
+  listenAddress: string;
+  advertiseAddress: string;
+  /**
+   * The requested address and the daemon's flag at the time `advertiseAddress` was chosen. Each is empty if it was not
+   * set.
+   */
+  advertise?: Readonly<{ asked: string; flag: string }>;
+  /** The IP address at which this node receives VXLAN packets. */
+  dataPathAddress: string;
+  dataPathPort: number;
+  /** The last known managers, with addresses in the form host:port. */
+  managers: readonly Readonly<{ nodeId: string; address: string }>[];
+  /** The cluster's last known image policy, which also applies while no manager is reachable. */
+  imagePolicy?: ImagePolicy;
+  /** The last known users and roles for certificate-based access to this host's API. */
+  hostUsers?: HostUsers;
+}>;

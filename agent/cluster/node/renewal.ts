@@ -1,0 +1,171 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Log } from '../../../shared/log.ts';
+import { BACKDATE_MS } from '../../../shared/pki/certificate.ts';
+import type { IdentityHolder, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { Random } from '../../../shared/random.ts';
+
+export type CertificateLife = Readonly<{ notBeforeMs: number; notAfterMs: number }>;
+
+export type CertificateKeeperDeps = Readonly<{
+  identity: IdentityHolder;
+  life(identity: TlsIdentity): CertificateLife;
+  isIssuedBy(identity: TlsIdentity, rootPem: string): boolean;
+  /** Asks a manager for a new certificate and saves it. */
+  renew(signal: AbortSignal): Promise<TlsIdentity>;
+  /** Saves and returns the current identity with new trusted roots. Throws if none of them issued the certificate. */
+  trust(rootsPem: string): Promise<TlsIdentity>;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;
+
+// As in Swarm, renew at a random point between 50% and 80% of the lifetime, and back off from 5 s to 1 h after errors.
+const EARLIEST_SHARE = 0.5;
+const LATEST_SHARE = 0.8;
+const RETRY_FIRST_MS = 5_000;
+const RETRY_MOST_MS = 3_600_000;
+/** Maximum backoff while the managers are waiting for a renewal or are rejecting the current certificate. */
+const URGENT_RETRY_MOST_MS = 10_000;
+/** Long sleeps are split into days, because setTimeout accepts at most 2^31 ms. */
+const SLEEP_MOST_MS = 24 * 3_600_000;
+/** Tolerance for comparing lifetimes, because certificate times are in whole seconds. */
+const LIFE_TOLERANCE_MS = 60_000;
+
+/**
+ * Returns the time at which to renew a certificate. `share` is a random number in [0, 1) that spreads out the nodes'
+ * renewals.
+ */
+export function renewAt(notBeforeMs: number, notAfterMs: number, share: number): number {
+  const portion = EARLIEST_SHARE + (LATEST_SHARE - EARLIEST_SHARE) * share;
+  return notBeforeMs + (notAfterMs - notBeforeMs) * portion;
+}
+
+export type Wishes = Pick<
+  SessionUpdate,
+  'rootCaPem' | 'signingRootPem' | 'certificateValidityMs' | 'renewWithinMs'
+>;
+
+/** Returns the reason why the cluster's settings require a new certificate, or undefined if they do not. */
+export function renewalReason(
+  life: CertificateLife,
+  isIssuedBy: (rootPem: string) => boolean,
+  { signingRootPem, certificateValidityMs }: Wishes,
+): 'root' | 'life' | undefined {
+  if (signingRootPem !== '' && !isIssuedBy(signingRootPem)) return 'root';
+  // Only a lifetime that is too long needs action. A short one is extended by the next regular renewal.
+  const livesMs = life.notAfterMs - life.notBeforeMs - BACKDATE_MS;
+  const isTooLong =
+    certificateValidityMs > 0 && livesMs > certificateValidityMs + LIFE_TOLERANCE_MS;
+  return isTooLong ? 'life' : undefined;
+}
+
+/**
+ * Keeps this node's certificate valid. It renews the certificate before it expires, when the root CA changes or the
+ * lifetime is shortened, and when a manager rejects it. Root certificates from a session are trusted immediately.
+ */
+export class CertificateKeeper {
+  readonly #deps: CertificateKeeperDeps;
+  #wishes: Wishes | undefined;
+  #isRefused = false;
+  #plan: { identity: TlsIdentity; dueMs: number } | undefined;
+  #asked: { identity: TlsIdentity; dueMs: number } | undefined;
+  #wake: () => void = () => undefined;
+
+  constructor(deps: CertificateKeeperDeps) {
+    this.#deps = deps;
+  }
+
+  told(wishes: Wishes): void {
+    this.#wishes = wishes;
+    this.#wake();
+  }
+
+  /** Triggers a renewal after a manager rejected the certificate, because it has expired or its root was removed. */
+  refused(): void {
+    this.#isRefused = true;
+    this.#wake();
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, identity, log } = this.#deps;
+    let retryMs = RETRY_FIRST_MS;
+    let notBeforeMs = 0;
+    const stop = identity.onChange(() => this.#wake());
+    try {
+      while (!signal.aborted) {
+        await this.#followRoots();
+        const dueMs = Math.max(this.#dueMs(), notBeforeMs);
+        if (clock.now() < dueMs) {
+          await this.#pause(Math.min(dueMs - clock.now(), SLEEP_MOST_MS), signal);
+          continue;
+        }
+        const isUrgent = this.#isRefused || this.#asked !== undefined;
+        try {
+          const fresh = await this.#deps.renew(signal);
+          this.#isRefused = false;
+          identity.replace(fresh);
+          retryMs = RETRY_FIRST_MS;
+          log.info('certificate renewed');
+        } catch (error) {
+          if (signal.aborted) return;
+          log.warn('cannot renew the certificate', { error: messageOf(error), againInMs: retryMs });
+        }
+        // Wait after a success too, to avoid a tight loop if a manager also rejects the new certificate.
+        notBeforeMs = clock.now() + retryMs;
+        const mostMs = isUrgent ? URGENT_RETRY_MOST_MS : RETRY_MOST_MS;
+        retryMs = Math.min(retryMs * 2, mostMs);
+      }
+    } finally {
+      stop();
+    }
+  }
+
+  /**
+   * Trusts the roots from the last session update. If none of them issued the current certificate, it must be renewed
+   * first.
+   */
+  async #followRoots(): Promise<void> {
+    const { identity, log } = this.#deps;
+    const rootsPem = this.#wishes?.rootCaPem ?? '';
+    if (rootsPem === '' || rootsPem === identity.current().rootsPem) return;
+    try {
+      identity.replace(await this.#deps.trust(rootsPem));
+      log.info('other root certificates are trusted now');
+    } catch (error) {
+      log.debug('the roots do not cover the certificate yet', { error: messageOf(error) });
+    }
+  }
+
+  #dueMs(): number {
+    if (this.#isRefused) return 0;
+    const { identity, life, isIssuedBy, clock, random } = this.#deps;
+    const current = identity.current();
+    if (this.#plan?.identity.certificatePem !== current.certificatePem) {
+      const { notBeforeMs, notAfterMs } = life(current);
+      const madeMs = Math.min(notBeforeMs + BACKDATE_MS, notAfterMs);
+      this.#plan = { identity: current, dueMs: renewAt(madeMs, notAfterMs, random.next()) };
+    }
+    const wishes = this.#wishes;
+    const reason =
+      wishes && renewalReason(life(current), (pem) => isIssuedBy(current, pem), wishes);
+    if (wishes === undefined || reason === undefined) this.#asked = undefined;
+    else if (this.#asked?.identity.certificatePem !== current.certificatePem) {
+      const dueMs = clock.now() + random.next() * wishes.renewWithinMs;
+      this.#asked = { identity: current, dueMs };
+    }
+    return Math.min(this.#plan.dueMs, this.#asked?.dueMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Sleeps for `ms`, or until an event wakes the loop. */
+  async #pause(ms: number, signal: AbortSignal): Promise<void> {
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    await sleep(this.#deps.clock, ms, AbortSignal.any([signal, woken.signal])).catch(
+      () => undefined,
+    );
+    this.#wake = () => undefined;
+  }
+}

@@ -1,0 +1,295 @@
+import type { Clock, Timer } from '../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  AgentMessage,
+  Heartbeat,
+  ManagerMessage,
+  Welcome,
+} from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import { ownTime } from '../../../shared/own-time.ts';
+import { Rhythm } from '../../../shared/rhythm.ts';
+import { type RoundTrip, retransmissionMs } from '../../../shared/round-trip.ts';
+import { AssignmentJoiner } from './joiner.ts';
+import type { ManagerLink, SessionStream } from './link.ts';
+import type { ManagerDirectory } from './managers.ts';
+import type { ReportQueue } from './reports.ts';
+import { newest } from './samples.ts';
+import type { SessionHandler } from './types.ts';
+
+export type OpenSessionDeps = Readonly<{
+  link: ManagerLink;
+  managers: ManagerDirectory;
+  handler: SessionHandler;
+  clock: Clock;
+  log: Log;
+  /** IP address of this node. */
+  address: string;
+}>;
+
+const WELCOME_WITHIN_MS = 2_000;
+/**
+ * Number of failed rounds after which the welcome timeout grows. Without a longer timeout, overloaded managers would
+ * never complete a session. The first rounds use the short timeout, so that a powered-off manager does not delay trying
+ * the next one.
+ */
+const IMPATIENT_ROUNDS = 3;
+const WELCOME_MOST_MS = 5_000;
+/**
+ * Number of silent heartbeat periods after which the manager is considered dead. Managers answer every heartbeat. With
+ * two periods, the node can reach another manager before the third ends and it is marked as down. A manager that has
+ * answered late before gets up to twice as long, and the leader grants nodes the same extension.
+ */
+const SILENT_PERIODS = 2;
+/** Minimum silence timeout, so that a busy manager does not look dead when the heartbeat period is very short. */
+const SILENT_LEAST_MS = 1_500;
+/** On a slow link, the agent waits for this many retransmissions. After more losses, a new connection is faster. */
+const TOLERATED_LOSSES = 2;
+/**
+ * Delay before an applied network revision is reported. It does not wait for the next heartbeat, because rolling
+ * updates depend on it.
+ */
+const APPLIED_SOON_MS = 50;
+
+/** One session with one manager, from the hello message until the stream ends. */
+export class OpenSession {
+  readonly target: string;
+  wasWelcome = false;
+  readonly #deps: OpenSessionDeps;
+  readonly #reports: ReportQueue;
+  readonly #progress: () => Heartbeat;
+  readonly #stream: SessionStream;
+  readonly #joiner = new AssignmentJoiner();
+  #outgoing: AgentMessage[] = [];
+  #samples: TaskSamples | undefined;
+  #isSampling = false;
+  #sending: Promise<void> = Promise.resolve();
+  #beat: Timer | undefined;
+  #soonBeat: Timer | undefined;
+  #watchdog: Timer | undefined;
+  #periodMs = 1_000;
+  readonly #ownTime: Clock;
+  readonly #rhythm = new Rhythm();
+  readonly #roundTrip: RoundTrip;
+  /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
+  #heardMs: number;
+  /** Send time of the oldest heartbeat that the manager has not answered. */
+  #askedMs: number | undefined;
+  /**
+   * Send time of the oldest unacknowledged heartbeat on the host's clock, which also advances while this process is
+   * paused.
+   */
+  #beatMs: number | undefined;
+  #isOver = false;
+  #failure: ShoalError | undefined;
+
+  constructor(
+    deps: OpenSessionDeps,
+    target: string,
+    reports: ReportQueue,
+    progress: () => Heartbeat,
+    roundTrip: RoundTrip,
+  ) {
+    this.#roundTrip = roundTrip;
+    this.#deps = deps;
+    this.target = target;
+    this.#reports = reports;
+    this.#progress = progress;
+    this.#ownTime = ownTime(deps.clock);
+    this.#heardMs = this.#ownTime.monotonicMs();
+    this.#stream = deps.link.open(target);
+  }
+
+  /**
+   * Runs the session until it fails. `failures` is the number of consecutive rounds in which no manager sent a welcome.
+   */
+  async run(description: NodeDescription, failures = 0): Promise<void> {
+    this.#reports.restart();
+    this.say({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
+    const spareMs = 1_000 * Math.max(0, failures - IMPATIENT_ROUNDS);
+    const welcomeMs = Math.min(WELCOME_MOST_MS, WELCOME_WITHIN_MS + spareMs) + this.#slowLinkMs();
+    this.#watchdog = this.#ownTime.after(welcomeMs, () => this.#fail('no welcome'));
+    try {
+      for await (const { message } of this.#stream.messages) {
+        this.#heard();
+        if (message !== undefined) this.#take(message);
+      }
+      throw this.#failure ?? new ShoalError('unavailable', 'the manager ended the session');
+    } catch (error) {
+      throw this.#failure ?? error;
+    } finally {
+      this.#isOver = true;
+      this.#beat?.cancel();
+      this.#soonBeat?.cancel();
+      this.#watchdog?.cancel();
+      this.#stream.cancel();
+      this.#reports.restart();
+    }
+  }
+
+  get periodMs(): number {
+    return this.#periodMs;
+  }
+
+  /** Sends the queued task statuses, unless a batch is in flight. */
+  wake(): void {
+    if (!this.wasWelcome) return;
+    const value = this.#reports.next();
+    if (value !== undefined) this.say({ message: { $case: 'report', value } });
+  }
+
+  /** Sends samples, one message at a time. A slow manager receives fewer samples rather than stale ones. */
+  sample(samples: TaskSamples): void {
+    if (!this.wasWelcome || this.#isOver) return;
+    this.#samples = newest(this.#samples, samples);
+    if (!this.#isSampling) void this.#sendSamples();
+  }
+
+  async #sendSamples(): Promise<void> {
+    this.#isSampling = true;
+    try {
+      while (this.#samples !== undefined) {
+        const value = this.#samples;
+        this.#samples = undefined;
+        await this.sayNow({ message: { $case: 'samples', value } });
+      }
+    } catch (error) {
+      this.#fail(messageOf(error));
+    } finally {
+      this.#isSampling = false;
+    }
+  }
+
+  say(message: AgentMessage): void {
+    this.sayNow(message).catch((error) => this.#fail(messageOf(error)));
+  }
+
+  /** Sends a message after all earlier ones. Resolves when the transport has accepted it. */
+  sayNow(message: AgentMessage): Promise<void> {
+    this.#outgoing.push(message);
+    this.#sending = this.#sending.then(async () => {
+      const next = this.#outgoing.shift();
+      if (next !== undefined) await this.#stream.send(next);
+    });
+    return this.#sending;
+  }
+
+  cancel(): void {
+    this.#stream.cancel();
+  }
+
+  #take(message: NonNullable<ManagerMessage['message']>): void {
+    const { handler } = this.#deps;
+    switch (message.$case) {
+      case 'welcome':
+        this.#welcome(message.value);
+        return;
+      case 'assignments': {
+        const whole = this.#joiner.take(message.value);
+        if (whole !== undefined) handler.assignments(whole);
+        return;
+      }
+      case 'ack':
+        this.#noteSight(message.value.leaderSilentMs ?? 0);
+        this.#reports.acknowledge(message.value.sequence);
+        this.wake();
+        return;
+      case 'update':
+        this.#update(message.value);
+        return;
+      case 'logs':
+        handler.logs(message.value);
+        return;
+    }
+  }
+
+  /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */
+  #noteSight(leaderSilentMs: number): void {
+    if (this.#beatMs === undefined) return;
+    this.#roundTrip.add(this.#deps.clock.monotonicMs() - this.#beatMs);
+    this.#deps.handler.seen?.(this.#beatMs - leaderSilentMs);
+    this.#beatMs = undefined;
+  }
+
+  #welcome(welcome: Welcome): void {
+    const { handler, log } = this.#deps;
+    this.wasWelcome = true;
+    this.#watchdog?.cancel();
+    this.#periodMs = welcome.heartbeatPeriodMs || this.#periodMs;
+    log.info('session opened', { manager: this.target, session: welcome.sessionId });
+    handler.connected(true);
+    if (welcome.update !== undefined) this.#update(welcome.update);
+    this.#scheduleBeat();
+    this.#watch();
+    this.wake();
+  }
+
+  #update(update: NonNullable<Welcome['update']>): void {
+    this.#deps.managers.learn(update.managers);
+    this.#periodMs = update.heartbeatPeriodMs || this.#periodMs;
+    this.#deps.handler.update(update);
+  }
+
+  /** Schedules an early heartbeat. Multiple requests are coalesced. */
+  beatSoon(): void {
+    if (!this.wasWelcome || this.#isOver || this.#soonBeat !== undefined) return;
+    this.#soonBeat = this.#deps.clock.after(APPLIED_SOON_MS, () => {
+      this.#soonBeat = undefined;
+      this.#sayBeat();
+    });
+  }
+
+  #scheduleBeat(): void {
+    this.#beat = this.#deps.clock.after(this.#periodMs, () => {
+      this.#sayBeat();
+      this.#scheduleBeat();
+      // Rearm the watchdog on each heartbeat, so that its timer causes no extra wake-ups while the manager responds.
+      this.#watchdog?.cancel();
+      this.#watch();
+    });
+  }
+
+  #heard(): void {
+    this.#heardMs = this.#ownTime.monotonicMs();
+    this.#askedMs = undefined;
+    this.#rhythm.heard(this.#heardMs, this.#periodMs);
+  }
+
+  #sayBeat(): void {
+    this.#askedMs ??= this.#ownTime.monotonicMs();
+    this.#beatMs ??= this.#deps.clock.monotonicMs();
+    const roundTripMs = this.#roundTrip.slowMs;
+    this.say({
+      message: {
+        $case: 'heartbeat',
+        value: { ...this.#progress(), ...(roundTripMs && { roundTripMs }) },
+      },
+    });
+  }
+
+  #watch(): void {
+    const periodMs = this.#periodMs;
+    const leastMs = Math.max(SILENT_LEAST_MS, SILENT_PERIODS * periodMs);
+    const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs) + this.#slowLinkMs();
+    const nowMs = this.#ownTime.monotonicMs();
+    // If this process sent a heartbeat late, the manager still gets a full period to answer it.
+    const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
+    const leftMs = Math.max(this.#heardMs + silentMostMs, answerByMs) - nowMs;
+    if (leftMs <= 0) {
+      this.#fail(`the manager was silent for ${Math.round(nowMs - this.#heardMs)} ms`);
+      return;
+    }
+    this.#watchdog = this.#ownTime.after(leftMs, () => this.#watch());
+  }
+
+  #slowLinkMs(): number {
+    return retransmissionMs(this.#roundTrip.slowMs, TOLERATED_LOSSES);
+  }
+
+  #fail(why: string): void {
+    this.#failure ??= new ShoalError('unavailable', why);
+    this.#stream.cancel();
+  }
+}

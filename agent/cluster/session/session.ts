@@ -1,0 +1,249 @@
+import { sleep } from '../../../shared/clock.ts';
+import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
+import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  AttachNetworkRequest,
+  AttachNetworkResponse,
+  DetachNetworkRequest,
+  NodeLoad,
+} from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { LogMessage, LogPublication } from '../../../shared/gen/shoal/v1/logs.ts';
+import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
+import { type Random, randomInt } from '../../../shared/random.ts';
+import { RoundTrip } from '../../../shared/round-trip.ts';
+import { OpenSession, type OpenSessionDeps } from './open-session.ts';
+import { ReportQueue } from './reports.ts';
+import type { Session } from './types.ts';
+
+export type SessionDeps = OpenSessionDeps &
+  Readonly<{
+    random: Random;
+    description: NodeDescription;
+    /** Returns this host's CPU and memory load, or undefined if it is unknown. */
+    load?: () => NodeLoad | undefined;
+  }>;
+
+// Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
+const BACKOFF_FIRST_MS = 100;
+const BACKOFF_MOST_MS = 8_000;
+/**
+ * Maximum backoff on a host with its own manager. That manager is starting, and it needs no protection from a reconnect
+ * storm.
+ */
+const LOCAL_BACKOFF_MOST_MS = 200;
+/**
+ * Time after startup during which an agent tries only its own manager, which starts with it. A local session survives
+ * network failures, and it lets the manager see that the host is alive while the agent restarts.
+ */
+const LOCAL_START_MS = 10_000;
+/**
+ * Maximum backoff in heartbeat periods. A new leader marks a node as down after three periods, so agents must reconnect
+ * sooner than that after a manager outage.
+ */
+const BACKOFF_MOST_PERIODS = 2;
+/** Maximum jitter after a lost session, so that the agents of a failed manager do not all reconnect at once. */
+const SPREAD_MS = 50;
+const GOODBYE_WITHIN_MS = 1_000;
+
+export class AgentSession implements Session {
+  readonly #deps: SessionDeps;
+  readonly #end = new AbortController();
+  readonly #reports = new ReportQueue();
+  /** Outlives sessions, because a slow link also delays the next connection. */
+  readonly #roundTrip = new RoundTrip();
+  #description: NodeDescription;
+  #applied = 0;
+  #networkFault = '';
+  #isLeaving = false;
+  /** The last connection error of each target since the last successful session. */
+  readonly #refusals = new Map<string, string>();
+  #current: OpenSession | undefined;
+  #loop: Promise<void> | undefined;
+
+  constructor(deps: SessionDeps) {
+    this.#deps = deps;
+    this.#description = deps.description;
+  }
+
+  start(): void {
+    this.#loop ??= this.#run();
+  }
+
+  report(change: TaskStatusChange): void {
+    this.#reports.put(change);
+    this.#current?.wake();
+  }
+
+  describe(description: NodeDescription): void {
+    this.#description = description;
+    this.#current?.say({ message: { $case: 'description', value: description } });
+  }
+
+  applied(revision: number): void {
+    if (revision === this.#applied) return;
+    this.#applied = revision;
+    this.#current?.beatSoon();
+  }
+
+  networkFault(reason: string): void {
+    if (reason === this.#networkFault) return;
+    this.#networkFault = reason;
+    this.#current?.beatSoon();
+  }
+
+  sample(samples: TaskSamples): void {
+    this.#current?.sample(samples);
+  }
+
+  async publishLogs(
+    subscriptionId: string,
+    batches: AsyncIterable<readonly LogMessage[]>,
+    isResumed: boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const messages = publications(subscriptionId, batches, isResumed);
+    await this.#deps.link.publish(this.#target(), messages, signal);
+  }
+
+  async attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse> {
+    return this.#deps.link.attachNetwork(this.#target(), request);
+  }
+
+  async detachNetwork(request: DetachNetworkRequest): Promise<void> {
+    await this.#deps.link.detachNetwork(this.#target(), request);
+  }
+
+  #target(): string {
+    const target = this.#current?.target;
+    if (target !== undefined) return target;
+    throw new ShoalError('unavailable', 'no session with a manager');
+  }
+
+  async goodbye(reason: string): Promise<void> {
+    this.#isLeaving = true; // A new session would mark the node as ready again.
+    const current = this.#current;
+    if (current === undefined) return;
+    const late = new AbortController();
+    await Promise.race([
+      // The manager closes the stream after it has processed the goodbye.
+      current.sayNow({ message: { $case: 'goodbye', value: { reason } } }).then(() => this.#loop),
+      sleep(
+        this.#deps.clock,
+        GOODBYE_WITHIN_MS,
+        AbortSignal.any([late.signal, this.#end.signal]),
+      ).then(() => {
+        throw new ShoalError('deadline-exceeded', 'the manager did not take note in time');
+      }),
+    ]).catch((error) => this.#deps.log.warn('left without a goodbye', { error: messageOf(error) }));
+    late.abort();
+  }
+
+  async close(): Promise<void> {
+    this.#end.abort(new ShoalError('cancelled', 'the session is closed'));
+    this.#current?.cancel();
+    await this.#loop;
+    this.#deps.link.close();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, random, managers, handler } = this.#deps;
+    let backoffMs = BACKOFF_FIRST_MS;
+    let periodMs = 1_000;
+    let failures = 0;
+    let lost: string | undefined;
+    const localOnlyUntilMs = clock.monotonicMs() + LOCAL_START_MS;
+    while (!this.#isOver()) {
+      let wasWelcome = false;
+      const beganMs = clock.monotonicMs();
+      const localOnly = lost === undefined && clock.monotonicMs() < localOnlyUntilMs;
+      for (const target of managers.targets(lost, localOnly)) {
+        if (this.#isOver()) return;
+        const progress = () => ({
+          appliedRevision: this.#applied,
+          networkFault: this.#networkFault || undefined,
+          load: this.#deps.load?.(),
+        });
+        const session = new OpenSession(
+          this.#deps,
+          target,
+          this.#reports,
+          progress,
+          this.#roundTrip,
+        );
+        this.#current = session;
+        try {
+          await session.run(this.#description, failures);
+        } catch (error) {
+          if (!this.#isOver()) {
+            this.#noteLoss(session, error);
+            if (error instanceof NodeRemovedError) handler.dismissed?.();
+            else if (isShoalError(error, 'unauthenticated')) handler.refused?.();
+          }
+        }
+        this.#current = undefined;
+        if (!session.wasWelcome) continue;
+        handler.connected(false);
+        periodMs = session.periodMs;
+        wasWelcome = true;
+        lost = target;
+        break;
+      }
+      const mostMs = managers.hasLocal
+        ? LOCAL_BACKOFF_MOST_MS
+        : Math.min(BACKOFF_MOST_MS, BACKOFF_MOST_PERIODS * periodMs);
+      failures = wasWelcome || localOnly ? 0 : failures + 1;
+      backoffMs = wasWelcome ? BACKOFF_FIRST_MS : backoffMs;
+      const pauseMs = wasWelcome
+        ? randomInt(random, 0, SPREAD_MS)
+        : randomInt(random, backoffMs / 2, backoffMs);
+      if (!wasWelcome) backoffMs = Math.min(backoffMs * 2, mostMs);
+      // Subtract the time spent on unresponsive managers, so that a manager that returns is found quickly.
+      const spentMs = wasWelcome ? 0 : clock.monotonicMs() - beganMs;
+      if (this.#isOver()) return;
+      try {
+        await sleep(clock, Math.max(0, pauseMs - spentMs), this.#end.signal);
+      } catch {
+        return; // The session was closed.
+      }
+    }
+  }
+
+  /**
+   * Logs a session failure. A starting manager is tried several times a second, so a repeated error is logged only at
+   * debug level.
+   */
+  #noteLoss({ target, wasWelcome }: OpenSession, error: unknown): void {
+    const { log } = this.#deps;
+    const facts = { manager: target, error: messageOf(error) };
+    if (wasWelcome) {
+      this.#refusals.clear();
+      log.warn('session lost', facts);
+    } else if (this.#refusals.get(target) !== facts.error) {
+      this.#refusals.set(target, facts.error);
+      log.warn('no session with this manager yet', facts);
+    } else log.debug('no session with this manager yet', facts);
+  }
+
+  #isOver(): boolean {
+    return this.#isLeaving || this.#end.signal.aborted;
+  }
+}
+
+/** Wraps each batch of log lines in a publication, and ends with one that reports completion or the error. */
+async function* publications(
+  subscriptionId: string,
+  batches: AsyncIterable<readonly LogMessage[]>,
+  resumed: boolean,
+): AsyncGenerator<LogPublication> {
+  const head = { subscriptionId, resumed };
+  let failure = '';
+  try {
+    for await (const messages of batches) {
+      yield { ...head, messages: [...messages], done: false, error: '' };
+    }
+  } catch (error) {
+    failure = messageOf(error);
+  }
+  yield { ...head, messages: [], done: true, error: failure };
+}

@@ -1,0 +1,357 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import {
+  type ContainerSpec,
+  Mount,
+  type ResourceRequirements,
+  type Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isBridgedToo } from '../../../shared/model/bridged.ts';
+import {
+  checkMergedLogOptions,
+  isLogDriver,
+  logKept,
+  storedLogOptions,
+} from '../../../shared/model/log-driver.ts';
+import { taskName } from '../../../shared/model/task-name.ts';
+import { nsToMs } from '../../../shared/model/units.ts';
+import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
+import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
+import {
+  type FileContent,
+  type HostFacts,
+  templateData,
+} from '../../containers/common/task-template.ts';
+import { withImageDefaults } from '../../containers/runtime/image-defaults.ts';
+import { submountsOf } from '../../containers/runtime/mounts.ts';
+import type {
+  ContainerConfig,
+  ContainerFile,
+  ContainerMount,
+} from '../../containers/runtime/types.ts';
+import { expand } from '../../host/template/expand.ts';
+import type { Fields } from '../../host/template/values.ts';
+import type { Image } from '../../image/types.ts';
+import type { LocalTask, Wiring } from '../../network/model/types.ts';
+import { interfaceNames, interfaceSysctls } from './interfaces.ts';
+import { resourceEnv } from './resource-env.ts';
+import { securityOf } from './security.ts';
+
+const LABEL_PREFIX = 'com.docker.swarm';
+export const TASK_ID_LABEL = `${LABEL_PREFIX}.task.id`;
+export const SERVICE_ID_LABEL = `${LABEL_PREFIX}.service.id`;
+export const SERVICE_NAME_LABEL = `${LABEL_PREFIX}.service.name`;
+const DEFAULT_STOP_GRACE_NS = 10_000_000_000; // Docker's --stop-grace-period
+
+/** A local volume that has been created for a task. */
+export type VolumeMount = Readonly<{ name: string; mountpoint: string }>;
+
+/** Converts a task to the form that the data plane uses. */
+export function localTask(task: Task, host: HostFacts, containerId: string): LocalTask {
+  const names = interfaceNames(task);
+  return {
+    taskId: task.id,
+    serviceId: task.serviceId,
+    hostname: hostnameOf(task, host, containerId),
+    nameservers: ownNameservers(task),
+    attachments: task.networks.flatMap(({ networkId, addresses }) => {
+      const [address, address6] = addresses;
+      if (address === undefined) return [];
+      return [{ networkId, address, ...(address6 && { address6 }) }];
+    }),
+    hostPorts: task.ports.filter((port) => port.publishMode === 'host'),
+    ...(isBridgedToo(task.spec?.networks) && { isBridged: true }),
+    ...(names && { interfaceNames: names }),
+  };
+}
+
+/** Returns the DNS servers of the task's service, or undefined if the task uses the host's. */
+function ownNameservers(task: Task): readonly string[] | undefined {
+  const nameservers = task.spec?.container?.dns?.nameservers ?? [];
+  return nameservers.length > 0 ? nameservers : undefined;
+}
+
+export type VolumeRequest = Readonly<{
+  name: string;
+  driver: string;
+  labels: Readonly<Record<string, string>>;
+  options: VolumeOptions;
+}>;
+
+/** Returns the volumes that the task mounts, with templates expanded. */
+export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
+  const context = templateData(task, host);
+  const filled = (texts: Readonly<Record<string, string>> = {}) =>
+    Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, expand(text, context)]));
+  return containerSpec(task)
+    .mounts.filter((mount) => mount.type === 'volume')
+    .map(({ source, volume }) => ({
+      name: expand(source, context),
+      driver: volume?.driver || 'local',
+      labels: filled(volume?.labels),
+      options: filled(volume?.driverOptions),
+    }));
+}
+
+/** Returns the task with an anonymous volume appended for each `VOLUME` of the image that has no mount. */
+export function withImageVolumes(task: Task, host: HostFacts, { config }: Image): Task {
+  const spec = containerSpec(task);
+  const context = templateData(task, host);
+  const clean = (path: string) => `/${path.split('/').filter(Boolean).join('/')}`;
+  const targets = new Set(config.volumes.map(clean));
+  for (const { target } of spec.mounts) targets.delete(clean(expand(target, context)));
+  targets.delete('/');
+  if (task.spec === undefined || targets.size === 0) return task;
+  const added = [...targets].map((target) => Mount.fromPartial({ type: 'volume', target }));
+  return {
+    ...task,
+    spec: { ...task.spec, container: { ...spec, mounts: [...spec.mounts, ...added] } },
+  };
+}
+
+export type ConfigInputs = Readonly<{
+  task: Task;
+  containerId: string;
+  nowMs: number;
+  host: HostFacts;
+  image: Image;
+  wiring: Wiring | undefined;
+  /** The volumes, in the order of `volumeRequests`. */
+  volumes: readonly VolumeMount[];
+  /** The result of `fileContents`. */
+  files: readonly FileContent[];
+  networkName: (networkId: string) => string;
+  names: HostNameFiles;
+}>;
+
+/** Returns the container configuration for a task. Throws ShoalError `invalid-argument` if the spec is invalid. */
+export function containerConfig(inputs: ConfigInputs): ContainerConfig {
+  const { task, containerId, host, image, wiring } = inputs;
+  const spec = containerSpec(task);
+  const context = templateData(task, host);
+  const hostname = hostnameOf(task, host, containerId);
+  const own = {
+    entrypoint: spec.command,
+    cmd: spec.args,
+    env: [
+      ...spec.env.map((entry) => expand(entry, context)),
+      ...resourceEnv(task.assignedResources),
+    ],
+    workingDir: spec.dir,
+    user: spec.user,
+    labels: { ...spec.labels, ...swarmLabels(task, host.nodeId) },
+    stopSignal: spec.stopSignal,
+  };
+  const merged = withImageDefaults(own, image.config);
+  if (merged.entrypoint.length + merged.cmd.length === 0) {
+    throw new ShoalError(
+      'invalid-argument',
+      `no command specified: the image ${spec.image} has none either`,
+    );
+  }
+  const nameservers = ownNameservers(task);
+  const namesInterfaces = interfaceNames(task) !== undefined;
+  const limits = task.spec?.resources?.limits;
+  const reservations = task.spec?.resources?.reservations;
+  return {
+    id: containerId,
+    name: taskName(task),
+    image: spec.image,
+    imageId: image.id,
+    chainId: image.chainId,
+    createdAtMs: inputs.nowMs,
+    ...merged,
+    groups: spec.groups,
+    tty: spec.tty,
+    openStdin: spec.openStdin,
+    hostname,
+    readOnly: spec.readOnly,
+    init: spec.init ?? false,
+    stopGraceMs: nsToMs(spec.stopGracePeriodNs ?? DEFAULT_STOP_GRACE_NS),
+    mounts: mountsOf(spec, inputs, context),
+    files: filesOf(spec, inputs.files),
+    resources: {
+      nanoCpus: limits?.nanoCpus ?? 0,
+      memoryBytes: limits?.memoryBytes ?? 0,
+      memoryReservationBytes: reservations?.memoryBytes ?? 0,
+      pids: limits?.pids ?? 0,
+      ...swapOf(task.spec?.resources),
+    },
+    capabilityAdd: spec.capabilityAdd,
+    capabilityDrop: spec.capabilityDrop,
+    sysctls: { ...wiring?.sysctls, ...spec.sysctls, ...interfaceSysctls(task, wiring) },
+    ulimits: spec.ulimits,
+    oomScoreAdj: spec.oomScoreAdj,
+    ...(spec.privileges === undefined ? {} : { security: securityOf(spec.privileges) }),
+    network: usesHostNetwork(task)
+      ? { mode: 'host' }
+      : wiring === undefined
+        ? { mode: 'none' }
+        : {
+            mode: 'netns',
+            path: wiring.netnsPath,
+            ...(nameservers && { nameservers }),
+            endpoints: wiring.interfaces.map((link) => ({
+              networkId: link.networkId,
+              networkName: inputs.networkName(link.networkId),
+              address: link.address,
+              gateway: link.gateway,
+              ...(link.address6 && { address6: link.address6, gateway6: link.gateway6 ?? '' }),
+              macAddress: link.macAddress,
+              aliases:
+                task.networks.find(({ networkId }) => networkId === link.networkId)?.aliases ?? [],
+              ...(link.endpointId && { endpointId: link.endpointId }),
+              ...(namesInterfaces && { interfaceName: link.name }),
+            })),
+          },
+    ports: (wiring?.hostPorts ?? []).map(({ protocol, targetPort, publishedPort }) => ({
+      protocol: protocol || 'tcp',
+      target: targetPort,
+      published: publishedPort,
+    })),
+    resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names),
+    hosts: hostsFile(
+      spec.hosts,
+      hostname,
+      host.address,
+      wiring,
+      usesHostNetwork(task) ? inputs.names : undefined,
+    ),
+    ...devicesOf(task),
+    ...logOf(task),
+  };
+}
+
+export function containerSpec(task: Task): ContainerSpec {
+  const spec = task.spec?.container;
+  if (spec === undefined)
+    throw new ShoalError('invalid-argument', 'the task has no container spec');
+  return spec;
+}
+
+function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
+  const asked = containerSpec(task).hostname;
+  if (asked !== '') return expand(asked, templateData(task, host));
+  return usesHostNetwork(task) ? host.hostname : containerId.slice(0, 12);
+}
+
+function swarmLabels(task: Task, nodeId: string): Record<string, string> {
+  return {
+    [`${LABEL_PREFIX}.node.id`]: nodeId,
+    [SERVICE_ID_LABEL]: task.serviceId,
+    [SERVICE_NAME_LABEL]: task.serviceName,
+    [`${LABEL_PREFIX}.task`]: '',
+    [TASK_ID_LABEL]: task.id,
+    [`${LABEL_PREFIX}.task.name`]: taskName(task),
+  };
+}
+
+function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): ContainerMount[] {
+  let volume = 0;
+  return spec.mounts.map((mount): ContainerMount => {
+    const target = expand(mount.target, context);
+    switch (mount.type) {
+      case 'bind':
+        return {
+          type: 'bind',
+          source: expand(mount.source, context),
+          target,
+          readOnly: mount.readOnly,
+          propagation: mount.bind?.propagation || 'rprivate',
+          recursive: !(mount.bind?.nonRecursive ?? false),
+          ...(mount.bind?.createMountpoint && { createSource: true }),
+          ...(mount.readOnly && { submounts: submountsOf(mount.bind) }),
+        };
+      case 'volume': {
+        const made = inputs.volumes[volume++];
+        if (made === undefined)
+          throw new ShoalError('internal', `no volume was made for ${target}`);
+        const subpath = mount.volume?.subpath ?? '';
+        return {
+          type: 'volume',
+          name: made.name,
+          source: subpath === '' ? made.mountpoint : `${made.mountpoint}/${subpath}`,
+          target,
+          readOnly: mount.readOnly,
+          driver: mount.volume?.driver || 'local',
+          ...(subpath !== '' && { subpath }),
+          noCopy: mount.volume?.noCopy === true || subpath !== '',
+        };
+      }
+      case 'tmpfs':
+        return {
+          type: 'tmpfs',
+          target,
+          readOnly: mount.readOnly,
+          sizeBytes: mount.tmpfs?.sizeBytes ?? 0,
+          mode: mount.tmpfs?.mode || 0o1777,
+          ...(mount.tmpfs?.options.length && { options: mount.tmpfs.options }),
+        };
+      default:
+        throw new ShoalError(
+          'unimplemented',
+          `mounts of type ${mount.type} are not supported: use bind, volume or tmpfs`,
+        );
+    }
+  });
+}
+
+function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): ContainerFile[] {
+  const absolute = (name: string, folder: string) =>
+    name.startsWith('/') ? name : `${folder}${name}`;
+  const owner = (id: string | undefined) => Number.parseInt(id || '0', 10) || 0;
+  return [
+    ...spec.secrets.map(
+      ({ secretName, file }): ContainerFile => ({
+        kind: 'secret',
+        target: absolute(file?.name || secretName, '/run/secrets/'),
+        uid: owner(file?.uid),
+        gid: owner(file?.gid),
+        mode: file?.mode ?? 0o444,
+      }),
+    ),
+    ...spec.configs.map(
+      ({ configName, file }, index): ContainerFile => ({
+        // A config that includes a secret is kept in memory, like a secret.
+        kind: contents[spec.secrets.length + index]?.isSecret ? 'secret' : 'config',
+        target: absolute(file?.name || configName, '/'),
+        uid: owner(file?.uid),
+        gid: owner(file?.gid),
+        mode: file?.mode ?? 0o444,
+      }),
+    ),
+  ];
+}
+
+/** A service specifies swap in addition to memory, but the container's limit is the sum of both. */
+function swapOf({ limits, swapBytes, memorySwappiness }: Partial<ResourceRequirements> = {}) {
+  const memorySwapBytes =
+    swapBytes === undefined || swapBytes < 0 ? swapBytes : (limits?.memoryBytes ?? 0) + swapBytes;
+  return {
+    ...(memorySwapBytes === undefined ? {} : { memorySwapBytes }),
+    ...(memorySwappiness === undefined ? {} : { memorySwappiness }),
+  };
+}
+
+function devicesOf({ assignedResources }: Task): Pick<ContainerConfig, 'devices'> {
+  const reserved = assignedResources.flatMap(({ kind, value }) =>
+    typeof value?.value === 'string' ? [{ kind, name: value.value }] : [],
+  );
+  return reserved.length === 0
+    ? {}
+    : { devices: { mappings: [], rules: [], cdi: [], gpus: [], reserved } };
+}
+
+function logOf(task: Task) {
+  const { name = '', options = {} } = task.spec?.logDriver ?? {};
+  const logDriver = isLogDriver(name) ? name : 'json-file';
+  checkMergedLogOptions(logDriver, options);
+  return {
+    logDriver,
+    ...logKept(logDriver, options),
+    ...storedLogOptions(logDriver, options),
+  };
+}
+
+export function usesHostNetwork(task: Task): boolean {
+  return task.spec?.networks.some(({ target }) => target === 'host') ?? false;
+}

@@ -1,0 +1,136 @@
+import { doubledMs } from '../../../shared/backoff.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { usesHostNetwork } from './container-config.ts';
+
+/** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
+export type OpenPorts = (pid: number) => Promise<ReadonlySet<string>>;
+
+/**
+ * The ports that a task should listen on. These are its service's published ports, or else its image's exposed ports.
+ */
+export type ExpectedPorts = Readonly<{ ports: ReadonlySet<string>; arePublished: boolean }>;
+
+/** Reports whether a process has TCP connections that it has not accepted, or unread data on accepted ones. */
+export type HasUnread = (pid: number) => Promise<boolean>;
+
+/**
+ * Maximum time that a task without a health check is kept out of load balancing while Shoal waits for a published or an
+ * exposed port.
+ */
+const PUBLISHED_MS = 30_000;
+const EXPOSED_MS = 10_000;
+/**
+ * Maximum wait if the task listens only on ports that the image does not expose. It may open those later, or be
+ * configured differently.
+ */
+const OTHER_PORT_MS = 5_000;
+/** Maximum wait if nothing indicates that the task will ever listen. */
+const UNKNOWN_MS = 3_000;
+const LOOKS = { firstMs: 10, lastMs: 250 };
+/** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
+const LISTEN = '0A';
+const ESTABLISHED = '01';
+/** The state of a UDP socket that is bound but not connected. */
+const UNCONNECTED = '07';
+/**
+ * Matches the loopback addresses 127.0.0.0/8, ::1 and ::ffff:127.0.0.0/104. The kernel prints them as 32-bit words in
+ * host byte order.
+ */
+const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
+
+/**
+ * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
+ * if the check is meaningless, because the task shares the host's network with other listeners or is unreachable.
+ */
+export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
+  if (usesHostNetwork(task)) return undefined;
+  const published = task.ports.map(
+    ({ targetPort, protocol }) => `${targetPort}/${protocol || 'tcp'}`,
+  );
+  if (published.length > 0) return { ports: new Set(published), arePublished: true };
+  if (task.networks.length === 0) return undefined;
+  const ports = exposed.map((port) => (port.includes('/') ? port : `${port}/tcp`));
+  return { ports: new Set(ports), arePublished: false };
+}
+
+/**
+ * Returns the listening ports in `table`, the content of /proc/PID/net/tcp, tcp6, udp or udp6. Loopback addresses are
+ * ignored.
+ */
+export function openPorts(table: string, protocol: 'tcp' | 'udp'): string[] {
+  const open = protocol === 'tcp' ? LISTEN : UNCONNECTED;
+  return table.split('\n').flatMap((line) => {
+    const [, local = '', , state] = line.trim().split(/\s+/);
+    const [address = '', port = ''] = local.split(':');
+    return state === open && !OWN_ADDRESS.test(address)
+      ? [`${Number.parseInt(port, 16)}/${protocol}`]
+      : [];
+  });
+}
+
+/**
+ * Returns how long after its start a task with these open ports is considered ready. Zero means that it is ready now.
+ */
+export function patienceMs(open: ReadonlySet<string>, expected: ExpectedPorts): number {
+  const { ports, arePublished } = expected;
+  if ([...ports].some((port) => open.has(port))) return 0;
+  if (![...ports].some(isTcp)) return isListening(open, expected) ? 0 : UNKNOWN_MS;
+  if (arePublished) return PUBLISHED_MS;
+  return isListening(open, expected) ? OTHER_PORT_MS : EXPOSED_MS;
+}
+
+/**
+ * Reports whether the task listens on any TCP port or on an expected UDP port. Other UDP sockets may belong to clients.
+ */
+function isListening(open: ReadonlySet<string>, { ports }: ExpectedPorts): boolean {
+  return [...open].some((port) => isTcp(port) || ports.has(port));
+}
+
+const isTcp = (port: string) => port.endsWith('/tcp');
+
+/**
+ * Reports whether inbound connections have unread input. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound
+ * connections are ignored, because they end with the process.
+ */
+export function hasUnreadInput(table: string): boolean {
+  const sockets = table.split('\n').map((line) => {
+    const [, local = '', , state, queues = ''] = line.trim().split(/\s+/);
+    // For a listening socket, the receive queue counts connections that are waiting to be accepted.
+    return { port: local.split(':')[1], state, isUnread: /:0*[1-9A-F]/.test(queues) };
+  });
+  const listening = new Set(
+    sockets.filter(({ state }) => state === LISTEN).map(({ port }) => port),
+  );
+  return sockets.some(
+    ({ port, state, isUnread }) =>
+      isUnread && (state === LISTEN || (state === ESTABLISHED && listening.has(port))),
+  );
+}
+
+/**
+ * Waits until a process listens, because earlier connections would be refused. Also resolves on abort or timeout, with
+ * `silent` if the process is not listening then. Calls `notYet` once if the process is not ready at the first check.
+ */
+export async function untilReady(
+  look: () => Promise<ReadonlySet<string>>,
+  expected: ExpectedPorts,
+  options: Readonly<{
+    clock: Clock;
+    signal: AbortSignal;
+    /** How long the process has already been running. */
+    ranMs: number;
+    notYet: () => void;
+  }>,
+): Promise<'listening' | 'silent'> {
+  const { clock, signal, ranMs, notYet } = options;
+  const sinceMs = clock.monotonicMs() - ranMs;
+  for (let looks = 1; ; looks += 1) {
+    const open = await look();
+    const isOver = signal.aborted || clock.monotonicMs() - sinceMs >= patienceMs(open, expected);
+    if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
+    if (looks === 1) notYet();
+    // After an abort, check one last time.
+    await sleep(clock, doubledMs(looks, LOOKS), signal).catch(() => undefined);
+  }
+}

@@ -1,0 +1,304 @@
+import type { Clock, Timer } from '../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import { isAttachment } from '../../../shared/model/attachment.ts';
+import { portKey } from '../../../shared/model/port-key.ts';
+import { isTerminal } from '../../../shared/model/task-state.ts';
+import { removeWithVolumes } from '../../containers/common/remove-container.ts';
+import {
+  NO_TASK_DEFAULTS,
+  type TaskDefaults,
+  withTaskDefaults,
+} from '../../containers/common/task-defaults.ts';
+import type { Container } from '../../containers/runtime/types.ts';
+import type { MeasuredTask } from '../signals/types.ts';
+import { AssignmentSet } from './assignment-set.ts';
+import { localTask, TASK_ID_LABEL } from './container-config.ts';
+import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
+import { OwnTables } from './own-tables.ts';
+import { PartitionGuard } from './partition-guard.ts';
+import { type RunnerDeps, TaskRunner } from './runner.ts';
+import { isOnNodeLocalAlone, unwireTask, wiredTask } from './wiring.ts';
+
+/** Persists the latest assignments, without secrets, across restarts. */
+export interface AssignmentFile {
+  load(): Promise<Assignments | undefined>;
+  save(assignments: Assignments): Promise<void>;
+}
+
+export type TaskManagerDeps = Readonly<
+  Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'ownTables' | 'driverSecrets'> & {
+    /** If omitted, secrets from drivers are unavailable. */
+    fetchSecret?: FetchSecret;
+    /** The daemon's defaults for tasks, if any. */
+    defaults?: TaskDefaults;
+    file: AssignmentFile;
+    clock: Clock;
+    log: Log;
+  }
+>;
+
+const WITHOUT_MANAGERS: FetchSecret = () =>
+  Promise.reject(new ShoalError('unavailable', 'no manager can be asked for secrets of drivers'));
+const SAVE_AFTER_MS = 500;
+
+/**
+ * Manages all tasks on this host, with one runner each. The managers' assignments are authoritative. Containers left by
+ * an earlier agent process are adopted first, so that they are neither started twice nor stopped needlessly.
+ */
+export class TaskManager {
+  readonly #deps: TaskManagerDeps;
+  readonly #set = new AssignmentSet();
+  readonly #runners = new Map<string, TaskRunner>();
+  readonly #driverSecrets: DriverSecrets;
+  readonly #ownTables: OwnTables;
+  readonly #guard: PartitionGuard;
+  /** Task containers that have not been matched to an assignment yet. */
+  #orphans = new Map<string, Container>();
+  #dataPathPort = 4789;
+  #save: Timer | undefined;
+  #saving: Promise<void> = Promise.resolve();
+  #synchronized = false;
+  /**
+   * The network attachment tasks of standalone containers. They have no runner, because the code that creates the
+   * container requests them.
+   */
+  #attachments = new Map<string, Task>();
+
+  constructor(deps: TaskManagerDeps) {
+    this.#deps = deps;
+    this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
+    this.#ownTables = new OwnTables(deps.dataPlane, deps.clock);
+    const tasks = () => [...this.#runners.values()].map(({ task }) => task);
+    this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
+      const facts = { task: task.id, service: task.serviceName, afterMs };
+      deps.log.warn(
+        'no manager was reached for as long as the service allows: the task stops',
+        facts,
+      );
+      this.#runners.get(task.id)?.update({ ...task, desiredState: TaskState.SHUTDOWN });
+    });
+  }
+
+  /**
+   * Adopts the existing task containers, using the saved assignments to find their tasks. Containers without a saved
+   * task are kept until the managers send assignments.
+   */
+  async adopt(): Promise<void> {
+    const { runtime, dataPlane, file, host } = this.#deps;
+    const saved = await file.load();
+    this.#orphans = new Map(
+      (await runtime.list()).flatMap((container) => {
+        const taskId = container.config.labels[TASK_ID_LABEL];
+        return taskId === undefined ? [] : [[taskId, container] as const];
+      }),
+    );
+    if (saved !== undefined) this.#set.apply(saved);
+    const kept = this.#set
+      .tasks()
+      .filter((task) => this.#orphans.has(task.id))
+      .map((task) => this.#withDefaults(task));
+    const named = new Map(kept.map((task) => [task.id, task]));
+    dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
+    await dataPlane.adopt(
+      [...this.#orphans].flatMap(([id, container]) => {
+        if (!isOnDataPlane(container)) return [];
+        const task = named.get(id);
+        return task === undefined
+          ? wiredTask(id, container.config)
+          : localTask(task, host, container.config.id);
+      }),
+    );
+    for (const task of kept) this.#add(task);
+    this.#guard.look();
+  }
+
+  /** Records that the managers confirmed this host as alive at the given monotonic time. */
+  seen(atMs: number): void {
+    this.#guard.seen(atMs);
+  }
+
+  assignments(message: Assignments): void {
+    const diff = this.#set.apply(message);
+    if (diff.networkChanged) {
+      this.#deps.dataPlane.setView(this.#set.view(this.#deps.host.nodeId, this.#dataPathPort));
+    }
+    if (message.complete) {
+      this.#ownTables.renewed(this.#set.revision);
+      this.#attachments = new Map();
+    }
+    for (const id of diff.removedTasks) this.#attachments.delete(id);
+    for (const task of diff.tasks) if (isAttachment(task)) this.#attachments.set(task.id, task);
+    const tasks = diff.tasks
+      .filter((task) => !isAttachment(task))
+      .map((task) => this.#withDefaults(task));
+    this.#adoptNamed(tasks);
+    for (const task of tasks) {
+      const runner = this.#runners.get(task.id);
+      if (runner === undefined) this.#add(task);
+      else runner.update(task, this.#set.drainWaitsFor(task.id));
+    }
+    for (const id of diff.removedTasks) this.#runners.get(id)?.remove();
+    if (message.complete) {
+      this.#synchronized = true;
+      // Remove the runners of saved tasks that are no longer assigned, and the containers that match no task.
+      const listed = new Set(diff.tasks.map(({ id }) => id));
+      for (const [id, runner] of this.#runners) if (!listed.has(id)) runner.remove();
+      void this.#dropOrphans();
+    }
+    this.#guard.look();
+    this.#saveSoon();
+  }
+
+  /** Returns the attachment tasks of this host's standalone containers, and the store index that they reflect. */
+  get attachments(): Readonly<{ byId: ReadonlyMap<string, Task>; revision: number }> {
+    return { byId: this.#attachments, revision: this.#set.revision };
+  }
+
+  /** Returns the cluster networks assigned to this host. This also works while no manager is reachable. */
+  networks(): readonly Network[] {
+    return this.#set.networks();
+  }
+
+  setDataPathPort(port: number): void {
+    if (port !== 0) this.#dataPathPort = port;
+  }
+
+  task(taskId: string): Task | undefined {
+    return this.#runners.get(taskId)?.task;
+  }
+
+  containerOf(taskId: string): string | undefined {
+    return this.#runners.get(taskId)?.containerId;
+  }
+
+  /** Returns the image references of all tasks on this host, as their services specify them. */
+  images(): string[] {
+    return [...this.#runners.values()].flatMap(({ task }) => task.spec?.container?.image ?? []);
+  }
+
+  /** Returns the host-mode ports that tasks on this node publish, as `tcp/80`. */
+  hostPorts(): string[] {
+    const ports = [...this.#runners.values()].flatMap(({ task }) => task.ports);
+    return ports.filter(({ publishMode }) => publishMode === 'host').map(portKey);
+  }
+
+  /** Returns the local tasks whose metrics should be sampled, with their containers if those exist. */
+  measured(): MeasuredTask[] {
+    const samplings = this.#set.samplings();
+    if (samplings.size === 0) return [];
+    const measured: MeasuredTask[] = [];
+    for (const [taskId, { task, containerId }] of this.#runners) {
+      const sampling = samplings.get(task.serviceId);
+      if (sampling === undefined) continue;
+      const { serviceId, resources, requests } = sampling;
+      measured.push({ taskId, serviceId, containerId, resources, requests });
+    }
+    return measured;
+  }
+
+  /** Stops and removes the containers of all tasks. Called when the node leaves the cluster. */
+  async removeAll(): Promise<void> {
+    this.#guard.close();
+    const runners = [...this.#runners.values()];
+    for (const runner of runners) runner.remove();
+    // Remove unmatched containers even if no assignments were ever received.
+    this.#synchronized = true;
+    await Promise.allSettled([...runners.map(({ done }) => done), this.#dropOrphans()]);
+    // The caller deletes the assignment file next. A later write would be mistaken for the assignments of the next
+    // cluster.
+    this.#save?.cancel();
+    await this.#saving;
+  }
+
+  #withDefaults(task: Task): Task {
+    return withTaskDefaults(task, this.#deps.defaults ?? NO_TASK_DEFAULTS);
+  }
+
+  /**
+   * Adopts the networking of running containers whose tasks were missing from the saved assignments. Their ports are
+   * only known now.
+   */
+  #adoptNamed(tasks: readonly Task[]): void {
+    const { dataPlane, host, log } = this.#deps;
+    const wired = tasks.flatMap((task) => {
+      const container = this.#orphans.get(task.id);
+      return container !== undefined && isOnDataPlane(container)
+        ? localTask(task, host, container.config.id)
+        : [];
+    });
+    if (wired.length === 0) return;
+    dataPlane
+      .adopt(wired)
+      .catch((error) => log.warn('cannot take over wiring', { error: messageOf(error) }));
+  }
+
+  #add(task: Task): void {
+    const existing = this.#orphans.get(task.id);
+    this.#orphans.delete(task.id);
+    const { log } = this.#deps;
+    if (existing === undefined && isTerminal(task.status?.state ?? TaskState.NEW)) return;
+    const runner = new TaskRunner(
+      {
+        ...this.#deps,
+        ownTables: this.#ownTables,
+        driverSecrets: this.#driverSecrets,
+        secret: (id) => this.#set.secret(id),
+        config: (id) => this.#set.config(id),
+        network: (id) => this.#set.network(id),
+        report: (id, status) => {
+          if (isTerminal(status.state)) this.#driverSecrets.release(id);
+          this.#deps.report(id, status);
+        },
+      },
+      task,
+      existing,
+      this.#set.drainWaitsFor(task.id),
+    );
+    this.#runners.set(task.id, runner);
+    runner.done
+      .catch((error) =>
+        log.error('a task runner broke', { task: task.id, error: messageOf(error) }),
+      )
+      .finally(() => {
+        this.#driverSecrets.release(task.id);
+        if (this.#runners.get(task.id) === runner) this.#runners.delete(task.id);
+      });
+  }
+
+  async #dropOrphans(): Promise<void> {
+    if (!this.#synchronized) return;
+    const { log } = this.#deps;
+    const orphans = [...this.#orphans];
+    this.#orphans.clear();
+    const removals = orphans.map(([taskId, container]) =>
+      Promise.all([
+        removeWithVolumes(this.#deps, container.config.id),
+        unwireTask(this.#deps, taskId, container.config.id),
+      ]).catch((error) =>
+        log.warn('cannot remove a left-over container', {
+          container: container.config.id,
+          error: messageOf(error),
+        }),
+      ),
+    );
+    await Promise.all(removals);
+  }
+
+  #saveSoon(): void {
+    this.#save ??= this.#deps.clock.after(SAVE_AFTER_MS, () => {
+      this.#save = undefined;
+      this.#saving = this.#deps.file
+        .save(this.#set.forDisk())
+        .catch((error) =>
+          this.#deps.log.error('cannot save the assignments', { error: messageOf(error) }),
+        );
+    });
+  }
+}
+
+function isOnDataPlane({ state, config }: Container): boolean {
+  return ['running', 'created'].includes(state.status) && !isOnNodeLocalAlone(config);
+}

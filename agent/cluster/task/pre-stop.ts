@@ -1,0 +1,44 @@
+import type { Clock } from '../../../shared/clock.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import { preStopOf } from '../../../shared/model/rollout-labels.ts';
+import { nsToMs } from '../../../shared/model/units.ts';
+import { runInside } from '../../containers/common/run-inside.ts';
+import type { Stop } from '../../containers/common/stop-container.ts';
+import type { Runtime } from '../../containers/runtime/types.ts';
+
+/** Docker's default grace period. */
+const GRACE_MS = 10_000;
+const OUTPUT_BYTES = 1024;
+
+/**
+ * Runs the service's pre-stop command in a task's container. The command can use the whole grace period, and the
+ * remainder is returned for the stop signal. A failure is logged and does not prevent the stop.
+ */
+export async function runPreStop(
+  deps: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock; log: Log }>,
+  task: Task,
+  { containerId, exit }: Pick<Stop, 'containerId' | 'exit'>,
+): Promise<Pick<Stop, 'graceMs'>> {
+  const command = preStopOf(task.serviceLabels);
+  if (command === undefined) return {};
+  const grace = task.spec?.container?.stopGracePeriodNs;
+  const graceMs = grace === undefined ? GRACE_MS : nsToMs(grace);
+  const startedAtMs = deps.clock.monotonicMs();
+  const over = new AbortController();
+  const ran = runInside(
+    deps,
+    containerId,
+    command,
+    { timeoutMs: graceMs, outputBytes: OUTPUT_BYTES },
+    over.signal,
+  );
+  // If the command makes the main process exit, the command may be killed before it finishes.
+  await Promise.race([ran, exit]);
+  over.abort();
+  const result = await Promise.race([ran, exit.then(() => undefined)]);
+  if (result !== undefined && (result.kind !== 'ended' || result.exitCode !== 0)) {
+    deps.log.warn('the command before a stop failed', { task: task.id, ...result });
+  }
+  return { graceMs: Math.max(0, graceMs - (deps.clock.monotonicMs() - startedAtMs)) };
+}

@@ -1,0 +1,52 @@
+import type { Clock, Timer } from '../../../shared/clock.ts';
+
+/** Delay before slow steps are reported. Most tasks are prepared within this time. */
+const SHOWN_AFTER_MS = 5_000;
+
+/** Reports the reason why a step has to be retried. */
+export type Note = (why: string) => void;
+
+/**
+ * Reports the steps that are delaying a task's start. A step that is being retried is reported immediately, and other
+ * steps once they are slow. Otherwise an operator would only see "preparing".
+ */
+export class Preparation {
+  readonly #clock: Clock;
+  readonly #report: (steps: string) => void;
+  /** Maps each active step to its last error, or '' if it has not failed. */
+  readonly #steps = new Map<string, string>();
+  #timer: Timer | undefined;
+  #isShown = false;
+
+  constructor(clock: Clock, report: (steps: string) => void) {
+    this.#clock = clock;
+    this.#report = report;
+  }
+
+  /** Runs `work` as a step. `step` describes it, as in "pulling image web:1". */
+  async during<T>(step: string, work: (note: Note) => Promise<T>): Promise<T> {
+    this.#steps.set(step, '');
+    this.#timer ??= this.#clock.after(SHOWN_AFTER_MS, () => this.#show());
+    try {
+      return await work((why) => {
+        if (this.#steps.get(step) === why) return;
+        this.#steps.set(step, why);
+        this.#show();
+      });
+    } finally {
+      this.#steps.delete(step);
+      if (this.#isShown) this.#show();
+    }
+  }
+
+  end(): void {
+    this.#timer?.cancel();
+    this.#steps.clear();
+  }
+
+  #show(): void {
+    if (this.#steps.size === 0) return;
+    this.#isShown = true;
+    this.#report([...this.#steps].map(([step, why]) => step + (why && `: ${why}`)).join('; '));
+  }
+}

@@ -1,0 +1,233 @@
+// Two components attach a task's networks. The data plane handles overlay networks, and HostNetworks handles node-local
+// ones. The data plane owns the namespace, the resolver and the host ports, unless the task only has node-local
+// networks.
+import { ShoalError } from '../../../shared/errors.ts';
+import type { Network, PortConfig, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isId } from '../../../shared/ids.ts';
+import { withoutPrefix } from '../../../shared/model/cidr.ts';
+import { isLocalDriver } from '../../../shared/model/node-local.ts';
+import { taskName } from '../../../shared/model/task-name.ts';
+import type { HostFacts } from '../../containers/common/task-template.ts';
+import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtime/types.ts';
+import type {
+  HostAttachment,
+  HostNetworkSpec,
+  HostNetworks,
+  HostWiring,
+  PublishRequest,
+} from '../../network/bridge/types.ts';
+import { EGRESS_NETWORK, taskNamespace } from '../../network/model/names.ts';
+import type { DataPlane, LocalTask, Wiring } from '../../network/model/types.ts';
+import {
+  localTask,
+  SERVICE_ID_LABEL,
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+} from './container-config.ts';
+
+export type WiringDeps = Readonly<{
+  dataPlane: DataPlane;
+  hostNetworks: Pick<HostNetworks, 'attach' | 'detach'>;
+  host: HostFacts;
+  network(id: string): Network | undefined;
+}>;
+
+/** The container to attach. An existing container keeps its addresses, because its hosts file refers to them. */
+export type WiredContainer = Pick<ContainerConfig, 'id'> &
+  Partial<Pick<ContainerConfig, 'network'>>;
+
+/**
+ * Attaches a task to its networks. It is idempotent. Throws ShoalError `unavailable` if this host has not received a
+ * network yet.
+ */
+export async function wireTask(
+  deps: WiringDeps,
+  task: Task,
+  container: WiredContainer,
+  signal: AbortSignal,
+): Promise<Wiring> {
+  const local = localTask(task, deps.host, container.id);
+  const nodeLocal = task.networks.filter(({ addresses }) => addresses.length === 0);
+  if (nodeLocal.length === 0) return deps.dataPlane.attach(local, signal);
+  const isShared = local.attachments.length > 0 || local.isBridged;
+  const shared = isShared ? await deps.dataPlane.attach(local, signal) : undefined;
+  const endpoints = nodeLocal.map(({ networkId, aliases }, index) => ({
+    network: networkId,
+    definition: definitionOf(networkId, deps.network(networkId)),
+    aliases: [task.serviceName, ...aliases],
+    ...addressesOf(endpointsOf(container).find((each) => each.networkId === networkId)),
+    ...named(local.interfaceNames?.[networkId], shared && shared.interfaces.length + index),
+  }));
+  const attachment = {
+    containerId: container.id,
+    name: taskName(task),
+    hostname: local.hostname,
+    nameservers: local.nameservers,
+    endpoints,
+    ports: shared
+      ? []
+      : local.hostPorts.map((port) =>
+          publishing(port.protocol, port.targetPort, port.publishedPort),
+        ),
+    sharedNamespace: shared && taskNamespace(task.id),
+  };
+  return joined(shared, await deps.hostNetworks.attach(attachment, signal));
+}
+
+/** Detaches a task from its networks. Does nothing if it is not attached. */
+export async function unwireTask(
+  deps: Pick<WiringDeps, 'dataPlane' | 'hostNetworks'>,
+  taskId: string,
+  containerId: string,
+): Promise<void> {
+  await deps.hostNetworks.detach(containerId);
+  await deps.dataPlane.detach(taskId);
+}
+
+/** Returns the host ports assigned to a container, including dynamic ones. */
+export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
+  return ports.map(({ protocol, target, published }) => ({
+    name: '',
+    protocol,
+    targetPort: target,
+    publishedPort: published,
+    publishMode: 'host',
+  }));
+}
+
+/** Reports whether a container only has node-local networks, so that the data plane is not involved. */
+export function isOnNodeLocalAlone(config: ContainerConfig): boolean {
+  const endpoints = endpointsOf(config);
+  return endpoints.length > 0 && endpoints.every(isNodeLocalEnd);
+}
+
+/**
+ * Reconstructs the data plane's attachment of a task from its container. The saved assignments can lack the task,
+ * because they are written half a second after a change and can be unreadable. Without this, the running task would
+ * lose its network.
+ */
+export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | [] {
+  const { network, hostname, labels } = config;
+  if (network.mode !== 'netns') return [];
+  const endpoints = network.endpoints.filter((endpoint) => !isNodeLocalEnd(endpoint));
+  const attachments = endpoints
+    .filter(({ networkId }) => networkId !== EGRESS_NETWORK)
+    .map(({ networkId, address, address6 }) => ({
+      networkId,
+      address,
+      ...(address6 && { address6 }),
+    }));
+  const isBridged = attachments.length > 0 && attachments.length < endpoints.length;
+  const names = endpoints.flatMap(({ networkId, interfaceName }) =>
+    interfaceName === undefined ? [] : [[networkId, interfaceName] as const],
+  );
+  return {
+    taskId,
+    serviceId: labels[SERVICE_ID_LABEL] ?? '',
+    hostname,
+    attachments,
+    hostPorts: [],
+    ...(network.nameservers && { nameservers: network.nameservers }),
+    ...(isBridged && { isBridged }),
+    ...(names.length > 0 && { interfaceNames: Object.fromEntries(names) }),
+  };
+}
+
+/**
+ * Reconstructs the node-local attachment of a task for `HostNetworks.adopt`. Returns undefined if it has no node-local
+ * network.
+ */
+export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | undefined {
+  const { id, name, hostname, labels, network, ports = [] } = config;
+  const taskId = labels[TASK_ID_LABEL];
+  if (taskId === undefined || network.mode !== 'netns') return undefined;
+  if (!network.endpoints.some(isNodeLocalEnd)) return undefined;
+  const isShared = !isOnNodeLocalAlone(config);
+  return {
+    containerId: id,
+    name,
+    hostname,
+    nameservers: network.nameservers,
+    endpoints: network.endpoints.flatMap((endpoint, index) => {
+      if (!isNodeLocalEnd(endpoint)) return [];
+      return {
+        network: endpoint.networkId,
+        // The service name is not an alias on networks added with `docker network connect`.
+        aliases: isId(endpoint.networkId)
+          ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
+          : endpoint.aliases,
+        ...addressesOf(endpoint),
+        ...named(endpoint.interfaceName, isShared ? index : undefined),
+      };
+    }),
+    ports: isShared
+      ? []
+      : ports.map((port) => publishing(port.protocol, port.target, port.published)),
+    sharedNamespace: isShared ? taskNamespace(taskId) : undefined,
+  };
+}
+
+function definitionOf(id: string, network: Network | undefined): HostNetworkSpec {
+  const driver = network?.spec?.driver;
+  if (network?.spec === undefined || !isLocalDriver(driver)) {
+    throw new ShoalError('unavailable', `network ${id} is not known on this host yet`);
+  }
+  const {
+    name,
+    labels,
+    driverOptions: options,
+    internal,
+    ipv6,
+    ipam: pools,
+    configFrom,
+  } = network.spec;
+  return {
+    name,
+    driver,
+    labels,
+    options,
+    internal,
+    ipv6,
+    pools,
+    ...(configFrom && { configFrom }),
+  };
+}
+
+function joined(shared: Wiring | undefined, own: HostWiring): Wiring {
+  const added = own.endpoints.map((endpoint) => ({
+    ...endpoint,
+    name: endpoint.interfaceName,
+    isIngress: false,
+  }));
+  if (shared !== undefined) return { ...shared, interfaces: [...shared.interfaces, ...added] };
+  // On a bridge with IPv6 each port is listed for both families.
+  const hostPorts = own.hostPorts.filter((_, index) => own.ports[index]?.hostAddress !== '::');
+  return { ...own, hostPorts, interfaces: added };
+}
+
+function endpointsOf({ network }: WiredContainer): readonly ContainerEndpoint[] {
+  return network?.mode === 'netns' ? network.endpoints : [];
+}
+
+function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
+  return endpointId !== undefined;
+}
+
+/**
+ * Returns the interface name setting. `index` is the interface's position in a data plane namespace. If both arguments
+ * are undefined, HostNetworks chooses the name.
+ */
+function named(asked: string | undefined, index: number | undefined) {
+  const interfaceName = asked ?? (index === undefined ? undefined : `eth${index}`);
+  return interfaceName === undefined ? {} : { interfaceName };
+}
+
+function addressesOf(endpoint: ContainerEndpoint | undefined) {
+  const { address = '', address6 = '' } = endpoint ?? {};
+  return { address: withoutPrefix(address), address6: withoutPrefix(address6) };
+}
+
+function publishing(given: string, target: number, published: number): PublishRequest {
+  const protocol = given === 'udp' || given === 'sctp' ? given : 'tcp';
+  return { protocol, target, hostAddress: '', first: published, last: published };
+}

@@ -1,0 +1,151 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
+import { nsToMs } from '../../../shared/model/units.ts';
+import type { Runtime } from '../runtime/types.ts';
+import type { HealthBook } from './health-book.ts';
+import { runInside } from './run-inside.ts';
+
+export type Health = Readonly<{ healthy: boolean; output: string }>;
+
+// Docker's defaults.
+const INTERVAL_MS = 30_000;
+const TIMEOUT_MS = 30_000;
+const START_INTERVAL_MS = 5_000;
+const RETRIES = 3;
+const OUTPUT_BYTES = 4096;
+
+export type Probe = Readonly<{ ok: boolean; output: string; exitCode: number }>;
+export type HealthState = Readonly<{
+  healthy: boolean;
+  /** Whether the container was declared unhealthy and has not recovered since. */
+  unhealthy?: boolean;
+  failures: number;
+  startedAtMs: number;
+}>;
+
+/**
+ * Returns the state after a probe, and a verdict if the health status changed. A container becomes healthy on the first
+ * success and unhealthy after `retries` consecutive failures. Failures in the start period do not count until it has
+ * been healthy once.
+ */
+export function afterProbe(
+  state: HealthState,
+  probe: Probe,
+  check: Healthcheck,
+  nowMs: number,
+): { state: HealthState; verdict: Health | undefined } {
+  if (probe.ok) {
+    const verdict = state.healthy ? undefined : { healthy: true, output: probe.output.trim() };
+    return { state: { ...state, healthy: true, unhealthy: false, failures: 0 }, verdict };
+  }
+  const failures = isStarting(state, check, nowMs) ? 0 : state.failures + 1;
+  if (state.unhealthy || failures < (check.retries || RETRIES)) {
+    return { state: { ...state, failures }, verdict: undefined };
+  }
+  return {
+    state: { ...state, healthy: false, unhealthy: true, failures },
+    verdict: { healthy: false, output: probe.output.trim() },
+  };
+}
+
+function isStarting(state: HealthState, check: Healthcheck, nowMs: number): boolean {
+  const isNew = !state.healthy && !state.unhealthy;
+  return isNew && nowMs - state.startedAtMs < nsToMs(check.startPeriodNs);
+}
+
+/**
+ * Yields the health status changes of a running container. Without a health check, it yields one healthy verdict after
+ * `up` resolves, or immediately if checks are disabled with `NONE`. It ends when the signal aborts, or after the first
+ * unhealthy verdict unless `goesOn` is set.
+ */
+export async function* monitorHealth(options: {
+  runtime: Runtime;
+  clock: Clock;
+  containerId: string;
+  check: Healthcheck | undefined;
+  /** Resolves when the container is ready or the signal aborts. */
+  up: () => Promise<void>;
+  goesOn?: boolean;
+  book: HealthBook;
+  signal: AbortSignal;
+}): AsyncGenerator<Health> {
+  const { clock, signal, book, containerId } = options;
+  const check = options.check;
+  const cmd = check === undefined ? undefined : commandOf(check.test);
+  if (check === undefined || cmd === undefined) {
+    if (check?.test[0] !== 'NONE') await options.up();
+    if (signal.aborted) return;
+    yield { healthy: true, output: '' };
+    return;
+  }
+  book.begin(containerId, check);
+  let state: HealthState = { healthy: false, failures: 0, startedAtMs: clock.monotonicMs() };
+  while (!signal.aborted) {
+    const waitMs = isStarting(state, check, clock.monotonicMs())
+      ? nsToMs(check.startIntervalNs) || START_INTERVAL_MS
+      : nsToMs(check.intervalNs) || INTERVAL_MS;
+    if (!(await sleptWell(clock, waitMs, signal))) return;
+    if ((await options.runtime.get(containerId))?.state.status === 'paused') continue;
+    const startedAtMs = clock.now();
+    const probe = await runProbe(
+      options.runtime,
+      clock,
+      containerId,
+      cmd,
+      nsToMs(check.timeoutNs) || TIMEOUT_MS,
+      signal,
+    );
+    if (signal.aborted) return;
+    const next = afterProbe(state, probe, check, clock.monotonicMs());
+    state = next.state;
+    const { exitCode, output } = probe;
+    book.note(
+      containerId,
+      { startedAtMs, endedAtMs: clock.now(), exitCode, output },
+      { status: statusOf(state), failingStreak: state.failures },
+    );
+    if (next.verdict !== undefined) yield next.verdict;
+    if (next.verdict?.healthy === false && !options.goesOn) return;
+  }
+}
+
+function statusOf({ healthy, unhealthy }: HealthState): 'starting' | 'healthy' | 'unhealthy' {
+  if (unhealthy) return 'unhealthy';
+  return healthy ? 'healthy' : 'starting';
+}
+
+/** Returns the probe command, or undefined for `["NONE"]` or an empty test. `CMD-SHELL` runs through the shell. */
+function commandOf(test: readonly string[]): readonly string[] | undefined {
+  const [kind, ...rest] = test;
+  if (kind === 'CMD' && rest.length > 0) return rest;
+  if (kind === 'CMD-SHELL' && rest[0] !== undefined) return ['/bin/sh', '-c', rest[0]];
+  return undefined;
+}
+
+async function sleptWell(clock: Clock, delayMs: number, signal: AbortSignal): Promise<boolean> {
+  try {
+    await sleep(clock, delayMs, signal);
+    return true;
+  } catch {
+    // The signal aborted because the container has exited or is being stopped.
+    return false;
+  }
+}
+
+async function runProbe(
+  runtime: Runtime,
+  clock: Clock,
+  containerId: string,
+  cmd: readonly string[],
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<Probe> {
+  const limits = { timeoutMs, outputBytes: OUTPUT_BYTES };
+  const ran = await runInside({ runtime, clock }, containerId, cmd, limits, signal);
+  if (ran.kind === 'failed') return { ok: false, output: ran.message, exitCode: -1 };
+  if (ran.kind === 'late') {
+    const output = `Health check exceeded timeout (${timeoutMs} ms)`;
+    return { ok: false, output, exitCode: -1 };
+  }
+  return { ok: ran.exitCode === 0, output: ran.output, exitCode: ran.exitCode };
+}

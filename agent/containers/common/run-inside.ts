@@ -1,0 +1,56 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { ownTime } from '../../../shared/own-time.ts';
+import type { Runtime } from '../runtime/types.ts';
+
+export type RanInside =
+  | Readonly<{ kind: 'ended'; exitCode: number; output: string }>
+  | Readonly<{ kind: 'late' }>
+  /** The command could not be run, or the signal aborted. */
+  | Readonly<{ kind: 'failed'; message: string }>;
+
+/**
+ * Runs a command in a container as the container's user, for at most `timeoutMs`. Returns the beginning of its output.
+ */
+export async function runInside(
+  { runtime, clock }: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock }>,
+  containerId: string,
+  cmd: readonly string[],
+  { timeoutMs, outputBytes }: Readonly<{ timeoutMs: number; outputBytes: number }>,
+  signal: AbortSignal,
+): Promise<RanInside> {
+  const late = new AbortController();
+  // The command may finish while the daemon is stalled. ownTime() lets its result be read before the timeout fires.
+  const timer = ownTime(clock).after(timeoutMs, () => late.abort());
+  try {
+    const process = await runtime.exec(
+      containerId,
+      {
+        cmd,
+        env: [],
+        workingDir: '',
+        user: '',
+        tty: false,
+        attachStdin: false,
+        attachStdout: true,
+        attachStderr: true,
+        privileged: false,
+      },
+      AbortSignal.any([signal, late.signal]),
+    );
+    late.signal.addEventListener('abort', () => void process.kill(9).catch(() => undefined), {
+      once: true,
+    });
+    let output = '';
+    for await (const { data } of process.output()) {
+      if (output.length < outputBytes) output += new TextDecoder().decode(data);
+    }
+    const exitCode = await process.wait();
+    if (late.signal.aborted) return { kind: 'late' };
+    return { kind: 'ended', exitCode, output: output.slice(0, outputBytes) };
+  } catch (error) {
+    return late.signal.aborted ? { kind: 'late' } : { kind: 'failed', message: messageOf(error) };
+  } finally {
+    timer.cancel();
+  }
+}

@@ -1,0 +1,45 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/signal.ts';
+import { within } from '../../../shared/within.ts';
+import type { Runtime } from '../runtime/types.ts';
+
+/** How long to wait after SIGKILL. A process that is still alive then is reported as stuck in the kernel. */
+const KILL_WAIT_MS = 10_000;
+/** Docker's default grace period. */
+const GRACE_MS = 10_000;
+
+/** The exit status of a process. */
+export type Outcome = Readonly<{ exitCode: number; oomKilled: boolean; error?: string }>;
+
+export type Stop = Readonly<{
+  containerId: string;
+  /** The signal to send. If empty, the container's configured signal is used. */
+  stopSignal: string;
+  /** Time until SIGKILL. Undefined uses the container's configured value, and a negative value waits forever. */
+  graceMs?: number;
+  /** Settles when the process has exited. */
+  exit: Promise<Outcome>;
+}>;
+
+/** Sends the stop signal, waits for the grace period, and then sends SIGKILL. */
+export async function stopContainer(
+  { runtime, clock, log }: Readonly<{ runtime: Runtime; clock: Clock; log: Log }>,
+  stop: Stop,
+): Promise<Outcome> {
+  const { containerId, exit } = stop;
+  const config = (await runtime.get(containerId))?.config;
+  // Like Docker, fall back to SIGTERM if the image names an unknown signal.
+  const signal = signalNumber(stop.stopSignal || config?.stopSignal || '') ?? SIGTERM;
+  await runtime.kill(containerId, signal);
+  const graceMs = stop.graceMs ?? config?.stopGraceMs ?? GRACE_MS;
+  if (graceMs < 0 || (await within(clock, graceMs, exit))) return exit;
+  await runtime.kill(containerId, SIGKILL);
+  if (await within(clock, KILL_WAIT_MS, exit)) return exit;
+  log.error('a container does not die of SIGKILL', { container: containerId });
+  throw new ShoalError(
+    'internal',
+    'the container does not end: its process is stuck in the kernel',
+  );
+}

@@ -1,0 +1,31 @@
+import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
+import { gauge } from '../../../shared/metrics.ts';
+import type { DiskStatus } from './pressure.ts';
+
+/** Returns the metrics of the disks that hold this host's state. */
+export function diskMetrics(disks: readonly DiskStatus[]): Metric[] {
+  const each = (value: (disk: DiskStatus) => number) =>
+    disks.map((disk) => [{ path: disk.path }, value(disk)] as const);
+  return [
+    gauge(
+      'shoal_disk_pressure',
+      'Whether a state disk is low on space or inodes, or is read-only: 1 or 0.',
+      each(({ causes }) => Number(causes.length > 0)),
+    ),
+    gauge(
+      'shoal_disk_free_bytes',
+      'Available space on a state disk.',
+      each(({ freeBytes }) => freeBytes),
+    ),
+    gauge(
+      'shoal_disk_size_bytes',
+      'Size of a state disk.',
+      each(({ totalBytes }) => totalBytes),
+    ),
+    gauge(
+      'shoal_disk_free_inodes',
+      'Available inodes on a state disk.',
+      each(({ freeInodes }) => freeInodes),
+    ),
+  ];
+}

@@ -1,0 +1,95 @@
+import { byteText } from '../../../shared/model/byte-text.ts';
+
+/** Usage of the file system that holds `path`. */
+export type DiskUsage = Readonly<{
+  path: string;
+  freeBytes: number;
+  totalBytes: number;
+  freeInodes: number;
+  /** 0 on file systems that allocate inodes on demand, such as btrfs. */
+  totalInodes: number;
+  isWritable: boolean;
+}>;
+
+/** An absolute amount, or a share of the file system's total. */
+export type Threshold = Readonly<{ amount: number }> | Readonly<{ percent: number }>;
+
+/** A threshold of 0 disables its check. An absent threshold has the default. */
+export type PressureSettings = Readonly<{ minFree?: Threshold; minFreeInodes?: Threshold }>;
+
+export type PressureCause = 'read-only' | 'space' | 'inodes';
+
+export type DiskStatus = DiskUsage & Readonly<{ causes: readonly PressureCause[] }>;
+
+// A percentage alone would take a large disk out of service while it has many gigabytes free.
+// An amount alone would make a small disk unusable. The default is the smaller of the two.
+const DEFAULT_PERCENT = 5;
+const DEFAULT_MAX_BYTES = 2 * 1024 ** 3;
+const DEFAULT_MAX_INODES = 50_000;
+/** Pressure ends at this multiple of the threshold, so that usage near the threshold does not make it flap. */
+const RECOVERY_FACTOR = 1.25;
+
+const FREE_SPACE_REMEDY =
+  'free space with "docker rm", "docker rmi" or "docker system prune", or enlarge the disk';
+const READ_ONLY_REMEDY =
+  'check the kernel log, repair the file system and mount it read-write again';
+
+/** Evaluates a disk. `previous` is the result of the last evaluation, which provides the hysteresis. */
+export function diskStatus(
+  usage: DiskUsage,
+  settings: PressureSettings,
+  previous: readonly PressureCause[] = [],
+): DiskStatus {
+  const isLow = (cause: PressureCause, free: number, total: number, minimum: number) => {
+    const recovery = Math.min(minimum * RECOVERY_FACTOR, (minimum + total) / 2);
+    return total > 0 && free < (previous.includes(cause) ? Math.max(minimum, recovery) : minimum);
+  };
+  const { freeBytes, totalBytes, freeInodes, totalInodes } = usage;
+  const causes: PressureCause[] = usage.isWritable ? [] : ['read-only'];
+  if (isLow('space', freeBytes, totalBytes, minFreeBytes(usage, settings))) causes.push('space');
+  if (isLow('inodes', freeInodes, totalInodes, minFreeInodes(usage, settings))) {
+    causes.push('inodes');
+  }
+  return { ...usage, causes };
+}
+
+/**
+ * Describes why a disk is under pressure, or returns undefined. The text contains no current usage, because
+ * the managers store it and each change costs a Raft write.
+ */
+export function pressureReason(disk: DiskStatus, settings: PressureSettings): string | undefined {
+  const { path, causes } = disk;
+  if (causes.includes('read-only')) return `the disk of ${path} is read-only`;
+  if (causes.includes('space')) {
+    return `the disk of ${path} is low on space (minimum ${byteText(minFreeBytes(disk, settings), ' ')} free)`;
+  }
+  if (causes.includes('inodes')) {
+    return `the disk of ${path} is low on inodes (minimum ${minFreeInodes(disk, settings)} free)`;
+  }
+  return undefined;
+}
+
+export function remedyFor({ isWritable }: DiskUsage): string {
+  return isWritable ? FREE_SPACE_REMEDY : READ_ONLY_REMEDY;
+}
+
+/** Describes the current state of a disk, for example `the disk of /var/lib/shoal has 0 B and 12 inodes free`. */
+export function usageText(disk: DiskUsage): string {
+  if (!disk.isWritable) return `the disk of ${disk.path} is read-only`;
+  const inodes = disk.totalInodes === 0 ? '' : ` and ${disk.freeInodes} inodes`;
+  return `the disk of ${disk.path} has ${byteText(disk.freeBytes, ' ')}${inodes} free`;
+}
+
+function minFreeBytes({ totalBytes }: DiskUsage, { minFree }: PressureSettings): number {
+  return minimumOf(minFree, totalBytes, DEFAULT_MAX_BYTES);
+}
+
+function minFreeInodes({ totalInodes }: DiskUsage, settings: PressureSettings): number {
+  return minimumOf(settings.minFreeInodes, totalInodes, DEFAULT_MAX_INODES);
+}
+
+function minimumOf(threshold: Threshold | undefined, total: number, defaultMax: number): number {
+  const share = (percent: number) => Math.ceil((total * percent) / 100);
+  if (threshold === undefined) return Math.min(share(DEFAULT_PERCENT), defaultMax);
+  return 'amount' in threshold ? threshold.amount : share(threshold.percent);
+}

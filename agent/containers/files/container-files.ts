@@ -1,0 +1,135 @@
+import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
+import { untilZero } from '../../host/file-tool/until-zero.ts';
+import type { Runtime } from '../runtime/types.ts';
+import { type Change, parseChanges } from './changes.ts';
+import { absolutePath, baseName } from './container-path.ts';
+import type { ContainerLayers } from './io/container-layers.ts';
+import { syncContainerFiles } from './io/sync-files.ts';
+import { type PathStat, parsePathStat } from './path-stat.ts';
+
+export type ContainerFilesOptions = Readonly<{
+  runtime: Pick<Runtime, 'get' | 'withRoot'>;
+  tool: FileTool;
+  layers: Pick<ContainerLayers, 'folders' | 'user'>;
+}>;
+
+/** Options for extracting an archive. */
+export type UnpackOptions = Readonly<{
+  /** Whether to reject replacing a directory with a non-directory, or the reverse. */
+  keepKinds: boolean;
+  /** Whether the container's user, if one is configured, owns all files instead of the owners in the archive. */
+  asUser: boolean;
+}>;
+
+/**
+ * Accesses the files of running and stopped containers as their processes see them. Methods throw ShoalError
+ * `not-found` for a missing path, `permission-denied` for a read-only destination, and `invalid-argument` for an
+ * invalid path or archive.
+ */
+export class ContainerFiles {
+  readonly #runtime: ContainerFilesOptions['runtime'];
+  readonly #tool: FileTool;
+  readonly #layers: ContainerFilesOptions['layers'];
+
+  constructor({ runtime, tool, layers }: ContainerFilesOptions) {
+    this.#runtime = runtime;
+    this.#tool = tool;
+    this.#layers = layers;
+  }
+
+  async stat(id: string, path: string, signal: AbortSignal): Promise<PathStat> {
+    const whole = absolutePath(path);
+    const text = await this.#runtime.withRoot(id, (root) =>
+      this.#tool.read(['stat', root, whole], signal),
+    );
+    return parsePathStat(text.subarray(0, -1).toString());
+  }
+
+  /**
+   * Returns a tar stream of the path, with entries under its base name. The caller must read it to the end or abort
+   * `signal`.
+   */
+  async pack(
+    id: string,
+    path: string,
+    signal: AbortSignal,
+  ): Promise<{ stat: PathStat; tar: AsyncIterable<Uint8Array> }> {
+    const whole = absolutePath(path);
+    const name = baseName(whole);
+    const args = (root: string) => ['pack', root, whole, name === '/' ? '' : name];
+    return this.#stream(id, args, signal, async (output) => {
+      const { head, rest } = await untilZero(output);
+      return { stat: parsePathStat(head), tar: rest };
+    });
+  }
+
+  /** Extracts a tar stream into a directory of the container. */
+  async unpack(
+    id: string,
+    path: string,
+    tar: AsyncIterable<Uint8Array>,
+    { keepKinds, asUser }: UnpackOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const whole = absolutePath(path);
+    const config = (await this.#runtime.get(id))?.config;
+    const hasUser = asUser && config?.user !== '';
+    const user = hasUser ? await this.#layers.user(id) : undefined;
+    const owner = user === undefined ? '-' : `${user.uid}:${user.gid}`;
+    await this.#runtime.withRoot(id, async (root) => {
+      await this.#tool.feed(['unpack', root, whole, keepKinds ? 'k' : '-', owner], tar, signal);
+      await syncContainerFiles(root, config?.mounts ?? []);
+    });
+  }
+
+  /** Returns the container's changes relative to its image, with parents before their children. */
+  async changes(id: string, signal: AbortSignal): Promise<Change[]> {
+    const folders = await this.#layers.folders(id);
+    return parseChanges((await this.#tool.read(['changes', ...folders], signal)).toString());
+  }
+
+  /**
+   * Returns the root file system as a tar stream. It includes the files that mounts hide, but not the contents of the
+   * mounts.
+   */
+  async export(id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    const state = (await this.#runtime.get(id))?.state;
+    const isUp = state?.status === 'running' || state?.status === 'paused';
+    const pid = String(isUp ? state.pid : 0);
+    return this.#stream(
+      id,
+      (root) => ['export', root, pid],
+      signal,
+      async (output) => output,
+    );
+  }
+
+  /**
+   * Runs the file tool and returns the result of `open`. The container's root stays mounted until all output has been
+   * read.
+   */
+  async #stream<T>(
+    id: string,
+    args: (root: string) => readonly string[],
+    signal: AbortSignal,
+    open: (output: AsyncGenerator<Uint8Array, void, void>) => Promise<T>,
+  ): Promise<T> {
+    const opened = Promise.withResolvers<T>();
+    const work = this.#runtime.withRoot(id, async (root) => {
+      const { output, ended } = this.#tool.start(args(root), signal);
+      opened.resolve(await open(output));
+      await ended;
+    });
+    // Once the stream has been returned, errors surface at the end of the stream instead.
+    work.catch(opened.reject);
+    return opened.promise;
+  }
+}
+
+/** Converts a `not-found` error to Docker's message for a missing path. */
+export function fileMissing(error: unknown, path: string, container: string): unknown {
+  if (!isShoalError(error, 'not-found')) return error;
+  const message = `Could not find the file ${path} in container ${container}`;
+  return new ShoalError('not-found', message, { cause: error });
+}

@@ -1,0 +1,21 @@
+import { syncFileSystem } from '../../../../shared/io/tree-sync.ts';
+import type { ContainerMount } from '../../runtime/types.ts';
+
+/**
+ * Flushes files that were copied into a container so that they survive a power loss. It syncs every writable mount,
+ * because an archive can reach any of them through symlinks.
+ */
+export async function syncContainerFiles(
+  root: string,
+  mounts: readonly ContainerMount[],
+): Promise<void> {
+  const sources = mounts.flatMap((mount) =>
+    (mount.type === 'bind' || mount.type === 'volume') && !mount.readOnly ? [mount.source] : [],
+  );
+  const syncSource = (source: string) =>
+    syncFileSystem(source).catch((error: NodeJS.ErrnoException) => {
+      // The source of a bind mount can be deleted while the container runs.
+      if (error.code !== 'ENOENT') throw error;
+    });
+  await Promise.all([syncFileSystem(root), ...sources.map(syncSource)]);
+}

@@ -1,0 +1,275 @@
+import { backoffMs } from '../../../shared/backoff.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { isForwarding, logBufferBytes } from '../../../shared/model/log-driver.ts';
+import type { Random } from '../../../shared/random.ts';
+import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
+import type { ContainerConfig, LogLine } from '../runtime/types.ts';
+import type { Destination } from './io/destination.ts';
+import { type LogPlace, LogTail } from './io/log-tail.ts';
+import { readPlace, writePlace } from './io/place-file.ts';
+import { LineParts } from './line-parts.ts';
+
+export type ForwarderOptions = Readonly<{
+  destination: (config: ContainerConfig) => Destination | Promise<Destination>;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;
+
+const POLL_MIN_MS = 50;
+const POLL_MAX_MS = 1_000;
+/** Interval for saving the log position. After a crash, at most this much of the log is sent again. */
+const SAVE_EVERY_MS = 1_000;
+const RETRY = { firstMs: 200, lastMs: 15_000 };
+/**
+ * How long to retry the last lines of a removed container. STOP_MS is the limit for all containers at daemon shutdown.
+ */
+const REMOVED_MS = 60_000;
+const STOP_MS = 3_000;
+
+/** Forwards container logs to external receivers. After any interruption, it resumes from the saved position. */
+export class LogForwarders {
+  readonly #options: ForwarderOptions;
+  readonly #all = new Map<string, Forwarder>();
+  readonly #running = new Set<Promise<void>>();
+
+  constructor(options: ForwarderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Starts forwarding a container's log. `folder` is the container's directory, which contains `logs`. Does nothing if
+   * the log driver is local or the log is already being forwarded.
+   */
+  follow(config: ContainerConfig, folder: string): void {
+    if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;
+    const { log } = this.#options;
+    const about = { container: config.id, driver: config.logDriver };
+    try {
+      const forwarder = new Forwarder(config, folder, this.#options);
+      this.#all.set(config.id, forwarder);
+      const work = forwarder.run().catch((error: unknown) => {
+        log.error('log is no longer sent', { ...about, error: messageOf(error) });
+      });
+      this.#running.add(work);
+      void work.then(() => this.#running.delete(work));
+    } catch (error) {
+      log.error('log cannot be sent', { ...about, error: messageOf(error) });
+    }
+  }
+
+  /**
+   * Opens a container's log files so that their remaining lines can still be sent. Call it before the files are
+   * deleted.
+   */
+  async release(id: string): Promise<void> {
+    const forwarder = this.#all.get(id);
+    this.#all.delete(id);
+    await forwarder?.release();
+  }
+
+  /** Stops all forwarders, waiting up to STOP_MS. Unsent lines are sent after the daemon restarts. */
+  async close(): Promise<void> {
+    for (const forwarder of this.#all.values()) forwarder.stop();
+    this.#all.clear();
+    await Promise.race([Promise.all(this.#running), sleep(this.#options.clock, STOP_MS)]);
+  }
+}
+
+class Forwarder {
+  readonly #config: ContainerConfig;
+  readonly #folder: string;
+  readonly #options: ForwarderOptions;
+  readonly #tail: LogTail;
+  readonly #parts: LineParts;
+  /** Maximum backlog in non-blocking mode, beyond which lines are dropped. */
+  readonly #bufferBytes: number | undefined;
+  /** The position up to which the log has been sent. */
+  #place: LogPlace | undefined;
+  #readTo: LogPlace | undefined;
+  #isSaved = true;
+  #cannotSave = false;
+  #savedAtMs = 0;
+  #removedAtMs: number | undefined;
+  #isStopped = false;
+  #isOver = false;
+  #wake = new AbortController();
+
+  constructor(config: ContainerConfig, folder: string, options: ForwarderOptions) {
+    this.#config = config;
+    this.#folder = folder;
+    this.#options = options;
+    this.#place = readPlace(folder);
+    this.#readTo = this.#place;
+    this.#parts = new LineParts(options.random);
+    this.#tail = new LogTail(`${folder}/logs`, this.#place);
+    const { logOptions = {} } = config;
+    this.#bufferBytes = logOptions.mode === 'non-blocking' ? logBufferBytes(logOptions) : undefined;
+  }
+
+  async release(): Promise<void> {
+    if (this.#isOver) return;
+    await this.#tail.open().catch((error: unknown) => {
+      const why = { container: this.#config.id, error: messageOf(error) };
+      this.#options.log.warn('the last lines of a removed container cannot be read', why);
+    });
+    this.#removedAtMs = this.#options.clock.monotonicMs();
+    this.#wake.abort();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#wake.abort();
+  }
+
+  async run(): Promise<void> {
+    let destination: Destination | undefined;
+    try {
+      destination = await this.#options.destination(this.#config);
+      await this.#forward(destination);
+    } finally {
+      this.#isOver = true;
+      this.#save();
+      destination?.transport.close?.();
+      await this.#tail.close();
+    }
+  }
+
+  async #forward(to: Destination): Promise<void> {
+    let pollMs = POLL_MIN_MS;
+    let quietMs = 0;
+    while (!this.#isStopped) {
+      const isLast = this.#removedAtMs !== undefined;
+      const next = await this.#read();
+      if (next === 'failed') return;
+      if (next !== undefined) {
+        [pollMs, quietMs] = [POLL_MIN_MS, 0];
+        if (await this.#pass(to, next.lines, next.place)) continue;
+        return;
+      }
+      if (isLast) break;
+      if (quietMs >= (to.holdMs ?? 0) && !(await this.#flush(to))) return;
+      this.#save();
+      await this.#pause(pollMs);
+      quietMs += pollMs;
+      pollMs = Math.min(pollMs * 2, POLL_MAX_MS);
+    }
+    await this.#flush(to);
+  }
+
+  /** Sends the lines of one read. Returns false if the forwarder gave up. */
+  async #pass(to: Destination, lines: readonly LogLine[], place: LogPlace): Promise<boolean> {
+    const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
+    if (!(await this.#send(to, events))) return false;
+    // Keep the saved position before a buffered event so that a crash does not lose it. If an earlier event was
+    // completed, the buffered one began in this read.
+    if (!to.joiner?.isHolding) this.#advance(place);
+    else if (events.length > 0) this.#advance(this.#readTo);
+    const from = this.#readTo?.inode === place.inode ? this.#readTo.offset : 0;
+    this.#readTo = place;
+    const isSmall = place.offset - from < BLOCK_BYTES / 2 && !this.#tail.hasNewerFile;
+    const isEnding = this.#isStopped || this.#removedAtMs !== undefined;
+    if (to.gatherMs && isSmall && !isEnding) await this.#pause(to.gatherMs);
+    return true;
+  }
+
+  /** Sends the buffered multiline event. Returns false if the forwarder gave up. */
+  async #flush(to: Destination): Promise<boolean> {
+    if (!to.joiner?.isHolding) return true;
+    const isSent = await this.#send(to, to.joiner.flush());
+    if (isSent) this.#advance(this.#readTo);
+    return isSent;
+  }
+
+  #advance(place: LogPlace | undefined): void {
+    this.#place = place;
+    this.#isSaved = false;
+    if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
+  }
+
+  /**
+   * Reads the next lines, retrying from the same position after an error. Returns `failed` if the forwarder gave up.
+   */
+  async #read(): Promise<Awaited<ReturnType<LogTail['next']>> | 'failed'> {
+    const { random, log } = this.#options;
+    const about = { container: this.#config.id, driver: this.#config.logDriver };
+    for (let failures = 1; ; failures += 1) {
+      try {
+        const next = await this.#tail.next();
+        if (failures > 1) log.info('log is read again', about);
+        return next;
+      } catch (error) {
+        const why = { ...about, error: messageOf(error) };
+        if (failures === 1) log.warn('log waits: it cannot be read', why);
+        if (this.#isStopped || this.#isTooLate()) return 'failed';
+        // Close the files so that the next read reopens them, unless the container has been removed.
+        if (this.#removedAtMs === undefined) await this.#tail.close();
+        await this.#pause(backoffMs(failures, RETRY, random));
+      }
+    }
+  }
+
+  /** Reports whether the container was removed so long ago that its last lines should be dropped. */
+  #isTooLate(): boolean {
+    const removed = this.#removedAtMs;
+    return removed !== undefined && this.#options.clock.monotonicMs() - removed > REMOVED_MS;
+  }
+
+  /**
+   * Sends lines and retries on failure. Returns false if the forwarder is stopped or the container was removed too long
+   * ago.
+   */
+  async #send({ encode, transport }: Destination, lines: readonly LogLine[]): Promise<boolean> {
+    const packets = lines.flatMap(encode);
+    const { random, log } = this.#options;
+    const about = { container: this.#config.id, driver: this.#config.logDriver };
+    for (let failures = 1; ; failures += 1) {
+      try {
+        await transport.send(packets);
+        if (failures > 1) log.info('log is sent again', about);
+        return true;
+      } catch (error) {
+        const why = { ...about, error: messageOf(error) };
+        if (failures === 1) log.warn('log waits: it cannot be sent', why);
+        if (this.#isStopped) return false;
+        if (this.#isTooLate()) {
+          log.warn('the last lines of a removed container are lost', why);
+          return false;
+        }
+        if (this.#bufferBytes !== undefined) {
+          const skipped = await this.#tail.skipTo(this.#bufferBytes);
+          if (skipped > 0) log.warn('lines of a log are left out', { ...about, bytes: skipped });
+        }
+        await this.#pause(backoffMs(failures, RETRY, random));
+      }
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await sleep(this.#options.clock, ms, this.#wake.signal).catch(() => undefined);
+    if (this.#wake.signal.aborted) this.#wake = new AbortController();
+  }
+
+  /**
+   * Saves the log position. If that fails, for example on a full disk, forwarding continues and a crash causes more
+   * duplicates.
+   */
+  #save(): void {
+    if (this.#isSaved || this.#place === undefined) return;
+    this.#savedAtMs = this.#options.clock.monotonicMs();
+    try {
+      writePlace(this.#folder, this.#place);
+      this.#isSaved = true;
+      this.#cannotSave = false;
+    } catch (error) {
+      if (this.#cannotSave) return;
+      this.#cannotSave = true;
+      this.#options.log.warn('cannot write down how far a log was sent', {
+        container: this.#config.id,
+        error: messageOf(error),
+      });
+    }
+  }
+}

@@ -1,0 +1,23 @@
+import type { Clock } from '../../../../../shared/clock.ts';
+import type { Log } from '../../../../../shared/log.ts';
+import type { Random } from '../../../../../shared/random.ts';
+import type { ProxySettings } from '../../../../host/http/proxy.ts';
+import type { CloudAddresses, Environment } from '../addresses.ts';
+import type { Exchange } from './exchange.ts';
+
+export type HttpLogHost = Readonly<{
+  hostname: string;
+  addresses: CloudAddresses;
+  /** The daemon's environment. It is used together with `home` to find credentials. */
+  env: Environment;
+  home: string;
+  proxies: ProxySettings;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;
+
+/** The dependencies of an HTTP log driver. `remote` uses the configured proxy, and `metadata` never does. */
+export type CloudHost = HttpLogHost & Readonly<{ remote: Exchange; metadata: Exchange }>;
+
+export const REJECTED = 'lines of a log are lost: the receiver rejects them';

@@ -1,0 +1,137 @@
+import { Limiter } from '../../../../shared/limiter.ts';
+import { type LogFile, readBlock } from '../../runtime/io/log-file.ts';
+import { openFiles } from '../../runtime/io/log-files.ts';
+import { parseLogLine } from '../../runtime/logs.ts';
+import type { LogLine } from '../../runtime/types.ts';
+
+/**
+ * A position in a container's log. The file is identified by inode, so the position survives the renames of log
+ * rotation.
+ */
+export type LogPlace = Readonly<{
+  inode: number;
+  offset: number;
+  /** Timestamp of the last line read. Used to resume if the file no longer exists. */
+  at: string;
+}>;
+
+const BEGINNING: LogPlace = { inode: 0, offset: 0, at: '' };
+const NEWLINE = 10;
+
+/** Reads a container's rotated log files from a given position and tracks its progress. */
+export class LogTail {
+  readonly #folder: string;
+  readonly #turns = new Limiter(1);
+  #place: LogPlace;
+  #files: LogFile[] = [];
+  /** Lines before this time are skipped, because they were already read from a file that no longer exists. */
+  #seenUntil = '';
+
+  constructor(folder: string, place: LogPlace = BEGINNING) {
+    this.#folder = folder;
+    this.#place = place;
+  }
+
+  get place(): LogPlace {
+    return this.#place;
+  }
+
+  get hasNewerFile(): boolean {
+    return this.#files.length > 1;
+  }
+
+  /** Returns the next lines and the position after them, or undefined at the end of the log. */
+  next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
+    return this.#turns.run(() => this.#next());
+  }
+
+  /** Opens all unread files so that they remain readable after they are deleted. */
+  open(): Promise<void> {
+    return this.#turns.run(async () => {
+      await this.#open();
+      // Decompress now, because that needs the log directory, which is about to be deleted.
+      for (const file of this.#files) await file.text();
+    });
+  }
+
+  /** Skips the oldest lines until at most `mostBytes` remain unread. Returns the number of bytes skipped. */
+  async skipTo(mostBytes: number): Promise<number> {
+    let skipped = 0;
+    for (;;) {
+      const behind = await this.#turns.run(() => this.#behind());
+      if (behind <= mostBytes) return skipped;
+      const before = this.#place;
+      if ((await this.next()) === undefined) return skipped;
+      const isSame = this.#place.inode === before.inode;
+      skipped += this.#place.offset - (isSame ? before.offset : 0);
+    }
+  }
+
+  async #next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
+    for (;;) {
+      await this.#open();
+      const [file, newer] = this.#files;
+      if (file === undefined) return undefined;
+      const { offset } = this.#place;
+      const block = await readBlock(await file.text(), offset);
+      const end = block.lastIndexOf(NEWLINE) + 1;
+      if (end > 0) {
+        const lines = linesIn(block.subarray(0, end)).filter(({ at }) => at >= this.#seenUntil);
+        const at = lines.at(-1)?.at ?? this.#place.at;
+        this.#place = { inode: file.inode, offset: offset + end, at };
+        return { lines, place: this.#place };
+      }
+      if (newer === undefined) return undefined;
+      this.#files.shift();
+      await file.close();
+      this.#place = { inode: newer.inode, offset: 0, at: this.#place.at };
+    }
+  }
+
+  async #open(): Promise<void> {
+    const last = this.#files.at(-1);
+    const found = await openFiles(this.#folder, last);
+    if (last !== undefined) {
+      this.#files.push(...found);
+      return;
+    }
+    const { inode, offset, at } = this.#place;
+    // Compressing a file frees its inode for reuse, so also compare the first timestamp.
+    const begins = await Promise.all(found.map((file) => file.firstAt()));
+    const index = found.findLastIndex(
+      (file, n) => file.inode === inode && begins[n] && begins[n] <= at,
+    );
+    const { size } = (await (await found[index]?.text())?.stat()) ?? { size: 0 };
+    if (index >= 0 && size >= offset) {
+      await Promise.all(found.splice(0, index).map((file) => file.close()));
+    } else {
+      this.#seenUntil = at;
+      this.#place = { inode: found[0]?.inode ?? 0, offset: 0, at };
+    }
+    this.#files = found;
+  }
+
+  /** Returns the number of unread bytes. */
+  async #behind(): Promise<number> {
+    await this.#open();
+    const sizes = await Promise.all(
+      this.#files.map(async (file) => (await (await file.text()).stat()).size),
+    );
+    return sizes.reduce((sum, size) => sum + size, 0) - this.#place.offset;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#files.splice(0).map((file) => file.close()));
+  }
+}
+
+function linesIn(block: Uint8Array): LogLine[] {
+  const lines: LogLine[] = [];
+  for (let from = 0; from < block.length; ) {
+    const end = block.indexOf(NEWLINE, from);
+    const line = parseLogLine(block.subarray(from, end));
+    if (line !== undefined) lines.push(line);
+    from = end + 1;
+  }
+  return lines;
+}

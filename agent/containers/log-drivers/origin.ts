@@ -1,0 +1,119 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isForwarding } from '../../../shared/model/log-driver.ts';
+import { keyPattern } from '../../../shared/model/log-patterns.ts';
+import { expand } from '../../host/template/expand.ts';
+import { Fields, LenientMap } from '../../host/template/values.ts';
+import type { ContainerConfig } from '../runtime/types.ts';
+import { TAG_FUNCTIONS } from './tag-functions.ts';
+
+/** The container metadata that is attached to each log line. */
+export type Origin = Readonly<{
+  containerId: string;
+  /** The container name, without a leading slash. */
+  name: string;
+  image: string;
+  imageId: string;
+  command: string;
+  createdAtMs: number;
+  hostname: string;
+  tag: string;
+  /** The container labels and environment variables selected by the log options. */
+  extra: Readonly<Record<string, string>>;
+}>;
+
+const DEFAULT_TAG = '{{.ID}}';
+
+/** Returns the metadata for a container's log. Throws a template error if the `tag` option is invalid. */
+export function originOf(config: ContainerConfig, hostname: string): Origin {
+  const { id, name, image, imageId, entrypoint, cmd, createdAtMs, logOptions = {} } = config;
+  return {
+    containerId: id,
+    name,
+    image,
+    imageId,
+    command: [...entrypoint, ...cmd].join(' '),
+    createdAtMs,
+    hostname,
+    tag: expand(logOptions.tag || DEFAULT_TAG, tagData(config, hostname), TAG_FUNCTIONS),
+    extra: { ...chosen(config.labels, 'labels', logOptions), ...chosenEnv(config, logOptions) },
+  };
+}
+
+/** Throws ShoalError `invalid-argument` if the container's log could not be forwarded because of its tag. */
+export function checkLogTag(config: ContainerConfig, hostname: string): void {
+  if (!isForwarding(config.logDriver ?? '')) return;
+  try {
+    originOf(config, hostname);
+  } catch (cause) {
+    const message = `failed to initialize logging driver: ${messageOf(cause)}`;
+    throw new ShoalError('invalid-argument', message, { cause });
+  }
+}
+
+/** Returns the prefix that `docker logs --details` shows before each line, such as `env=prod,tag=web`. */
+export function detailsOf(config: ContainerConfig, hostname: string): string {
+  const { logOptions = {} } = config;
+  const { extra, tag } = originOf(config, hostname);
+  const shown = { ...extra, ...(logOptions.tag ? { tag } : {}) };
+  return Object.entries(shown)
+    .map((pair) => pair.map(encodeURIComponent).join('='))
+    .sort()
+    .join(',');
+}
+
+/** Returns the fields available to a `tag` template, under Docker's names. */
+function tagData(config: ContainerConfig, hostname: string): Fields {
+  const { id, name, image, imageId, labels, env, logOptions = {} } = config;
+  const command = [...config.entrypoint, ...config.cmd];
+  return new Fields({
+    ID: id.slice(0, 12),
+    FullID: id,
+    ContainerID: id,
+    Name: name,
+    ContainerName: `/${name}`,
+    ImageName: image,
+    ContainerImageName: image,
+    ImageID: imageId.replace('sha256:', '').slice(0, 12),
+    ImageFullID: imageId,
+    ContainerImageID: imageId,
+    ContainerLabels: new LenientMap(Object.entries(labels)),
+    ContainerEntrypoint: command[0] ?? '',
+    ContainerArgs: command.slice(1),
+    ContainerEnv: [...env],
+    ContainerCreated: goTime(config.createdAtMs),
+    Command: command.join(' '),
+    Config: new LenientMap(Object.entries(logOptions)),
+    Hostname: hostname,
+    LogPath: '',
+    DaemonName: 'docker',
+  });
+}
+
+/** Formats a time as Go prints it: `2026-12-02 01:02:03.12 +0000 UTC`. */
+function goTime(atMs: number): string {
+  return new Date(atMs)
+    .toISOString()
+    .replace('T', ' ')
+    .replace(/\.?0*Z$/, ' +0000 UTC');
+}
+
+function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, string>>) {
+  const variables = env.map((entry) => {
+    const at = entry.indexOf('=');
+    return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)];
+  });
+  return chosen(Object.fromEntries(variables), 'env', options);
+}
+
+/** Returns the entries that the option `kind` lists or `kind`-regex matches. A pattern that exceeds its time limit selects nothing. */
+function chosen(
+  values: Readonly<Record<string, string>>,
+  kind: 'labels' | 'env',
+  options: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const named = new Set((options[kind] ?? '').split(',').filter(Boolean));
+  const pattern = options[`${kind}-regex`];
+  const matches = pattern ? keyPattern(pattern)?.(Object.keys(values)) : undefined;
+  const wanted = Object.entries(values).filter(([key], i) => named.has(key) || matches?.[i]);
+  return Object.fromEntries(wanted);
+}

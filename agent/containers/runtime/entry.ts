@@ -1,0 +1,134 @@
+import type { Mount } from '../../../shared/gen/containerd/types.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import type { Attachment } from './io/attachment.ts';
+import { type LifeRecord, NEW_LIFE, restingState } from './record.ts';
+import type { ContainerConfig, ContainerEnd, ContainerState } from './types.ts';
+
+type Waiter = Readonly<{ resolve: (end: ContainerEnd) => void; reject: (error: unknown) => void }>;
+
+/** In-memory state of one container. All changes run inside `serial`, one at a time. */
+export class Entry {
+  config: ContainerConfig;
+  /** Cgroup path relative to each hierarchy. It is fixed at creation, even if the default parent changes later. */
+  readonly cgroup: string;
+  /** Containers with the same value share a shim. */
+  shimGroup: string | undefined;
+  readonly serial = new Limiter(1);
+  life: LifeRecord;
+  state: ContainerState;
+  /**
+   * Root file system mounts, cached when the snapshot is created so that the first start does not have to fetch them.
+   */
+  mounts: readonly Mount[] | undefined;
+  /** Whether the kernel has OOM-killed a process in the container. */
+  oomSeen = false;
+  /** Shoal has sent SIGKILL during the current run. */
+  wasKilled = false;
+  /** Whether containerd may still have an exited task for the container. */
+  taskLeft = false;
+  /** Whether containerd confirmed deleting the last task, so that no cgroup or OCI runtime state remains. */
+  isClean = false;
+  /** Execs with a terminal start one at a time, because the terminal's owner is set in a file of the container. */
+  readonly terminalStarts = new Limiter(1);
+  /** Whether all output has been written to the log. */
+  logsDone = true;
+  /** Whether the OCI spec stored in containerd is up to date for the next start. */
+  isSpecified = false;
+  /** Clients that attached before the container started. */
+  readonly waiting = new Set<Attachment>();
+  /** True during a start once the task is created, so that clients can attach before the process runs. */
+  hasStreams = false;
+  /** The most recently requested terminal size. */
+  terminalSize: Readonly<{ width: number; height: number }> | undefined;
+  /** Whether the container is being removed, in which case its exit status does not need to be saved. */
+  removing = false;
+  readonly #waiters = new Set<Waiter>();
+
+  constructor(config: ContainerConfig, life: LifeRecord, cgroup: string) {
+    this.config = config;
+    this.cgroup = cgroup;
+    this.life = life;
+    this.state = restingState(life);
+  }
+
+  get alive(): boolean {
+    return this.state.status === 'running' || this.state.status === 'paused';
+  }
+
+  /** Whether the container was last seen running and no exit has been recorded since. */
+  get unresolved(): boolean {
+    return this.life.startedAtMs > 0 && this.life.finishedAtMs === 0;
+  }
+
+  began(pid: number, startedAtMs: number, paused = false): void {
+    // As in Docker, inspect keeps showing when the previous run ended.
+    const { finishedAtMs } = this.life;
+    this.life = { ...NEW_LIFE, startedAtMs };
+    this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
+    this.wasKilled = false;
+    this.taskLeft = true;
+    this.logsDone = false;
+    this.removing = false; // An earlier removal must have failed.
+  }
+
+  paused(isPaused: boolean): void {
+    if (this.alive) this.state = { ...this.state, status: isPaused ? 'paused' : 'running' };
+  }
+
+  ended(life: LifeRecord): void {
+    this.life = life;
+    this.state = { ...restingState(life), status: 'exited' };
+    const end = this.end();
+    for (const waiter of this.#waiters) waiter.resolve(end);
+    this.#waiters.clear();
+  }
+
+  failedToStart(error: string, exitCode: number): void {
+    this.life = { ...this.life, error, exitCode };
+    this.state = restingState(this.life);
+  }
+
+  gone(error: unknown): void {
+    for (const waiter of this.#waiters) waiter.reject(error);
+    this.#waiters.clear();
+    this.endWaiting();
+  }
+
+  /** Closes the clients that are waiting for a start, because there will be no output for them. */
+  endWaiting(): void {
+    for (const client of this.waiting) client.end();
+    this.waiting.clear();
+  }
+
+  end(): ContainerEnd {
+    const { exitCode, oomKilled, finishedAtMs, error } = this.life;
+    return { exitCode, oomKilled, atMs: finishedAtMs, ...(error !== '' && { error }) };
+  }
+
+  /** Resolves the next time the container exits. */
+  nextEnd(signal: AbortSignal): Promise<ContainerEnd> {
+    return new Promise((resolve, reject) => {
+      if (signal.aborted) {
+        reject(signal.reason);
+        return;
+      }
+      const onAbort = () => {
+        this.#waiters.delete(waiter);
+        reject(signal.reason);
+      };
+      const leave = () => signal.removeEventListener('abort', onAbort);
+      const waiter: Waiter = {
+        resolve: (end) => {
+          leave();
+          resolve(end);
+        },
+        reject: (error) => {
+          leave();
+          reject(error);
+        },
+      };
+      this.#waiters.add(waiter);
+      signal.addEventListener('abort', onAbort, { once: true });
+    });
+  }
+}

@@ -1,0 +1,101 @@
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+import type { Entry } from './entry.ts';
+import type { ContainerStore } from './io/container-store.ts';
+import { isRunByCrun, setTerminalOwner } from './io/crun-fixes.ts';
+import { startExec } from './io/exec.ts';
+import type { Fifos } from './io/fifos.ts';
+import { type FileLimits, fileLimits, restoreHardLimit, withSoftLimit } from './io/file-limits.ts';
+import { runningUserFiles } from './io/user-files.ts';
+import type { OciProcess } from './oci.ts';
+import { refusalText } from './refusal.ts';
+import type { ShimEndpoint } from './shim-endpoint.ts';
+import { execProcess } from './spec.ts';
+import type { ExecConfig, ExecProcess } from './types.ts';
+
+export type ExecParts = Readonly<{
+  client: ContainerdClient;
+  store: ContainerStore;
+  fifos: Fifos;
+  /** Capabilities available on this host. */
+  capabilities: readonly string[];
+  log: Log;
+}>;
+
+/** Maximum number of cached runs. Health checks and users tend to exec into the same containers repeatedly. */
+const MAX_KEPT = 32;
+
+/** The init process spec and the shim endpoint of one run of a container. */
+type Run = Readonly<{ pid: number; process: OciProcess; shim: ShimEndpoint }>;
+
+/** Starts exec processes in running containers. */
+export class Execs {
+  readonly #parts: ExecParts;
+  /** Cached runs by container ID. */
+  readonly #runs = new Map<string, Run>();
+
+  constructor(parts: ExecParts) {
+    this.#parts = parts;
+  }
+
+  async start(entry: Entry, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess> {
+    const { client, store, fifos, capabilities } = this.#parts;
+    const { id } = entry.config;
+    const { pid } = entry.state;
+    const { process: first, shim } = await this.#run(id, pid);
+    // Read the current files, because users may have been added since the container was created.
+    const users = runningUserFiles(`/proc/${pid}/root`);
+    const process = execProcess(entry.config, first, exec, users, capabilities);
+    const streams = {
+      stdin: exec.attachStdin,
+      // The shim cannot create a terminal without a reader for its output.
+      stdout: exec.attachStdout || exec.tty,
+      stderr: exec.attachStderr,
+    };
+    try {
+      const state = store.runtimeState(id);
+      const limits = isRunByCrun(state) ? undefined : fileLimits(pid);
+      const spec = limits === undefined ? process : withSoftLimit(process, limits);
+      const start = () => startExec(client, fifos, { id, shim }, spec, streams, signal);
+      const startWithTerminal = () => {
+        setTerminalOwner(state, process.user.uid);
+        return start();
+      };
+      const started = await (exec.tty ? entry.terminalStarts.run(startWithTerminal) : start());
+      if (limits !== undefined) await this.#restoreLimits(started.pid, limits);
+      return started;
+    } catch (error) {
+      if (!isShoalError(error, 'internal') || !/OCI runtime exec failed/.test(error.message)) {
+        throw error;
+      }
+      throw new ShoalError('invalid-argument', refusalText(error.message, exec.cmd[0] ?? ''), {
+        cause: error,
+      });
+    }
+  }
+
+  async #run(id: string, pid: number): Promise<Run> {
+    const kept = this.#runs.get(id);
+    if (kept?.pid === pid) return kept;
+    const { store } = this.#parts;
+    const run = { pid, process: await store.firstProcess(id), shim: store.shimOf(id) };
+    this.#runs.delete(id);
+    this.#runs.set(id, run);
+    const [oldest] = this.#runs.keys();
+    if (this.#runs.size > MAX_KEPT && oldest !== undefined) this.#runs.delete(oldest);
+    return run;
+  }
+
+  async #restoreLimits(pid: number, limits: FileLimits): Promise<void> {
+    try {
+      await restoreHardLimit(pid, limits);
+    } catch (error) {
+      // Log at debug level, because this repeats for every health check on a host that is not allowed to raise limits.
+      this.#parts.log.debug('exec: the process cannot raise its limit of open files', {
+        pid,
+        error: messageOf(error),
+      });
+    }
+  }
+}

@@ -1,0 +1,76 @@
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { isAtLeast } from '../kernel-version.ts';
+import { propagationProblem } from '../propagation.ts';
+import { isOfSystem, type SelinuxContexts } from '../selinux.ts';
+import type { ContainerMount } from '../types.ts';
+import { dockerFolderAdvice } from './docker-folder.ts';
+
+const run = promisify(execFile);
+/** Timeout for relabeling, which allows for trees with millions of files. */
+const RELABEL_MS = 300_000;
+/** The Linux release that added mount_setattr(2). */
+const READ_ONLY_SUBMOUNTS_SINCE = '5.12';
+
+type Bind = Extract<ContainerMount, { type: 'bind' }>;
+type Contexts = Readonly<{ own: SelinuxContexts; ofAll: SelinuxContexts }>;
+
+/**
+ * Prepares the sources of a container's bind mounts and returns the mounts, adjusted to what the host supports. Throws
+ * `invalid-argument` if a source is missing and `createSource` is not set, if a system directory would be relabeled, or
+ * if the host mount does not support the requested propagation.
+ */
+export async function prepareBinds(
+  mounts: readonly ContainerMount[],
+  selinux: Contexts | undefined,
+  kernelVersion: string,
+): Promise<readonly ContainerMount[]> {
+  const prepared: ContainerMount[] = [];
+  // Prepare them in order, because a source may be inside a directory that is created for an earlier mount.
+  for (const mount of mounts) {
+    prepared.push(
+      mount.type === 'bind' ? await prepareBind(onKernel(mount, kernelVersion), selinux) : mount,
+    );
+  }
+  return prepared;
+}
+
+function onKernel(mount: Bind, version: string): Bind {
+  if (!mount.readOnly || isAtLeast(version, READ_ONLY_SUBMOUNTS_SINCE)) return mount;
+  if (mount.submounts !== 'forced') return { ...mount, submounts: 'writable' };
+  throw new ShoalError(
+    'invalid-argument',
+    `bind-recursive=readonly of ${mount.target} needs Linux ${READ_ONLY_SUBMOUNTS_SINCE}, and this host has ${version}: update it, or leave the option out`,
+  );
+}
+
+async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<ContainerMount> {
+  const { source, relabel } = mount;
+  if (!existsSync(source)) {
+    if (!mount.createSource) {
+      throw new ShoalError(
+        'invalid-argument',
+        `invalid mount config for type "bind": bind source path does not exist: ${source}${dockerFolderAdvice(source)}`,
+      );
+    }
+    mkdirSync(source, { recursive: true });
+  }
+  const mountinfo = readFileSync('/proc/self/mountinfo', 'utf8');
+  const real = realpathSync(source);
+  const problem = propagationProblem(real, mount.propagation, mountinfo);
+  if (problem !== undefined) throw new ShoalError('invalid-argument', problem);
+  if (relabel !== undefined && selinux !== undefined) {
+    if (isOfSystem(source) || isOfSystem(real)) {
+      throw new ShoalError(
+        'invalid-argument',
+        `error setting label on mount source '${source}': SELinux relabeling of ${source} is not allowed`,
+      );
+    }
+    const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
+    await run('chcon', ['--recursive', '--', files, source], { timeout: RELABEL_MS });
+  }
+  // A file has no submounts, and with `rro` crun would treat its mount point as a directory.
+  return statSync(source).isDirectory() ? mount : { ...mount, submounts: 'writable' };
+}

@@ -1,0 +1,120 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { APPARMOR_PROFILE, apparmorProfile } from '../apparmor.ts';
+import { type SelinuxContexts, selinuxContexts } from '../selinux.ts';
+
+const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
+const PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
+const WITHIN_MS = 30_000;
+
+/** Reports whether AppArmor is enabled and whether SELinux is enforcing. */
+export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
+  return {
+    apparmor: readOr('/sys/module/apparmor/parameters/enabled').startsWith('Y'),
+    selinux: readOr('/sys/fs/selinux/enforce') === '1',
+  };
+}
+
+/**
+ * Provides the default AppArmor profile. If AppArmor is enabled but the profile cannot be loaded, this is logged once.
+ */
+export class ApparmorHost {
+  readonly #log: Log;
+  readonly #isOn = hostConfinement().apparmor;
+  #failed = false;
+  #isCurrent = existsSync(`/etc/apparmor.d/${APPARMOR_PROFILE}`);
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /**
+   * Returns the name of the profile, and loads the profile if the host's tools have unloaded it. The first call replaces a profile that an
+   * earlier version loaded, unless the administrator provides one in /etc/apparmor.d.
+   */
+  profile(): string | undefined {
+    if (!this.#isOn || this.#failed) return undefined;
+    const isLoaded = `\n${readOr(LOADED_PROFILES)}`.includes(`\n${APPARMOR_PROFILE} (`);
+    if (isLoaded && this.#isCurrent) return APPARMOR_PROFILE;
+    this.#isCurrent = true;
+    try {
+      loadProfile();
+      return APPARMOR_PROFILE;
+    } catch (error) {
+      if (isLoaded) {
+        this.#log.warn('cannot update the AppArmor profile', { error: messageOf(error) });
+        return APPARMOR_PROFILE;
+      }
+      this.#failed = true;
+      this.#log.warn('containers run without AppArmor: its profile cannot be loaded', {
+        error: messageOf(error),
+        remedy: 'install the package apparmor, then restart shoald',
+      });
+      return undefined;
+    }
+  }
+}
+
+function loadProfile(): void {
+  const [daemon = ''] = readOr('/proc/self/attr/current').split(' ');
+  const text = apparmorProfile(daemon || 'unconfined', {
+    abi: existsSync('/etc/apparmor.d/abi/3.0'),
+    tunables: existsSync('/etc/apparmor.d/tunables/global'),
+    base: existsSync('/etc/apparmor.d/abstractions/base'),
+  });
+  // Skip the parser's cache, because /etc may be read-only.
+  execFileSync('apparmor_parser', ['--skip-cache', '--replace'], {
+    input: text,
+    env: { ...process.env, PATH },
+    timeout: WITHIN_MS,
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
+}
+
+/** Returns the base contexts for containers if SELinux is enforcing and its policy defines them. */
+export function selinuxHost(log: Log): SelinuxContexts | undefined {
+  if (!hostConfinement().selinux) return undefined;
+  const policy = /^SELINUXTYPE=(\S+)/m.exec(readOr('/etc/selinux/config'))?.[1] ?? 'targeted';
+  const contexts = selinuxContexts(readOr(`/etc/selinux/${policy}/contexts/lxc_contexts`));
+  try {
+    // This write validates the context. The kernel rejects one that the policy does not define.
+    for (const context of [contexts.process, contexts.files])
+      writeFileSync('/sys/fs/selinux/context', context);
+    return contexts;
+  } catch (error) {
+    log.warn('containers run without SELinux labels: the policy has none for them', {
+      error: messageOf(error),
+      remedy: 'install the package container-selinux, then restart shoald',
+    });
+    return undefined;
+  }
+}
+
+/** Labels directories so that containers can access files that are later created in them, which inherit the label. */
+export function openToContainers(
+  { files }: SelinuxContexts,
+  folders: readonly string[],
+  log: Log,
+): void {
+  try {
+    for (const folder of folders) mkdirSync(folder, { recursive: true });
+    execFileSync('chcon', [files, ...folders], {
+      timeout: WITHIN_MS,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+  } catch (error) {
+    log.warn('containers may be refused their own files: SELinux contexts cannot be set', {
+      error: messageOf(error),
+    });
+  }
+}
+
+function readOr(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return ''; // The kernel does not have this feature.
+  }
+}

@@ -1,0 +1,193 @@
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { syncTree } from '../../../../shared/io/tree-sync.ts';
+import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
+import { decodeLife, type LifeRecord, outlivesReboot } from '../record.ts';
+import type { ContainerPaths } from '../spec.ts';
+import type { ContainerConfig } from '../types.ts';
+import { MOUNT_ID_FILE } from './docker-folder.ts';
+
+const TMPFS_MAGIC = 0x01021994;
+const SMALL_LOG_BYTES = 16 << 20;
+
+/**
+ * Manages per-container files on the host. `<state>/containers/<id>/` holds the network files, configs, logs and
+ * `life.json`. `<run>/secrets/<id>/` holds secrets and must be in memory.
+ *
+ * Small files are written synchronously. They only go to the page cache, so using the thread pool would cost more than
+ * the write.
+ */
+export class ContainerFolders {
+  readonly #stateDir: string;
+  readonly #runDir: string;
+
+  constructor(stateDir: string, runDir: string) {
+    this.#stateDir = join(stateDir, 'containers');
+    this.#runDir = join(runDir, 'secrets');
+    mkdirSync(this.#stateDir, { recursive: true, mode: 0o711 });
+    // Only root can enter this directory. The modes of the secret files are meant for users inside the containers, and
+    // any user on the host can learn the container IDs that form the paths.
+    mkdirSync(this.#runDir, { recursive: true, mode: 0o700 });
+    chmodSync(this.#runDir, 0o700);
+  }
+
+  /** Directories whose contents are mounted into containers. */
+  get roots(): readonly string[] {
+    return [this.#stateDir, this.#runDir];
+  }
+
+  /** Returns a container's on-disk directory. */
+  folder(id: string): string {
+    return join(this.#stateDir, id);
+  }
+
+  logs(id: string): string {
+    return join(this.#stateDir, id, 'logs');
+  }
+
+  paths(config: ContainerConfig): ContainerPaths {
+    const folder = join(this.#stateDir, config.id);
+    const secrets = join(this.#runDir, config.id);
+    return {
+      hostname: join(folder, 'hostname'),
+      hosts: join(folder, 'hosts'),
+      resolvConf: join(folder, 'resolv.conf'),
+      files: config.files.map(({ kind }, index) =>
+        join(kind === 'secret' ? secrets : folder, `${kind}-${index}`),
+      ),
+    };
+  }
+
+  /**
+   * Creates a container's files. Throws `failed-precondition` if it has secrets and the run directory is not on a
+   * tmpfs.
+   */
+  make(config: ContainerConfig, data: readonly Uint8Array[]): void {
+    const paths = this.paths(config);
+    mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
+    this.writeNames(config);
+    writeFileSync(join(this.folder(config.id), MOUNT_ID_FILE), config.id);
+    if (config.files.some((file) => file.kind === 'secret')) this.#makeSecretFolder(config.id);
+    config.files.forEach((file, index) => {
+      const path = paths.files[index] ?? '';
+      // Keep the file private until its owner is set.
+      writeFileSync(path, data[index] ?? new Uint8Array(), { mode: 0o600 });
+      chownSync(path, file.uid, file.gid);
+      chmodSync(path, file.mode);
+    });
+  }
+
+  /**
+   * Writes hostname, hosts and resolv.conf in place, so that a running container sees the change through its bind
+   * mounts.
+   */
+  writeNames(config: ContainerConfig): void {
+    const { hostname, hosts, resolvConf } = this.paths(config);
+    writeFileSync(hostname, hostnameText(config));
+    writeFileSync(hosts, config.hosts);
+    writeFileSync(resolvConf, config.resolvConf);
+  }
+
+  /** Rewrites resolv.conf in place, unless the container has modified it. */
+  replaceResolvConf(config: ContainerConfig, text: string): void {
+    const path = this.paths(config).resolvConf;
+    // The container controls the size of the file, so check the size before reading it.
+    const size = statSync(path, { throwIfNoEntry: false })?.size;
+    if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
+    writeFileSync(path, text);
+  }
+
+  /** Syncs a new container's directory and configs to disk. */
+  async sync({ id, files }: ContainerConfig): Promise<void> {
+    const hasConfigs = files.some(({ kind }) => kind !== 'secret');
+    const syncOwn = hasConfigs ? syncTree : syncDirectory;
+    await Promise.all([syncOwn(this.folder(id)), syncDirectory(this.#stateDir)]);
+  }
+
+  /** Recreates generated files that a power loss has emptied or removed. These files are never synced. */
+  restore(config: ContainerConfig): void {
+    const { hostname, hosts, resolvConf } = this.paths(config);
+    const mountId = join(this.folder(config.id), MOUNT_ID_FILE);
+    const isLost = (path: string) => !statSync(path, { throwIfNoEntry: false })?.size;
+    mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
+    if (isLost(mountId)) writeFileSync(mountId, config.id);
+    if (isLost(hostname)) writeFileSync(hostname, hostnameText(config));
+    if (isLost(hosts)) writeFileSync(hosts, config.hosts);
+    if (isLost(resolvConf)) writeFileSync(resolvConf, config.resolvConf);
+  }
+
+  async remove(id: string): Promise<void> {
+    for (const folder of [join(this.#stateDir, id), join(this.#runDir, id)]) {
+      // Removing a few small files synchronously is faster than using the thread pool, but a large log would block the
+      // event loop.
+      if (logBytes(folder) < SMALL_LOG_BYTES) rmSync(folder, { recursive: true, force: true });
+      else await rm(folder, { recursive: true, force: true });
+    }
+  }
+
+  /**
+   * Removes the directories of containers that are not in `known`, which a crash during creation or removal can leave
+   * behind. Keeps the directories of running containers and returns their IDs, because containerd may have lost its
+   * records or been replaced.
+   */
+  async removeOthers(known: ReadonlySet<string>): Promise<readonly string[]> {
+    const names = [this.#stateDir, this.#runDir].flatMap((folder) => readdirSync(folder));
+    const others = [...new Set(names)].filter((id) => !known.has(id));
+    if (others.length === 0) return [];
+    const cgroups = processIds().map((pid) => textOf(`/proc/${pid}/cgroup`));
+    const running = others.filter((id) => cgroups.some((text) => text.includes(id)));
+    for (const id of others) if (!running.includes(id)) await this.remove(id);
+    return running;
+  }
+
+  readLife(id: string): LifeRecord {
+    try {
+      return decodeLife(readFileSync(join(this.#stateDir, id, 'life.json'), 'utf8'));
+    } catch {
+      return decodeLife(undefined);
+    }
+  }
+
+  /** Saves the record, durably unless the container is removed after a power loss anyway. */
+  async storeLife(config: ContainerConfig, life: LifeRecord): Promise<void> {
+    const path = join(this.folder(config.id), 'life.json');
+    if (outlivesReboot(config)) await replaceFile(path, JSON.stringify(life));
+    // In place, because ext4 starts writing a file to the disk when it is renamed over another.
+    else writeFileSync(path, JSON.stringify(life), { mode: 0o600 });
+  }
+
+  #makeSecretFolder(id: string): void {
+    if (statfsSync(this.#runDir).type !== TMPFS_MAGIC) {
+      throw new ShoalError(
+        'failed-precondition',
+        `secrets are only kept in memory, and ${this.#runDir} is not on a tmpfs: choose another --run-dir`,
+      );
+    }
+    mkdirSync(join(this.#runDir, id), { recursive: true, mode: 0o700 });
+  }
+}
+
+function hostnameText({ hostname, id }: ContainerConfig): string {
+  return `${hostname || id.slice(0, 12)}\n`;
+}
+
+function logBytes(folder: string): number {
+  const logs = join(folder, 'logs');
+  return namesIn(logs)
+    .map((name) => statSync(join(logs, name), { throwIfNoEntry: false })?.size ?? 0)
+    .reduce((sum, size) => sum + size, 0);
+}

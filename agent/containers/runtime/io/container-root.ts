@@ -1,0 +1,97 @@
+import { execFile, execFileSync } from 'node:child_process';
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { promisify } from 'node:util';
+import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { hasMountAt } from '../../../../shared/mountinfo.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import type { OciMount } from '../oci.ts';
+
+const run = promisify(execFile);
+/** Timeout for one mount. The server of a network volume may not respond. */
+const MOUNT_MS = 60_000;
+
+/** Calls `use` with the root directory of a running container. The path stays valid if the container exits. */
+export async function withRunningRoot<T>(
+  pid: number,
+  use: (root: string) => Promise<T>,
+): Promise<T> {
+  const folder = openSync(`/proc/${pid}/root`, 'r');
+  try {
+    // Use the PID rather than /proc/self, so that child processes can use the path too.
+    return await use(`/proc/${process.pid}/fd/${folder}`);
+  } finally {
+    closeSync(folder);
+  }
+}
+
+/** Temporarily mounts the file systems of stopped containers, each in its own directory. */
+export class RestingRoots {
+  readonly #folder: string;
+  readonly #tool: FileTool;
+
+  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
+  constructor(folder: string, tool: FileTool) {
+    this.#folder = folder;
+    this.#tool = tool;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    for (const name of readdirSync(folder)) {
+      const left = join(folder, name);
+      if (isMounted(left)) execFileSync('umount', ['--lazy', left]);
+      rmdirSync(left);
+    }
+  }
+
+  /** Mounts `root` and then `binds` in order, calls `use` with the result, and unmounts everything. */
+  async show<T>(
+    root: readonly Mount[],
+    binds: readonly OciMount[],
+    options: Readonly<{ id: string; readOnly: boolean }>,
+    use: (root: string) => Promise<T>,
+  ): Promise<T> {
+    const folder = join(this.#folder, options.id);
+    mkdirSync(folder, { recursive: true });
+    try {
+      for (const mount of root) await mountLayers(mount, folder);
+      for (const { source, destination, options } of binds) {
+        // Use the file tool, because running containers that share a volume with this one can insert symlinks into the
+        // path.
+        const mode = options.includes('ro') ? 'ro' : 'rw';
+        await this.#tool.read(
+          ['mount', folder, source, destination, mode],
+          AbortSignal.timeout(MOUNT_MS),
+        );
+      }
+      if (options.readOnly) await run('mount', ['-o', 'remount,bind,ro', folder]);
+      return await use(folder);
+    } finally {
+      // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain
+      // a symlink.
+      if (isMounted(folder)) await run('umount', ['--lazy', folder]);
+      rmdirSync(folder);
+    }
+  }
+}
+
+/** Mounts a snapshot at `folder`. Layer paths are made relative because the kernel limits mount options to 4 KiB. */
+export async function mountLayers({ type, source, options }: Mount, folder: string): Promise<void> {
+  if (type === 'bind') {
+    await run('mount', ['--bind', source, folder]);
+    return;
+  }
+  const upper = options.find((option) => option.startsWith('upperdir='))?.slice('upperdir='.length);
+  const base = dirname(dirname(upper ?? source));
+  const short = options.map((option) => {
+    const [, name, paths] = /^(upperdir|workdir|lowerdir)=(.*)$/.exec(option) ?? [];
+    if (name === undefined || paths === undefined) return option;
+    return `${name}=${paths
+      .split(':')
+      .map((path) => relative(base, path))
+      .join(':')}`;
+  });
+  await run('mount', ['-t', type, source, '-o', short.join(','), folder], { cwd: base });
+}
+
+export function isMounted(folder: string): boolean {
+  return hasMountAt(readFileSync('/proc/self/mountinfo', 'utf8'), folder);
+}

@@ -1,0 +1,80 @@
+import { lstatSync, readdirSync, readFileSync, realpathSync, type Stats } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { CDI_FOLDERS, type CdiSpec } from '../cdi.ts';
+import type { HostDevices } from '../devices.ts';
+import type { OciDevice } from '../oci.ts';
+
+/** Entries of /dev to skip. They are terminals, per-process files, or files of other container managers. */
+const LEFT_OUT = new Set(['pts', 'shm', 'fd', 'mqueue', 'console', '.lxc', '.lxd-mounts', '.udev']);
+
+export const hostDevices: HostDevices = {
+  at: (path) => {
+    try {
+      return devicesIn(realpathSync(path), '', new Set());
+    } catch {
+      return undefined; // The path does not exist.
+    }
+  },
+  all: () => devicesIn('/dev', '/dev', LEFT_OUT),
+};
+
+/** Reads the host's CDI specification files. Unreadable files are logged and skipped. */
+export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS): CdiSpec[] {
+  return folders.flatMap((folder) =>
+    namesIn(folder)
+      .filter((name) => /\.(json|ya?ml)$/.test(name))
+      .sort()
+      .flatMap((name) => {
+        const path = join(folder, name);
+        try {
+          const spec = parse(readFileSync(path, 'utf8')) as CdiSpec | null;
+          if (typeof spec?.kind === 'string') return [spec];
+          throw new Error('it has no "kind"');
+        } catch (error) {
+          log.warn('devices are left out: their CDI file cannot be read', {
+            path,
+            error: messageOf(error),
+          });
+          return [];
+        }
+      }),
+  );
+}
+
+/** Returns the devices at or under the host path `real`. In the result, `path` replaces `real` as the prefix. */
+function devicesIn(real: string, path: string, leftOut: ReadonlySet<string>): OciDevice[] {
+  const stat = lstatSync(real, { throwIfNoEntry: false });
+  if (stat?.isDirectory()) {
+    return namesIn(real)
+      .filter((name) => !leftOut.has(name))
+      .flatMap((name) => devicesIn(join(real, name), `${path}/${name}`, leftOut));
+  }
+  return stat?.isCharacterDevice() || stat?.isBlockDevice() ? [device(stat, path)] : [];
+}
+
+function device(stat: Stats, path: string): OciDevice {
+  const { rdev, mode, uid, gid } = stat;
+  // In glibc's encoding, 12 bits of the major number are between the two parts of the minor number.
+  const low = rdev % 2 ** 32;
+  const high = Math.floor(rdev / 2 ** 32);
+  return {
+    path,
+    type: stat.isBlockDevice() ? 'b' : 'c',
+    major: ((low >>> 8) & 0xfff) + (high & ~0xfff),
+    minor: (low & 0xff) + (((low >>> 20) << 8) + (high & 0xfff) * 2 ** 20),
+    fileMode: mode & 0o7777,
+    uid,
+    gid,
+  };
+}
+
+function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return []; // The directory does not exist.
+  }
+}

@@ -1,0 +1,35 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { isAlive, textOf } from '../../../host/process/io/processes.ts';
+import type { OciProcess } from '../oci.ts';
+
+const run = promisify(execFile);
+const WITHIN_MS = 5_000;
+const TYPE = 'RLIMIT_NOFILE';
+
+export type FileLimits = Readonly<{ soft: number; hard: number }>;
+
+/** Returns a process's limits on open files, or undefined if it has exited. */
+export function fileLimits(pid: number): FileLimits | undefined {
+  const [, soft, hard] =
+    /^Max open files\s+(\d+)\s+(\d+)/m.exec(textOf(`/proc/${pid}/limits`)) ?? [];
+  return hard === undefined ? undefined : { soft: Number(soft), hard: Number(hard) };
+}
+
+/**
+ * Returns an exec spec with both open-file limits set to the container's soft limit. runc before 1.2 raises an exec's
+ * soft limit to the hard limit, which can be a million. Programs that close or list all descriptors then take seconds.
+ * Call `restoreHardLimit` after the start.
+ */
+export function withSoftLimit(process: OciProcess, { soft }: FileLimits): OciProcess {
+  const others = (process.rlimits ?? []).filter(({ type }) => type !== TYPE);
+  return { ...process, rlimits: [...others, { type: TYPE, soft, hard: soft }] };
+}
+
+export async function restoreHardLimit(pid: number, { soft, hard }: FileLimits): Promise<void> {
+  if (soft === hard) return;
+  const args = ['--pid', String(pid), `--nofile=${soft}:${hard}`];
+  await run('prlimit', args, { timeout: WITHIN_MS }).catch((error) => {
+    if (isAlive(pid)) throw error;
+  });
+}

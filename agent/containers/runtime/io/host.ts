@@ -1,0 +1,82 @@
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { availableParallelism, release } from 'node:os';
+import type { Log } from '../../../../shared/log.ts';
+import { namesIn, textOf } from '../../../host/process/io/processes.ts';
+import { capabilitiesIn } from '../capabilities.ts';
+import type { CgroupMounts } from '../cgroup.ts';
+import {
+  type CgroupLimits,
+  type CgroupLook,
+  cgroupAbilities,
+  cgroupLimits,
+  type LimitFacts,
+} from '../cgroup-limits.ts';
+import type { SelinuxContexts } from '../selinux.ts';
+import type { HostFacts } from '../spec.ts';
+import { hostDevices, readCdiSpecs } from './devices.ts';
+import { hasSystemd } from './systemd.ts';
+
+// Prefer static builds, because an image may not have the libc that the dynamic build needs.
+const INITS = ['/usr/bin/tini-static', '/usr/libexec/docker/docker-init', '/usr/bin/tini'];
+
+/** Detects the host's properties. `initPath` defaults to the first installed tini. */
+export function hostFacts(
+  mounts: CgroupMounts,
+  options: Readonly<{
+    initPath?: string | undefined;
+    nativeSystemCallsOnly?: boolean | undefined;
+    selinux: SelinuxContexts | undefined;
+    log: Log;
+  }>,
+): Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'> {
+  return {
+    architecture: process.arch,
+    kernelVersion: release(),
+    cgroupVersion: mounts.version,
+    swapLimit: hostLimits(mounts).SwapLimit,
+    selinux: options.selinux,
+    thermalPaths: globSync('/sys/devices/system/cpu/cpu*/thermal_throttle'),
+    nativeSystemCallsOnly: options.nativeSystemCallsOnly ?? false,
+    initPath: options.initPath ?? INITS.find((path) => existsSync(path)) ?? '/usr/bin/tini',
+    capabilities: capabilitiesIn(
+      /^CapEff:\s*([0-9a-f]+)$/m.exec(textOf('/proc/self/status'))?.[1] ?? '0',
+    ),
+    devices: hostDevices,
+    cdiSpecs: () => readCdiSpecs(options.log),
+  };
+}
+
+const CGROUP_LOOK: CgroupLook = {
+  exists: existsSync,
+  controllers: (root) => readOr(`${root}/cgroup.controllers`, ''),
+  groups: namesIn,
+};
+
+/** Returns the limits that this host's cgroups can enforce. */
+export function hostLimits(mounts: CgroupMounts): CgroupLimits {
+  return cgroupLimits(mounts, CGROUP_LOOK);
+}
+
+export function limitFacts(mounts: CgroupMounts): LimitFacts {
+  return {
+    cpus: availableParallelism(),
+    cgroupVersion: mounts.version,
+    hasSlices: mounts.version === 2 && hasSystemd(),
+    abilities: cgroupAbilities(mounts, CGROUP_LOOK),
+    processors: readOr('/sys/devices/system/cpu/online', '0'),
+    // A kernel without NUMA support has a single node.
+    memoryNodes: readOr('/sys/devices/system/node/online', '0'),
+  };
+}
+
+export function coreCount(): number {
+  return availableParallelism();
+}
+
+function readOr(path: string, fallback: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return fallback;
+  }
+}

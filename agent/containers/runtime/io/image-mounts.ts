@@ -1,0 +1,81 @@
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { isShoalError } from '../../../../shared/errors.ts';
+import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
+import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import type { ContainerConfig, ContainerMount } from '../types.ts';
+import { isMounted, mountLayers } from './container-root.ts';
+
+const run = promisify(execFile);
+
+/**
+ * Manages mounts of type `image`. Each is a read-only snapshot view that stays mounted on the host until the container
+ * is removed.
+ */
+export class ImageMounts {
+  readonly #client: ContainerdClient;
+  readonly #snapshotter: string;
+  readonly #folder: string;
+
+  /** Takes exclusive ownership of `folder`. */
+  constructor(client: ContainerdClient, snapshotter: string, folder: string) {
+    this.#client = client;
+    this.#snapshotter = snapshotter;
+    this.#folder = folder;
+  }
+
+  /**
+   * Mounts the images and returns the container's mounts, with each image mount's `source` set to the image's root on
+   * the host.
+   */
+  async make({ id, mounts }: ContainerConfig): Promise<readonly ContainerMount[]> {
+    return Promise.all(
+      mounts.map(async (mount, index) => {
+        if (mount.type !== 'image') return mount;
+        const place = join(this.#folder, id, String(index));
+        if (!isMounted(place)) {
+          mkdirSync(place, { recursive: true, mode: 0o700 });
+          for (const layers of await this.#view(keyOf(id, index), mount.chainId)) {
+            await mountLayers(layers, place);
+          }
+        }
+        return { ...mount, source: place };
+      }),
+    );
+  }
+
+  async remove(id: string): Promise<void> {
+    const folder = join(this.#folder, id);
+    if (!existsSync(folder)) return;
+    for (const index of readdirSync(folder)) {
+      const place = join(folder, index);
+      if (isMounted(place)) await run('umount', ['--lazy', place]);
+      rmdirSync(place);
+      const view = { snapshotter: this.#snapshotter, key: keyOf(id, Number(index)) };
+      await this.#client.call(SnapshotsService.remove, view).catch((error: unknown) => {
+        if (!isShoalError(error, 'not-found')) throw error;
+      });
+    }
+    rmdirSync(folder);
+  }
+
+  async #view(key: string, parent: string) {
+    const snapshotter = this.#snapshotter;
+    // No container record refers to the view, so protect it from garbage collection.
+    const labels = { 'containerd.io/gc.root': 'mounted into a container' };
+    try {
+      const view = { snapshotter, key, parent, labels };
+      return (await this.#client.call(SnapshotsService.view, view)).mounts;
+    } catch (error) {
+      // The view is left over from a start before the last reboot.
+      if (!isShoalError(error, 'already-exists')) throw error;
+      return (await this.#client.call(SnapshotsService.mounts, { snapshotter, key })).mounts;
+    }
+  }
+}
+
+function keyOf(id: string, index: number): string {
+  return `shoal-image ${id} ${index}`;
+}

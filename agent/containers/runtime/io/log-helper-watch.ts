@@ -1,0 +1,54 @@
+import { closeSync, constants, openSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { FrameReader } from '../../../../shared/stream-frames.ts';
+
+/** First byte of a client that only watches the log helper, and the frames it receives. See `logger/attach.c`. */
+const WATCHES = 32;
+const GREETING = 0;
+const FINISHED = 3;
+
+/** `input` is the helper's descriptor for the container's stdin, or -1. */
+export type LogHelperProcess = Readonly<{ pid: number; input: number }>;
+
+export type LogHelperWatch = Readonly<{
+  /** `absent`: no helper answers. `outdated`: the helper belongs to an earlier version and cannot be watched. */
+  process: Promise<LogHelperProcess | 'absent' | 'outdated'>;
+  /** Resolves when the connection closes. `died`: the helper exited before the container's output ended. */
+  end: Promise<'finished' | 'died'>;
+  close(): void;
+}>;
+
+/** Connects to the log helper of the container whose directory is `folder`. */
+export function connectToLogHelper(folder: string): Socket {
+  // The path of a socket is limited to 107 bytes. connect() resolves it before it returns.
+  const directory = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    return connect(`/proc/self/fd/${directory}/attach`);
+  } finally {
+    closeSync(directory);
+  }
+}
+
+/** Opens an idle connection to a log helper. The kernel closes it when the helper exits, so nothing is polled. */
+export function watchLogHelper(folder: string): LogHelperWatch {
+  const process = Promise.withResolvers<LogHelperProcess | 'absent' | 'outdated'>();
+  const end = Promise.withResolvers<'finished' | 'died'>();
+  const frames = new FrameReader();
+  const socket = connectToLogHelper(folder);
+  socket.write(Buffer.of(WATCHES));
+  socket.on('data', (bytes) => {
+    for (const { stream, data } of frames.push(bytes)) {
+      if (stream === FINISHED) end.resolve('finished');
+      if (stream !== GREETING) continue;
+      const [, pid, input] = Buffer.from(data).toString().split(' ').map(Number);
+      process.resolve(pid === undefined || input === undefined ? 'outdated' : { pid, input });
+      socket.unref();
+    }
+  });
+  socket.on('error', () => process.resolve('absent'));
+  socket.on('close', () => {
+    process.resolve('absent');
+    end.resolve('died');
+  });
+  return { process: process.promise, end: end.promise, close: () => socket.destroy() };
+}

@@ -1,0 +1,60 @@
+import { spawn } from 'node:child_process';
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { PortLink } from '../types.ts';
+import { roomIn } from './writable.ts';
+
+/** Connection timeout. A server that takes longer to accept a loopback connection is assumed to hang. */
+const CONNECT_WITHIN_MS = 10_000;
+
+/**
+ * Connects to a loopback port in the network namespace of `pid`. Node cannot enter a namespace, so each connection uses
+ * a small child process (`../port-link/`). Throws `failed-precondition` if nothing listens on the port.
+ */
+export async function linkToPort(program: string, pid: number, port: number): Promise<PortLink> {
+  const argv = [`/proc/${pid}/ns/net`, String(port)];
+  const child = spawn(program, argv, { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
+  const { stdin, stdout, stderr } = child;
+  const complaint = { text: '' };
+  stderr.on('data', (part) => {
+    complaint.text += part;
+  });
+  stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
+  const late = setTimeout(() => {
+    complaint.text = `no answer within ${CONNECT_WITHIN_MS / 1_000} seconds`;
+    child.kill('SIGKILL');
+  }, CONNECT_WITHIN_MS);
+  const connected = Promise.withResolvers<void>();
+  child.once('error', () =>
+    connected.reject(
+      new ShoalError(
+        'failed-precondition',
+        `${program} is missing: run "shoal setup" on this host`,
+      ),
+    ),
+  );
+  child.once('close', () =>
+    connected.reject(
+      new ShoalError('failed-precondition', `cannot connect to port ${port}: ${complaint.text}`),
+    ),
+  );
+  stdout.once('readable', () => {
+    if (stdout.read(1) !== null) connected.resolve();
+  });
+  try {
+    await connected.promise;
+  } finally {
+    clearTimeout(late);
+  }
+  return {
+    output: () => stdout,
+    write: async (data) => {
+      if (!stdin.destroyed && !stdin.write(data)) await roomIn(stdin);
+    },
+    end: () => void stdin.end(),
+    close: () => {
+      stdin.destroy();
+      stdout.destroy();
+      child.kill(); // The child may be blocked on a server that does not read.
+    },
+  };
+}

@@ -1,0 +1,111 @@
+import { execFile, execFileSync } from 'node:child_process';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmdirSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { ContainerConfig, ContainerMount } from '../types.ts';
+import { openBelow } from './below.ts';
+import { isMounted } from './container-root.ts';
+
+const run = promisify(execFile);
+
+/**
+ * Mounts subpaths of volumes and images safely. Anyone who can write to a volume could replace the subpath with a
+ * symlink to host files. The subpath is therefore opened without following links that escape it, and bind-mounted at a
+ * private path that the container then mounts.
+ */
+export class Subpaths {
+  readonly #folder: string;
+
+  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
+  constructor(folder: string) {
+    this.#folder = folder;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    for (const name of readdirSync(folder)) takeDown(join(folder, name));
+  }
+
+  /**
+   * Returns the container's mounts with each subpath pinned until `release`. A container that has mounted them is
+   * unaffected by `release`.
+   */
+  async hold({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
+    mounts: readonly ContainerMount[];
+    release: () => Promise<void>;
+  }> {
+    const places: string[] = [];
+    const release = async () => {
+      for (const place of places.splice(0)) takeDown(place);
+    };
+    const held: ContainerMount[] = [];
+    try {
+      for (const [index, mount] of mounts.entries()) {
+        const whole = wholeOf(mount);
+        if (whole === undefined) {
+          held.push(mount);
+          continue;
+        }
+        const place = join(this.#folder, `${id}-${index}`);
+        // The mount is left over from an earlier start whose cleanup failed.
+        if (existsSync(place)) takeDown(place);
+        await show(whole, place, places);
+        held.push({ ...mount, source: place } as ContainerMount);
+      }
+      return { mounts: held, release };
+    } catch (error) {
+      await release();
+      throw error;
+    }
+  }
+}
+
+type Part = Readonly<{ root: string; subpath: string; name: string }>;
+
+function wholeOf(mount: ContainerMount): Part | undefined {
+  if (mount.type === 'volume' && mount.subpath) {
+    const { source, subpath, name } = mount;
+    return { root: source.slice(0, -subpath.length - 1), subpath, name: `volume ${name}` };
+  }
+  if (mount.type === 'image' && mount.subpath !== '' && mount.source !== undefined) {
+    return { root: mount.source, subpath: mount.subpath, name: `image ${mount.image}` };
+  }
+  return undefined;
+}
+
+async function show({ root, subpath, name }: Part, place: string, places: string[]) {
+  let file: number;
+  try {
+    file = openBelow(root, subpath, { isRoot: false });
+  } catch (error) {
+    const missing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+    const why = missing ? 'no such file or directory' : messageOf(error);
+    throw new ShoalError('invalid-argument', `cannot access path ${subpath} of ${name}: ${why}`, {
+      cause: error,
+    });
+  }
+  try {
+    if (fstatSync(file).isDirectory()) mkdirSync(place);
+    else writeFileSync(place, '', { flag: 'wx' });
+    places.push(place);
+    const opened = `/proc/${process.pid}/fd/${file}`;
+    await run('mount', ['--no-canonicalize', '--rbind', opened, place]);
+    await run('mount', ['--make-rprivate', place]);
+  } finally {
+    closeSync(file);
+  }
+}
+
+function takeDown(place: string): void {
+  if (isMounted(place)) execFileSync('umount', ['--lazy', place]);
+  if (lstatSync(place).isDirectory()) rmdirSync(place);
+  else unlinkSync(place);
+}

@@ -1,0 +1,32 @@
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { refusesShims } from '../shim-endpoint.ts';
+import { allBundles } from './bundles.ts';
+import { accepts } from './containerd-daemon.ts';
+
+const SHIM = 'containerd-shim-runc-v2';
+
+/**
+ * Throws `failed-precondition` if starting the containerd on the search path `path` would harm running containers. On
+ * startup, containerd kills containers whose shim version it does not support, and it loses all containers if the shim
+ * binary is missing. `state` is containerd's state directory.
+ */
+export async function checkTakeover(state: string, path: string): Promise<void> {
+  const alive = [];
+  for (const { shim } of allBundles(state)) {
+    if (shim.kind === 'socket' && (await accepts(shim.path))) alive.push(shim);
+  }
+  if (alive.length === 0) return;
+  const options = { env: { PATH: path } };
+  const { stdout } = await promisify(execFile)('containerd', ['--version'], options);
+  const refusal = refusesShims(stdout, alive);
+  if (refusal !== undefined) throw new ShoalError('failed-precondition', refusal);
+  if (path.split(':').some((folder) => existsSync(join(folder, SHIM)))) return;
+  throw new ShoalError(
+    'failed-precondition',
+    `${SHIM} is not installed: containerd would lose the ${alive.length} containers that run here`,
+  );
+}

@@ -1,0 +1,177 @@
+import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { isShoalError } from '../../../../shared/errors.ts';
+import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
+import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import type { ContainerConfig } from '../types.ts';
+import type { UserFiles } from '../user.ts';
+import { readBelow } from './below.ts';
+
+const MAX_CACHED = 64;
+const MAX_FILE_BYTES = 1 << 20;
+const MAX_LINKS = 16;
+
+/** Reads /etc/passwd and /etc/group from image snapshots and caches them by chain ID. */
+export class ImageUserFiles {
+  readonly #client: ContainerdClient;
+  readonly #snapshotter: string;
+  readonly #byChain = new Map<string, Promise<UserFiles>>();
+
+  constructor(client: ContainerdClient, snapshotter: string) {
+    this.#client = client;
+    this.#snapshotter = snapshotter;
+  }
+
+  get(chainId: string): Promise<UserFiles> {
+    if (chainId === '') return Promise.resolve({ passwd: '', group: '' });
+    const known = this.#byChain.get(chainId);
+    if (known !== undefined) return known;
+    const read = this.#read(chainId);
+    this.#byChain.set(chainId, read);
+    read.catch(() => this.#byChain.delete(chainId));
+    const [oldest] = this.#byChain.keys();
+    if (this.#byChain.size > MAX_CACHED && oldest !== undefined) this.#byChain.delete(oldest);
+    return read;
+  }
+
+  async #read(chainId: string): Promise<UserFiles> {
+    const snapshotter = this.#snapshotter;
+    const key = `shoal-users ${chainId}`;
+    const view = {
+      snapshotter,
+      key,
+      parent: chainId,
+      // Without this label, the garbage collector could remove the view before it is read.
+      labels: { 'containerd.io/gc.root': 'reading user files' },
+    };
+    const { mounts } = await this.#client.call(SnapshotsService.view, view).catch((error) => {
+      // The view is left over from a process that crashed.
+      if (!isShoalError(error, 'already-exists')) throw error;
+      return this.#client.call(SnapshotsService.mounts, { snapshotter, key });
+    });
+    try {
+      return readUserFiles(layerFolders(mounts));
+    } finally {
+      await this.#client.call(SnapshotsService.remove, { snapshotter, key });
+    }
+  }
+}
+
+export function readUserFiles(layers: readonly string[]): UserFiles {
+  return { passwd: readIn(layers, '/etc/passwd'), group: readIn(layers, '/etc/group') };
+}
+
+/** Reads the user files of a running container. This is safe even if the container modifies the paths concurrently. */
+export function runningUserFiles(root: string): UserFiles {
+  const read = (path: string) => readBelow(root, path, MAX_FILE_BYTES);
+  return { passwd: read('/etc/passwd'), group: read('/etc/group') };
+}
+
+/**
+ * Returns the text of the file that a bind, volume, config or secret puts at /etc/passwd, or undefined if there is none. `files` are the
+ * host paths of `config.files`.
+ */
+export function mountedPasswd(
+  config: Pick<ContainerConfig, 'mounts' | 'files'>,
+  files: readonly string[],
+): string | undefined {
+  const sources = new Map([
+    ...config.mounts.map(
+      (mount) => [resolve('/', mount.target), 'source' in mount ? mount.source : ''] as const,
+    ),
+    ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
+  ]);
+  const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
+  if (file) return readBelow('/', file, MAX_FILE_BYTES);
+  return directory ? readBelow(directory, 'passwd', MAX_FILE_BYTES) : undefined;
+}
+
+/** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */
+function readIn(layers: readonly string[], path: string): string {
+  const found = follow(layers, path);
+  return found?.kind === 'file' && found.sizeBytes <= MAX_FILE_BYTES
+    ? readFileSync(found.path, 'utf8')
+    : '';
+}
+
+/**
+ * Resolves the symlinks in a directory path within the union of `layers`. Returns undefined if there is no such
+ * directory.
+ */
+export function folderIn(layers: readonly string[], path: string): string | undefined {
+  const found = follow(layers, path);
+  return found?.kind === 'folder' ? found.inside : undefined;
+}
+
+/** Like `folderIn`, but also accepts a file. */
+export function placeIn(layers: readonly string[], path: string): string | undefined {
+  return follow(layers, path)?.inside;
+}
+
+/**
+ * Resolves a path in the union of `layers`, one component at a time, so that an absolute symlink cannot escape to the
+ * host. Opaque directories are not detected, because Node cannot read extended attributes. A file in such a directory
+ * may therefore come from a lower layer.
+ */
+function follow(layers: readonly string[], path: string): (Found & { inside: string }) | undefined {
+  let left = path.split('/').filter(Boolean);
+  let done: string[] = [];
+  let links = 0;
+  while (left.length > 0) {
+    const [name = '', ...rest] = left;
+    left = rest;
+    if (name === '.') continue;
+    if (name === '..') {
+      done.pop();
+      continue;
+    }
+    const inside = [...done, name].join('/');
+    const found = find(layers, inside);
+    if (found === undefined) return undefined;
+    if (found.kind === 'link') {
+      links += 1;
+      if (links > MAX_LINKS) return undefined;
+      const target = readlinkSync(found.path);
+      if (target.startsWith('/')) done = [];
+      left = [...target.split('/').filter(Boolean), ...left];
+      continue;
+    }
+    if (left.length === 0) return { ...found, inside };
+    if (found.kind !== 'folder') return undefined;
+    done.push(name);
+  }
+  return undefined;
+}
+
+type Found = Readonly<{ kind: 'file' | 'folder' | 'link'; path: string; sizeBytes: number }>;
+
+function find(layers: readonly string[], relative: string): Found | undefined {
+  for (const layer of layers) {
+    const parents = parentsIn(layer, relative);
+    if (parents === 'absent') continue;
+    if (parents === 'hidden') return undefined;
+    const path = join(layer, relative);
+    const stat = lstatSync(path, { throwIfNoEntry: false });
+    if (stat === undefined) continue;
+    if (stat.isSymbolicLink()) return { kind: 'link', path, sizeBytes: 0 };
+    if (stat.isDirectory()) return { kind: 'folder', path, sizeBytes: 0 };
+    if (stat.isFile()) return { kind: 'file', path, sizeBytes: stat.size };
+    return undefined; // A whiteout (character device 0:0) or another special file.
+  }
+  return undefined;
+}
+
+/**
+ * Checks that all parents of a path are directories in this layer. Any other file type hides the path in this layer and
+ * all lower ones. If the kernel followed a symlink in a parent, it could escape to the host.
+ */
+function parentsIn(layer: string, relative: string): 'folders' | 'absent' | 'hidden' {
+  const parts = relative.split('/').slice(0, -1);
+  for (let length = 1; length <= parts.length; length += 1) {
+    const stat = lstatSync(join(layer, ...parts.slice(0, length)), { throwIfNoEntry: false });
+    if (stat === undefined) return 'absent';
+    if (!stat.isDirectory()) return 'hidden';
+  }
+  return 'folders';
+}

@@ -1,0 +1,104 @@
+import { execFile } from 'node:child_process';
+import { mkdirSync, readdirSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { promisify } from 'node:util';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import type { ContainerMount } from '../types.ts';
+import { folderIn } from './user-files.ts';
+
+type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
+
+const run = promisify(execFile);
+/** Staging directory next to a volume's data. If it exists later, the copy was interrupted. */
+const COPYING = '.copying';
+
+/**
+ * Script that copies an image directory into a volume. It runs in its own mount namespace, so no mounts can leak. Layer
+ * paths are relative because the kernel limits mount options to 4 KiB. Existing files in the volume are never replaced.
+ * The volume's root gets the owner and mode from the image.
+ *
+ * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place, or unpacked
+ * by the file tool if the volume is on another file system. Afterwards, only the attributes of the root directory are
+ * changed. Files are synced before they are moved, because a non-empty volume is never populated again.
+ */
+const COPY = `set -e
+cd "$1"
+case $2 in
+*:*) mount -t overlay overlay -o "ro,lowerdir=$2" "$3"; root=$3 ;;
+*) root=$1/$2 ;;
+esac
+rm -rf "$6"
+mkdir "$6"
+cp -a "$root/$4/." "$6/"
+if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
+  [ -z "$(ls -A "$6")" ] || sync -f "$6"
+  find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
+else
+  [ -x "$7" ] || { echo "it is on another file system, which needs the file tool: install gcc and libc6-dev, then run shoal setup" >&2; exit 1; }
+  "$7" export "$6" 0 | "$7" unpack "$5" / k -
+  sync -f "$5"
+fi
+find "$6" -mindepth 1 -delete
+cp -a --attributes-only "$6/." "$5/"
+rm -rf "$6"`;
+
+/**
+ * Populates empty volumes with the image's files at the mount target, as Docker does. Without this, a non-root process
+ * could not write to them. Volumes are populated one at a time, because tasks that start together can share them.
+ */
+export class VolumeContents {
+  readonly #view: string;
+  readonly #tool: string;
+  readonly #turns = new Limiter(1);
+
+  /**
+   * Takes exclusive ownership of `folder`, which is only used as a mount point. `tool` is the path of the file tool.
+   */
+  constructor(folder: string, tool: string) {
+    this.#view = folder;
+    this.#tool = tool;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+  }
+
+  /**
+   * Populates the empty volumes among `mounts`. `root` is the root file system of the container that will mount them.
+   */
+  async fill(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
+    const fresh = mounts.filter((mount) => mount.type === 'volume').filter(mayBeFilled);
+    if (fresh.length === 0) return;
+    const layers = layerFolders(root);
+    await this.#turns.run(async () => {
+      for (const mount of fresh) {
+        const folder = folderIn(layers, mount.target);
+        if (folder !== undefined && mayBeFilled(mount)) await this.#copy(layers, folder, mount);
+      }
+    });
+  }
+
+  async #copy(layers: readonly string[], folder: string, mount: VolumeMount): Promise<void> {
+    const { source, name } = mount;
+    const base = dirname(dirname(layers[0] ?? ''));
+    const below = layers.map((layer) => relative(base, layer)).join(':');
+    const copying = join(dirname(source), COPYING);
+    const places = [base, below, this.#view, folder, source, copying, this.#tool];
+    try {
+      await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...places]);
+      await Promise.all([source, dirname(source)].map(syncDirectory));
+    } catch (error) {
+      throw new ShoalError(
+        'unavailable',
+        `cannot copy the files of the image into volume ${name}: ${messageOf(error)}`,
+        { cause: error },
+      );
+    }
+  }
+}
+
+function mayBeFilled({ source, noCopy }: VolumeMount): boolean {
+  if (noCopy === true) return false;
+  return readdirSync(source).length === 0 || readdirSync(dirname(source)).includes(COPYING);
+}

@@ -1,0 +1,111 @@
+import { doubledMs } from '../../../shared/backoff.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { within } from '../../../shared/within.ts';
+import type { ContainerFolders } from './io/container-folder.ts';
+import { ContainerPipes } from './io/container-pipes.ts';
+import type { LogHelper } from './io/log-helper.ts';
+import { watchLogHelper } from './io/log-helper-watch.ts';
+
+export type LogSupervisorDeps = Readonly<{
+  folders: ContainerFolders;
+  logHelper: LogHelper;
+  clock: Clock;
+  log: Log;
+}>;
+
+type Supervision = { stop: AbortController; keepsStdin: boolean; pipes?: ContainerPipes };
+
+/** Maximum time for which a stalled helper delays a container's start. */
+const GREETING_WITHIN_MS = 2_000;
+const RESTART_PAUSES = { firstMs: 50, lastMs: 5_000 };
+/** Maximum number of consecutive restarts. The count is reset when a helper has run for `STABLE_MS`. */
+const MAX_RESTARTS = 10;
+const STABLE_MS = 60_000;
+
+/** Replaces the log helper of a running container when it dies, without interrupting the container. */
+export class LogSupervisor {
+  readonly #deps: LogSupervisorDeps;
+  /** Supervision state by container ID. */
+  readonly #supervised = new Map<string, Supervision>();
+  #isClosed = false;
+
+  constructor(deps: LogSupervisorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Supervises the helper of the container's current run. Resolves once the helper's death can no longer harm the container. */
+  async supervise(id: string): Promise<void> {
+    const { logHelper, clock, log } = this.#deps;
+    if (this.#isClosed || !logHelper.servesClients) return;
+    this.#supervised.get(id)?.stop.abort();
+    const supervision: Supervision = { stop: new AbortController(), keepsStdin: true };
+    const held = Promise.withResolvers<void>();
+    this.#supervised.set(id, supervision);
+    void this.#run(id, supervision, held.resolve)
+      .catch((error) => {
+        if (supervision.stop.signal.aborted) return;
+        log.warn('container: cannot supervise its log helper', { id, error: messageOf(error) });
+      })
+      .finally(() => {
+        held.resolve();
+        if (this.#supervised.get(id) === supervision) this.#supervised.delete(id);
+      });
+    await within(clock, GREETING_WITHIN_MS, held.promise);
+  }
+
+  /** Call this before a client attaches that closes the container's stdin when it is done. */
+  releaseStdin(id: string): void {
+    const supervision = this.#supervised.get(id);
+    if (supervision === undefined) return;
+    supervision.keepsStdin = false;
+    supervision.pipes?.releaseStdin();
+  }
+
+  /** Stops supervising. The helpers keep running. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { stop } of this.#supervised.values()) stop.abort();
+  }
+
+  async #run(id: string, supervision: Supervision, onHeld: () => void): Promise<void> {
+    const { folders, log } = this.#deps;
+    const { signal } = supervision.stop;
+    const watch = watchLogHelper(folders.folder(id));
+    signal.addEventListener('abort', watch.close, { once: true });
+    try {
+      const helper = await watch.process;
+      if (signal.aborted || helper === 'outdated') return;
+      if (helper === 'absent') {
+        log.warn('container: its log helper is not running; restart the container to log', { id });
+        return;
+      }
+      const pipes = new ContainerPipes(helper, folders.logs(id));
+      supervision.pipes = pipes;
+      if (!supervision.keepsStdin) pipes.releaseStdin();
+      onHeld();
+      if ((await watch.end) === 'died' && !signal.aborted) await this.#replace(id, pipes, signal);
+    } finally {
+      watch.close();
+      supervision.pipes?.close();
+    }
+  }
+
+  /** Runs new helpers until one reads the container's output to its end. */
+  async #replace(id: string, pipes: ContainerPipes, signal: AbortSignal): Promise<void> {
+    const { logHelper, clock, log } = this.#deps;
+    for (let restarts = 1; restarts <= MAX_RESTARTS; restarts++) {
+      log.warn('container: its log helper died; starting a new one', { id, restarts });
+      if (restarts > 1) await sleep(clock, doubledMs(restarts - 1, RESTART_PAUSES), signal);
+      const startedMs = clock.now();
+      const code = await pipes.runHelper(logHelper.path, signal).catch((error) => {
+        signal.throwIfAborted();
+        log.warn('container: cannot start a log helper', { id, error: messageOf(error) });
+      });
+      if (code === 0) return;
+      if (clock.now() - startedMs >= STABLE_MS) restarts = 0;
+    }
+    log.error('container: its log helper keeps dying; restart the container to log', { id });
+  }
+}

@@ -1,0 +1,99 @@
+import { parseJson } from '../../../shared/json-fields.ts';
+import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
+import { cgroupPath } from './cgroup-place.ts';
+import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
+
+/** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
+export const CONFIG_EXTENSION = 'shoal.config';
+export const CONFIG_TYPE = 'shoal/container-config/v1';
+
+/** Start and exit status of a container. Shoal stores it in a file, because containerd discards it with the task. */
+export type LifeRecord = Readonly<{
+  startedAtMs: number;
+  finishedAtMs: number;
+  exitCode: number;
+  oomKilled: boolean;
+  error: string;
+}>;
+
+export const NEW_LIFE: LifeRecord = {
+  startedAtMs: 0,
+  finishedAtMs: 0,
+  exitCode: 0,
+  oomKilled: false,
+  error: '',
+};
+
+/** Reports whether a container's files must survive a power loss. A container of `docker run --rm` is removed after one. */
+export function outlivesReboot(config: ContainerConfig): boolean {
+  return config.standalone?.autoRemove !== true;
+}
+
+export function encodeConfig(config: ContainerConfig): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(config));
+}
+
+/** Decodes a stored configuration. Returns undefined if it was not written by Shoal or has an unknown format. */
+export function decodeConfig(bytes: Uint8Array | undefined): ContainerConfig | undefined {
+  if (bytes === undefined) return undefined;
+  try {
+    const config = JSON.parse(new TextDecoder().decode(bytes)) as ContainerConfig;
+    if (typeof config.id !== 'string' || !Array.isArray(config.mounts)) return undefined;
+    return { ...config, mounts: config.mounts.map(withSubpath) };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Derives `subpath` for records from earlier versions, which stored it only as part of `source`. */
+function withSubpath(mount: ContainerMount): ContainerMount {
+  if (mount.type !== 'volume' || mount.subpath !== undefined) return mount;
+  const files = `/${mount.name}/_data/`;
+  const at = mount.source.indexOf(files);
+  return at < 0 ? mount : { ...mount, subpath: mount.source.slice(at + files.length) };
+}
+
+const CGROUP_KEY = '"cgroupsPath":';
+
+/**
+ * Returns the cgroup path from an OCI spec written by `buildSpec`. It avoids parsing the whole spec, whose seccomp
+ * profile alone is 30 KB. Searching from the end is safe because no user-controlled key follows `cgroupsPath`.
+ */
+export function cgroupIn(spec: Uint8Array | undefined): string | undefined {
+  const text = Buffer.from(spec ?? []);
+  const at = text.lastIndexOf(CGROUP_KEY);
+  if (at < 0) return undefined;
+  const value = text.toString('utf8', at + CGROUP_KEY.length, at + 4_096);
+  const [, path] = /^"([^"\\]*)"/.exec(value) ?? [];
+  return path === undefined ? undefined : cgroupPath(path);
+}
+
+const LIFE = objectWith({
+  startedAtMs: optional(isNumber),
+  finishedAtMs: optional(isNumber),
+  exitCode: optional(isNumber),
+  oomKilled: optional(isBoolean),
+  error: optional(isString),
+});
+
+/** A container whose record is missing or damaged counts as never started. */
+export function decodeLife(text: string | undefined): LifeRecord {
+  const life = parseJson(text ?? '{}');
+  return LIFE(life) ? { ...NEW_LIFE, ...(life as Partial<LifeRecord>) } : NEW_LIFE;
+}
+
+/** Returns the state of a container that has no task, because it has exited or was never started. */
+export function restingState(life: LifeRecord): ContainerState {
+  return { ...life, status: life.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
+}
+
+/**
+ * Returns Docker's exit code for a failed start, which is 126 for "cannot execute", 127 for "not found", or
+ * `otherwise`.
+ */
+export function startFailureCode(message: string, otherwise = 128): number {
+  if (/permission denied|is a directory|exec format error/i.test(message)) return 126;
+  if (/executable file not found|no such file or directory|not a directory/i.test(message))
+    return 127;
+  return otherwise;
+}

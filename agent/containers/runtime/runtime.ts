@@ -1,0 +1,603 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import type { Log } from '../../../shared/log.ts';
+import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/signal.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
+import { FileTool } from '../../host/file-tool/io/file-tool.ts';
+import { signalMember } from '../../host/process/io/processes.ts';
+import type { Image } from '../../image/types.ts';
+import { cgroupPlace } from './cgroup-place.ts';
+import { Entry } from './entry.ts';
+import { Execs } from './execs.ts';
+import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
+import { ApparmorHost, openToContainers, selinuxHost } from './io/confinement.ts';
+import { ContainerFolders } from './io/container-folder.ts';
+import { RestingRoots, withRunningRoot } from './io/container-root.ts';
+import { ContainerStore } from './io/container-store.ts';
+import { linkLayerRecords } from './io/docker-folder.ts';
+import { Fifos } from './io/fifos.ts';
+import { coreCount, hostFacts } from './io/host.ts';
+import { ImageMounts } from './io/image-mounts.ts';
+import { LogHelper } from './io/log-helper.ts';
+import { chooseOciRuntime } from './io/oci-runtime.ts';
+import { labelledMounts } from './io/root-folder.ts';
+import { SharedMemory } from './io/shared-memory.ts';
+import { Subpaths } from './io/subpaths.ts';
+import { ImageUserFiles } from './io/user-files.ts';
+import { VolumeContents } from './io/volume-contents.ts';
+import { liftedLimits } from './limit-change.ts';
+import { ociLimits } from './limits.ts';
+import { LogSupervisor } from './log-supervisor.ts';
+import { mounts } from './mounts.ts';
+import { isSpecifiedAtStart } from './namespaces.ts';
+import type { ContainerDefaults } from './options.ts';
+import { NEW_LIFE, outlivesReboot } from './record.ts';
+import type { HostFacts } from './spec.ts';
+import { Specifier } from './specifier.ts';
+import { Starter } from './starter.ts';
+import { ContainerStreams } from './streams.ts';
+import { ContainerTable } from './table.ts';
+import type {
+  AttachedStreams,
+  Container,
+  ContainerChange,
+  ContainerConfig,
+  ContainerEnd,
+  ContainerMount,
+  ContainerResources,
+  ContainerStats,
+  ExecConfig,
+  ExecProcess,
+  LogFollower,
+  LogLine,
+  LogQuery,
+  Runtime,
+  RuntimeEvent,
+  StreamChoice,
+  VolumeHolder,
+} from './types.ts';
+
+export type RuntimeOptions = Readonly<{
+  client: ContainerdClient;
+  /** On-disk directory for per-container files, including logs. */
+  stateDir: string;
+  /** Directory on a tmpfs for secrets and FIFOs. */
+  runDir: string;
+  /**
+   * Returns the parent cgroup for new containers, relative to each hierarchy. It is created on demand and never
+   * removed.
+   */
+  cgroupParent: () => string;
+  /** State directory of the OCI runtime. It must be on a tmpfs and not shared with another containerd. */
+  runcRoot: string;
+  /**
+   * State directory of the containerd that Shoal manages, used to clean up tasks that are orphaned when containerd dies
+   * during a start. Undefined for an external containerd.
+   */
+  containerdState?: string | undefined;
+  /** Absolute path of the log helper built by `logger/build.sh`. */
+  loggerPath: string;
+  /** Absolute path of the file tool built by `agent/host/file-tool/build.sh`. */
+  fileToolPath: string;
+  /** An OCI runtime with a runc-compatible command line. Defaults to crun if it is installed, and otherwise to runc. */
+  ociRuntime?: string;
+  /** Path of tini, for containers with `init`. Defaults to the first installed copy. */
+  initPath?: string;
+  /**
+   * Blocks 32-bit binaries, which Docker's seccomp profile allows. This saves 12 ms of CPU per start. Defaults to
+   * false.
+   */
+  nativeSystemCallsOnly?: boolean;
+  snapshotter?: string;
+  /**
+   * Additional host directories, such as the volume root, whose contents containers mount. They get the shared SELinux
+   * label.
+   */
+  sharedFolders?: readonly string[];
+  /** The `DockerRootDir` that the API reports. Monitoring tools look for container records there. */
+  dockerRoot?: string;
+  /** Returns the host path to mount for a bind mount. Defaults to the mount's source. */
+  bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
+  /** Mounts volumes on demand. If undefined, volumes are treated as plain directories. */
+  volumes?: VolumeHolder;
+  logFollower?: LogFollower;
+  /**
+   * Maximum number of concurrent starts. Defaults to two per core, because in measurements more only slowed each start.
+   */
+  startConcurrency?: number;
+  /**
+   * Returns a container's shim group, or undefined for a dedicated shim. Containers in a group share one shim process.
+   * This saves 2 MB and 8 ms of CPU per container, but killing the shim kills them all.
+   */
+  shimGroup?: (config: ContainerConfig) => string | undefined;
+  defaults?: ContainerDefaults;
+  clock: Clock;
+  log: Log;
+}>;
+
+const STARTS_PER_CORE = 2;
+const FORCE_KILL_MS = 10_000;
+/** Maximum time for a shim to notice that a process has exited. */
+const EXIT_NOTICE_MS = 2_000;
+
+/** Implements `Runtime` on containerd. `table.ts` tracks the state of the containers. */
+export class ContainerdRuntime implements Runtime {
+  /** Name of the OCI runtime binary. */
+  readonly ociRuntime: string;
+  readonly #options: RuntimeOptions;
+  readonly #host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
+  readonly #specifier: Specifier;
+  readonly #sharedMemory: SharedMemory;
+  readonly #imageMounts: ImageMounts;
+  readonly #store: ContainerStore;
+  readonly #folders: ContainerFolders;
+  readonly #cgroups: CgroupFiles;
+  readonly #volumeContents: VolumeContents;
+  readonly #subpaths: Subpaths;
+  readonly #restingRoots: RestingRoots;
+  readonly #starts: Limiter;
+  readonly #table: ContainerTable;
+  readonly #streams: ContainerStreams;
+  readonly #logSupervisor: LogSupervisor;
+  readonly #execs: Execs;
+  readonly #starter: Starter;
+
+  constructor(options: RuntimeOptions) {
+    const { client, stateDir, runDir, snapshotter = 'overlayfs' } = options;
+    const hierarchies = cgroupMounts();
+    this.#options = options;
+    const selinux = selinuxHost(options.log);
+    this.#host = hostFacts(hierarchies, { ...options, selinux });
+    this.#cgroups = new CgroupFiles(hierarchies);
+    this.#folders = new ContainerFolders(stateDir, runDir);
+    if (options.dockerRoot) linkLayerRecords(options.dockerRoot, this.#folders.folder(''));
+    if (selinux !== undefined)
+      openToContainers(
+        selinux,
+        [...this.#folders.roots, ...(options.sharedFolders ?? [])],
+        options.log,
+      );
+    const fifos = new Fifos(`${runDir}/fifos`);
+    const logHelper = new LogHelper(options.loggerPath);
+    const ociRuntime =
+      options.ociRuntime ?? chooseOciRuntime(hierarchies, `${stateDir}/bin`, logHelper);
+    this.ociRuntime = ociRuntime.slice(ociRuntime.lastIndexOf('/') + 1);
+    const fileTool = new FileTool(options.fileToolPath);
+    this.#store = new ContainerStore(client, {
+      snapshotter,
+      runcRoot: options.runcRoot,
+      ociRuntime,
+      containerdState: options.containerdState,
+      fileTool,
+    });
+    const users = new ImageUserFiles(client, snapshotter);
+    this.#sharedMemory = new SharedMemory(`${runDir}/shm`);
+    this.#imageMounts = new ImageMounts(client, snapshotter, `${runDir}/images`);
+    this.#specifier = new Specifier({
+      host: this.#host,
+      apparmor: new ApparmorHost(options.log),
+      folders: this.#folders,
+      users,
+      sharedMemory: this.#sharedMemory,
+      defaults: options.defaults ?? {},
+      shimGroup: options.shimGroup,
+    });
+    this.#volumeContents = new VolumeContents(`${runDir}/image-view`, options.fileToolPath);
+    this.#subpaths = new Subpaths(`${runDir}/subpaths`);
+    this.#restingRoots = new RestingRoots(`${runDir}/roots`, fileTool);
+    const width = options.startConcurrency ?? STARTS_PER_CORE * coreCount();
+    this.#starts = new Limiter(width);
+    this.#table = new ContainerTable({
+      client,
+      store: this.#store,
+      folders: this.#folders,
+      cgroups: this.#cgroups,
+      cgroupOf: (id) => this.#newCgroup({ id }),
+      width,
+      clock: options.clock,
+      log: options.log,
+    });
+    this.#logSupervisor = new LogSupervisor({
+      folders: this.#folders,
+      logHelper,
+      clock: options.clock,
+      log: options.log,
+    });
+    this.#streams = new ContainerStreams({
+      table: this.#table,
+      store: this.#store,
+      folders: this.#folders,
+      fifos,
+      logHelper,
+      logSupervisor: this.#logSupervisor,
+      ociRuntime,
+      log: options.log,
+    });
+    this.#starter = new Starter({
+      table: this.#table,
+      store: this.#store,
+      folders: this.#folders,
+      streams: this.#streams,
+      logSupervisor: this.#logSupervisor,
+      specifier: this.#specifier,
+      sharedMemory: this.#sharedMemory,
+      imageMounts: this.#imageMounts,
+      subpaths: this.#subpaths,
+      withBoundSources: (config) => this.#withBoundSources(config),
+      selinux,
+      shmBytes: options.defaults?.shmBytes,
+      clock: options.clock,
+      log: options.log,
+    });
+    this.#execs = new Execs({
+      client,
+      store: this.#store,
+      fifos,
+      capabilities: this.#host.capabilities,
+      log: options.log,
+    });
+  }
+
+  /**
+   * Call this before starting containerd. It preserves the exit codes of containers that exit before `open` completes.
+   */
+  beginWithoutContainerd(): void {
+    this.#table.beginWithoutContainerd();
+  }
+
+  /** Loads all existing containers. Call this once, before any container operation. */
+  async open(signal: AbortSignal): Promise<void> {
+    await this.#table.open(signal);
+    for (const { config } of this.#table.all()) this.#followLog(config);
+    const running = this.#table.all().filter(({ alive }) => alive);
+    await Promise.all(running.map(({ config }) => this.#logSupervisor.supervise(config.id)));
+  }
+
+  /** Stops tracking containers. They keep running. */
+  async close(): Promise<void> {
+    this.#logSupervisor.close();
+    await this.#table.close();
+    this.#cgroups.close();
+  }
+
+  /**
+   * Stops all containers with their stop signals when the host shuts down. Call this after `close`, so that the exits
+   * are not recorded. At the next start, the containers then count as lost in a reboot rather than as completed.
+   */
+  async endAll(): Promise<void> {
+    const running = this.#table.all().filter(({ alive }) => alive);
+    await Promise.all(
+      running.map(async ({ config: { id, stopSignal, stopGraceMs } }) => {
+        await this.#store.kill(id, signalNumber(stopSignal) ?? SIGTERM);
+        if (!(await this.#store.ends(id, stopGraceMs))) await this.#store.kill(id, SIGKILL);
+      }),
+    );
+  }
+
+  async create(
+    config: ContainerConfig,
+    _image: Image,
+    files: readonly Uint8Array[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    signal.throwIfAborted();
+    const { id } = config;
+    if (this.#table.get(id) !== undefined) {
+      throw new ShoalError('already-exists', `container ${id} exists already`);
+    }
+    const cgroup = this.#newCgroup(config);
+    const entry = new Entry(config, NEW_LIFE, cgroup);
+    this.#table.add(entry);
+    await entry.serial.run(async () => {
+      let release: (() => Promise<void>) | undefined;
+      try {
+        release = await this.#options.volumes?.hold(config);
+        const processOf = (other: string) => this.#table.need(other).state.pid;
+        const bound = this.#withBoundSources(config);
+        this.#folders.make(config, files);
+        const spec = await this.#specifier.specify(entry, bound, processOf);
+        entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
+        await this.#volumeContents.fill(entry.mounts, config.mounts);
+        if (outlivesReboot(config)) {
+          await Promise.all([this.#folders.sync(config), syncLayer(layerFolders(entry.mounts)[0])]);
+        }
+        entry.isSpecified = !isSpecifiedAtStart(config);
+        signal.throwIfAborted();
+        entry.isClean = true;
+        this.#followLog(config);
+      } catch (error) {
+        // If the rollback fails because containerd is down, the next resync finds the leftovers.
+        await this.#discard(entry).catch(() => undefined);
+        this.#table.drop(entry);
+        throw error;
+      } finally {
+        await release?.();
+      }
+    });
+  }
+
+  async start(
+    id: string,
+    signal: AbortSignal,
+    change?: ContainerChange,
+  ): Promise<{ pid: number; startedAtMs: number }> {
+    const entry = this.#table.need(id);
+    const release = await this.#options.volumes?.hold(entry.config);
+    try {
+      return await entry.serial.run(() =>
+        this.#starts.run(() => {
+          // The change is persisted together with the OCI spec, which the start regenerates.
+          if (change !== undefined && !entry.alive) this.#change(entry, change);
+          return this.#starter.start(entry, signal);
+        }, signal),
+      );
+    } finally {
+      await release?.();
+    }
+  }
+
+  async kill(id: string, signal: number): Promise<void> {
+    const entry = this.#table.need(id);
+    if (entry.state.status === 'created') {
+      throw new ShoalError('failed-precondition', `container ${id} is not running`);
+    }
+    if (!entry.alive) return;
+    await this.#signal(entry, signal);
+    // A frozen process receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
+    const isLast = signal === SIGKILL || signal === signalNumber(entry.config.stopSignal || 'TERM');
+    if (isLast && entry.state.status === 'paused') await this.unpause(id);
+  }
+
+  async remove(id: string, { force }: { force: boolean }): Promise<void> {
+    for (;;) {
+      const entry = this.#table.get(id);
+      if (entry === undefined) return;
+      if (entry.alive) {
+        if (!force) {
+          throw new ShoalError(
+            'failed-precondition',
+            `cannot remove container "${entry.config.name}": container is running: stop the container before removing or force remove`,
+          );
+        }
+        await this.#killForGood(entry);
+      }
+      // Retry if the container was started while this removal was queued.
+      if (await entry.serial.run(() => this.#removeResting(entry))) return;
+    }
+  }
+
+  async list(): Promise<readonly Container[]> {
+    return this.#table.all().map(({ config, state }) => ({ config, state }));
+  }
+
+  async get(id: string): Promise<Container | undefined> {
+    const entry = this.#table.get(id);
+    return entry && { config: entry.config, state: entry.state };
+  }
+
+  async wait(id: string, signal: AbortSignal): Promise<ContainerEnd> {
+    const entry = this.#table.need(id);
+    return entry.state.status === 'exited' ? entry.end() : entry.nextEnd(signal);
+  }
+
+  events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
+    return this.#table.listen(signal);
+  }
+
+  async exec(id: string, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess> {
+    return this.#execs.start(this.#table.running(id), exec, signal);
+  }
+
+  attach(id: string, streams: StreamChoice, signal: AbortSignal): Promise<AttachedStreams> {
+    return this.#streams.attach(id, streams, signal);
+  }
+
+  resize(id: string, width: number, height: number): Promise<void> {
+    return this.#streams.resize(id, width, height);
+  }
+
+  async pause(id: string): Promise<void> {
+    const entry = this.#table.need(id);
+    await entry.serial.run(async () => {
+      if (entry.state.status === 'paused') {
+        throw new ShoalError('failed-precondition', `Container ${id} is already paused`);
+      }
+      this.#table.running(id);
+      try {
+        await this.#store.pauseTask(id);
+      } catch (error) {
+        // The process may have exited before its exit event arrived. Report that the container is not running.
+        if (isShoalError(error, 'unavailable')) throw error;
+        await this.#store.ends(id, EXIT_NOTICE_MS);
+        await this.#table.refresh(entry);
+        this.#table.running(id);
+        throw error;
+      }
+      entry.paused(true);
+    });
+  }
+
+  async unpause(id: string): Promise<void> {
+    const entry = this.#table.need(id);
+    await entry.serial.run(async () => {
+      if (entry.state.status !== 'paused') {
+        throw new ShoalError('failed-precondition', `Container ${id} is not paused`);
+      }
+      await this.#store.resumeTask(id);
+      entry.paused(false);
+    });
+  }
+
+  async update(id: string, resources: ContainerResources): Promise<void> {
+    const entry = this.#table.need(id);
+    const { cgroupVersion } = this.#host;
+    await entry.serial.run(async () => {
+      const before = ociLimits(entry.config.resources, this.#host);
+      const after = ociLimits(resources, this.#host);
+      if (entry.alive) {
+        this.#cgroups.write(entry.cgroup, liftedLimits(before, after, cgroupVersion));
+        await this.#store.updateTask(id, { devices: [], ...after });
+      }
+      await this.#configure(entry, { resources });
+    });
+  }
+
+  async configure(id: string, change: ContainerChange): Promise<void> {
+    const entry = this.#table.need(id);
+    await entry.serial.run(() => this.#configure(entry, change));
+  }
+
+  async withRoot<T>(id: string, use: (root: string) => Promise<T>): Promise<T> {
+    const entry = this.#table.need(id);
+    if (entry.alive) return withRunningRoot(entry.state.pid, use);
+    return entry.serial.run(async () => {
+      if (entry.alive) return withRunningRoot(entry.state.pid, use);
+      // The caller may change /etc/passwd or /etc/group.
+      entry.isSpecified = false;
+      const release = await this.#options.volumes?.hold(entry.config);
+      try {
+        return await this.#withRestingRoot(entry, use);
+      } finally {
+        await release?.();
+      }
+    });
+  }
+
+  logs(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
+    return this.#streams.logs(id, query, signal);
+  }
+
+  async stats(id: string): Promise<ContainerStats | undefined> {
+    const entry = this.#table.need(id);
+    if (!entry.alive) return undefined;
+    return this.#cgroups.stats(entry.cgroup, entry.state.pid, this.#options.clock.now());
+  }
+
+  /** Returns a container's cgroup path relative to each hierarchy, or undefined if the container does not exist. */
+  cgroupOf(id: string): string | undefined {
+    return this.#table.get(id)?.cgroup;
+  }
+
+  folderOf(id: string): string {
+    return this.#folders.folder(id);
+  }
+
+  async writtenBytes(id: string): Promise<number> {
+    this.#table.need(id);
+    return this.#store.writtenBytes(id);
+  }
+
+  async processes(id: string): Promise<readonly number[]> {
+    this.#table.running(id);
+    return this.#store.pids(id);
+  }
+
+  async #configure(entry: Entry, change: ContainerChange): Promise<void> {
+    await this.#store.configure({ ...entry.config, ...change });
+    this.#change(entry, change);
+  }
+
+  #change(entry: Entry, change: ContainerChange): void {
+    const config = { ...entry.config, ...change };
+    if (change.hosts !== undefined) {
+      this.#folders.restore(config);
+      this.#folders.writeNames(config);
+    } else if (change.resolvConf !== undefined) {
+      this.#folders.replaceResolvConf(entry.config, change.resolvConf);
+    }
+    entry.isSpecified = false;
+    entry.config = config;
+  }
+
+  async #withRestingRoot<T>(entry: Entry, use: (root: string) => Promise<T>): Promise<T> {
+    const { config } = entry;
+    const held = await this.#subpaths.hold(config);
+    try {
+      entry.mounts ??= await this.#store.mounts(config);
+      this.#folders.restore(config);
+      const bound = this.#withBoundSources({ ...config, mounts: held.mounts });
+      const paths = { ...this.#folders.paths(bound), init: undefined };
+      const binds = mounts(bound, paths).filter(({ type }) => type === 'bind');
+      const root = labelledMounts(entry.mounts, this.#host.selinux, bound);
+      return await this.#restingRoots.show(root, binds, config, use);
+    } finally {
+      await held.release();
+    }
+  }
+
+  /** Signals the process directly if it is visible, because going through containerd would spawn the OCI runtime. */
+  async #signal(entry: Entry, signal: number): Promise<void> {
+    const { id } = entry.config;
+    entry.wasKilled ||= signal === SIGKILL;
+    if (!signalMember(entry.state.pid, id, signal)) await this.#store.kill(id, signal);
+  }
+
+  async #killForGood(entry: Entry): Promise<void> {
+    entry.removing = true;
+    const { id } = entry.config;
+    const timeout = new AbortController();
+    const timer = this.#options.clock.after(FORCE_KILL_MS, () =>
+      timeout.abort(
+        new ShoalError('deadline-exceeded', `container ${id} did not end after being killed`),
+      ),
+    );
+    const end = entry.nextEnd(timeout.signal);
+    end.catch(() => undefined);
+    try {
+      await this.#signal(entry, SIGKILL);
+      if (entry.state.status === 'paused') await this.#store.resumeTask(id);
+      if (entry.alive) await end;
+    } finally {
+      timer.cancel();
+      timeout.abort();
+    }
+  }
+
+  async #removeResting(entry: Entry): Promise<boolean> {
+    if (entry.alive) return false;
+    if (!this.#table.holds(entry)) return true;
+    entry.removing = true;
+    if (entry.taskLeft) await this.#table.dropTask(entry, 'kill');
+    await this.#discard(entry);
+    this.#table.drop(entry);
+    // A container that never ran had no exit event to trigger the unmounting of its volumes.
+    if (entry.config.mounts.length > 0) await this.#options.volumes?.settle();
+    return true;
+  }
+
+  /**
+   * Deletes a container's resources. The containerd record goes last, so that an interrupted removal can be retried.
+   */
+  async #discard(entry: Entry): Promise<void> {
+    const { id } = entry.config;
+    await this.#options.logFollower?.release(id);
+    await this.#folders.remove(id);
+    await this.#sharedMemory.remove(id);
+    await this.#imageMounts.remove(id);
+    if (!entry.isClean) {
+      await this.#cgroups.remove(entry.cgroup);
+      await this.#store.removeRuntimeState(id);
+    }
+    await this.#store.remove(id);
+  }
+
+  #followLog(config: ContainerConfig): void {
+    this.#options.logFollower?.follow(config, this.#folders.folder(config.id));
+  }
+
+  #withBoundSources(config: ContainerConfig): ContainerConfig {
+    return { ...config, mounts: config.mounts.map((mount) => this.#bound(mount)) };
+  }
+
+  #bound(mount: ContainerMount): ContainerMount {
+    const { bindSource } = this.#options;
+    if (mount.type !== 'bind' || bindSource === undefined) return mount;
+    return { ...mount, source: bindSource(mount) };
+  }
+
+  #newCgroup(config: Pick<ContainerConfig, 'id' | 'cgroupParent'>): string {
+    return cgroupPlace(config, this.#options.cgroupParent()).path;
+  }
+}

@@ -1,0 +1,88 @@
+import type { Mount } from '../../../shared/gen/containerd/types.ts';
+import { layerFolders } from '../../host/containerd/io/snapshot-files.ts';
+import { CompiledFilters } from './compiled-filters.ts';
+import { prepareBinds } from './io/binds.ts';
+import type { ApparmorHost } from './io/confinement.ts';
+import type { ContainerFolders } from './io/container-folder.ts';
+import type { SharedMemory } from './io/shared-memory.ts';
+import { type ImageUserFiles, mountedPasswd, readUserFiles } from './io/user-files.ts';
+import type { OciSpec } from './oci.ts';
+import type { ContainerDefaults } from './options.ts';
+import { containerContexts } from './selinux.ts';
+import { buildSpec, type HostFacts } from './spec.ts';
+import type { ContainerConfig } from './types.ts';
+
+const SHIM_GROUP = 'io.containerd.runc.v2.group';
+
+export type SpecifierParts = Readonly<{
+  host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
+  apparmor: ApparmorHost;
+  folders: ContainerFolders;
+  users: ImageUserFiles;
+  sharedMemory: SharedMemory;
+  defaults: ContainerDefaults;
+  /** Returns a container's shim group. Containers in the same group share a shim. */
+  shimGroup: ((config: ContainerConfig) => string | undefined) | undefined;
+}>;
+
+/**
+ * Container state that persists when the spec is rebuilt. The shim group is kept so that a rebuild does not use up
+ * another slot.
+ */
+type Specified = {
+  readonly cgroup: string;
+  shimGroup: string | undefined;
+  /** The root file system, once it exists. */
+  readonly mounts: readonly Mount[] | undefined;
+};
+
+/** Builds OCI specs from the host's current features and running containers. */
+export class Specifier {
+  readonly #parts: SpecifierParts;
+  readonly #filters: CompiledFilters;
+
+  constructor(parts: SpecifierParts) {
+    this.#parts = parts;
+    this.#filters = new CompiledFilters(parts.host.architecture);
+  }
+
+  /**
+   * Builds a container's OCI spec. The bind sources in `config` must already be resolved to the host paths to mount.
+   */
+  async specify(
+    container: Specified,
+    config: ContainerConfig,
+    processOf: HostFacts['processOf'],
+  ): Promise<OciSpec> {
+    const { host, apparmor, folders, users, sharedMemory, shimGroup } = this.#parts;
+    const { noNewPrivileges, shmBytes } = this.#parts.defaults;
+    const own = containerContexts(host.selinux, config);
+    const labels = own && host.selinux && { own, ofAll: host.selinux };
+    const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);
+    container.shimGroup ??= shimGroup?.(config);
+    const paths = folders.paths(config);
+    // The container or `docker cp` may have added users since the container was created.
+    const userFiles =
+      container.mounts === undefined
+        ? await users.get(config.chainId)
+        : readUserFiles(layerFolders(container.mounts));
+    const spec = buildSpec(
+      {
+        ...(shmBytes === undefined ? {} : { shmBytes }),
+        ...config,
+        mounts,
+        ...(noNewPrivileges ? { security: { noNewPrivileges, ...config.security } } : {}),
+      },
+      {
+        ...host,
+        cgroupParent: container.cgroup.slice(0, -`/${config.id}`.length),
+        apparmorProfile: apparmor.profile(),
+        processOf,
+      },
+      { ...paths, sharedMemory: sharedMemory.source(config) },
+      { ...userFiles, mountedPasswd: mountedPasswd({ ...config, mounts }, paths.files) },
+      container.shimGroup === undefined ? {} : { [SHIM_GROUP]: container.shimGroup },
+    );
+    return this.#filters.applyTo(spec);
+  }
+}

@@ -1,0 +1,451 @@
+import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { type TaskProcess, TaskStatus } from '../../../shared/gen/containerd/tasks.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+import { processStartMs } from '../../host/process/io/processes.ts';
+import { Absence } from './absence.ts';
+import { Broadcast } from './broadcast.ts';
+import { Entry } from './entry.ts';
+import type { CgroupFiles } from './io/cgroup-files.ts';
+import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerStore } from './io/container-store.ts';
+import { type TaskEvent, taskEvents, toMs } from './io/task-events.ts';
+import type { RuntimeEvent } from './types.ts';
+
+export type TableOptions = Readonly<{
+  client: ContainerdClient;
+  store: ContainerStore;
+  folders: ContainerFolders;
+  cgroups: CgroupFiles;
+  /** Returns the cgroup path for a new container, relative to each hierarchy. */
+  cgroupOf: (id: string) => string;
+  /** Maximum number of concurrent task deletions. */
+  width: number;
+  clock: Clock;
+  log: Log;
+}>;
+
+const RECONNECT_MIN_MS = 50;
+const RECONNECT_MAX_MS = 2_000;
+const ORPHANS_AFTER_MS = [0, 2_000];
+const LOOK_AGAIN_MS = 2_000;
+const KILLED = 128 + 9;
+/** Exit codes that containerd reports for a task whose shim has died. */
+const DEAD_SHIM_CODES = [KILLED, 255];
+const SHIM_DIED = 'the container was terminated because its containerd shim exited unexpectedly';
+
+/**
+ * Tracks the state of all containers on this host. It follows containerd's events and relists after every reconnection.
+ * It also records exits and cleans up exited tasks.
+ */
+export class ContainerTable {
+  readonly #options: TableOptions;
+  readonly #entries = new Map<string, Entry>();
+  readonly #events = new Broadcast<RuntimeEvent>({ kind: 'resync' });
+  readonly #deletes: Limiter;
+  readonly #closing = new AbortController();
+  #following: Promise<void> | undefined;
+  #sweeps: readonly Timer[] = [];
+  /** Containers whose state containerd could not report, with their retry timers. */
+  readonly #doubtful = new Map<Entry, Timer>();
+
+  readonly #absence: Absence;
+
+  constructor(options: TableOptions) {
+    this.#options = options;
+    this.#absence = new Absence({ ...options, cgroupOf: (id) => this.#cgroupOf(id) });
+    this.#deletes = new Limiter(options.width);
+  }
+
+  /**
+   * Call this before starting containerd. It preserves the exit codes of containers that exit before `open` lists them.
+   */
+  beginWithoutContainerd(): void {
+    this.#absence.begin();
+  }
+
+  /** Resolves once all existing containers are loaded. */
+  async open(signal: AbortSignal): Promise<void> {
+    const listed = Promise.withResolvers<void>();
+    const onAbort = () => listed.reject(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    this.#following = this.#follow(listed.resolve);
+    try {
+      await listed.promise;
+    } finally {
+      signal.removeEventListener('abort', onAbort);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#absence.end();
+    for (const timer of [...this.#sweeps, ...this.#doubtful.values()]) timer.cancel();
+    await this.#following;
+  }
+
+  listen(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
+    return this.#events.listen(signal);
+  }
+
+  all(): Entry[] {
+    return [...this.#entries.values()];
+  }
+
+  get(id: string): Entry | undefined {
+    return this.#entries.get(id);
+  }
+
+  /** Returns a container's entry, or throws `not-found`. */
+  need(id: string): Entry {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) throw noSuchContainer(id);
+    return entry;
+  }
+
+  /** Returns the entry of a running container. Throws `not-found`, or `failed-precondition` if it is not running. */
+  running(id: string): Entry {
+    const entry = this.need(id);
+    if (entry.state.status === 'running') return entry;
+    const why =
+      entry.state.status === 'paused' ? 'is paused, unpause the container first' : 'is not running';
+    throw new ShoalError('failed-precondition', `container ${id} ${why}`);
+  }
+
+  holds(entry: Entry): boolean {
+    return this.#entries.get(entry.config.id) === entry;
+  }
+
+  add(entry: Entry): void {
+    this.#entries.set(entry.config.id, entry);
+  }
+
+  drop(entry: Entry): void {
+    const { id } = entry.config;
+    if (this.holds(entry)) this.#entries.delete(id);
+    entry.gone(noSuchContainer(id));
+  }
+
+  /**
+   * Subscribes to events, lists all containers, and then handles events. Repeats after each disconnection until
+   * `close`.
+   */
+  async #follow(onListed: () => void): Promise<void> {
+    const { client, clock, log } = this.#options;
+    const { signal } = this.#closing;
+    let delayMs = RECONNECT_MIN_MS;
+    while (!signal.aborted) {
+      try {
+        for await (const event of taskEvents(client, signal)) {
+          if (event.kind !== 'subscribed') {
+            this.#onEvent(event);
+            continue;
+          }
+          await this.#resync();
+          this.#absence.end();
+          delayMs = RECONNECT_MIN_MS;
+          onListed();
+          this.#events.emit({ kind: 'resync' });
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        log.warn('containerd: connection lost, trying again', { error: messageOf(error) });
+      }
+      if (!signal.aborted) this.#absence.begin();
+      await sleep(clock, delayMs, signal).catch(() => undefined);
+      delayMs = Math.min(delayMs * 2, RECONNECT_MAX_MS);
+    }
+  }
+
+  #onEvent(event: Exclude<TaskEvent, { kind: 'subscribed' }>): void {
+    const entry = this.#entries.get(event.containerId);
+    if (entry === undefined) return;
+    if (event.kind === 'oom') {
+      entry.oomSeen = true;
+      this.#events.emit({ kind: 'oom', id: event.containerId, config: entry.config });
+      return;
+    }
+    if (event.id !== event.containerId) return;
+    const { pid, exitCode, atMs } = event;
+    // Queue the event, because a short-lived container often exits before its start call returns.
+    this.#inTurn(entry, async () => {
+      if (!entry.alive) return;
+      // PID 0 means that the shim died and containerd could not query it.
+      if (pid === 0) await this.refresh(entry);
+      else if ([pid, 0].includes(entry.state.pid)) {
+        const error = (await this.#isShimDead(entry, exitCode)) ? SHIM_DIED : '';
+        await this.#finish(entry, exitCode, atMs, error);
+      }
+    });
+  }
+
+  /** containerd lists an exited task until Shoal deletes it. It drops the task earlier only when the shim has died. */
+  async #isShimDead(entry: Entry, exitCode: number): Promise<boolean> {
+    if (entry.wasKilled || !DEAD_SHIM_CODES.includes(exitCode)) return false;
+    const { store, log } = this.#options;
+    const { id } = entry.config;
+    try {
+      return (await store.task(id)) === undefined;
+    } catch (error) {
+      log.debug('container: cannot check its shim', { id, error: messageOf(error) });
+      return false;
+    }
+  }
+
+  async #resync(): Promise<void> {
+    const { store, log } = this.#options;
+    const first = this.#entries.size === 0;
+    // Skip busy entries, because a container that is being created may not be listed yet.
+    const before = this.all().filter(({ serial }) => !serial.busy);
+    const records = await store.records();
+    const tasks = await store.tasks(records.keys());
+    for (const entry of before) {
+      const { id } = entry.config;
+      // The container was removed from containerd externally.
+      if (!records.has(id) && !entry.serial.busy && !(await store.exists(id))) this.drop(entry);
+    }
+    const known = new Set([...records.keys(), ...this.#entries.keys()]);
+    for (const id of await this.#options.folders.removeOthers(known)) {
+      log.warn('container: runs, but containerd has no record of it: left alone', { id });
+    }
+    const turns: Promise<void>[] = [];
+    for (const [id, record] of records) {
+      if (record === undefined) continue;
+      const known = this.#entries.get(id);
+      // The container was either removed during the listing or left by a creation with an unknown outcome.
+      if (known === undefined && !first && !(await store.exists(id))) continue;
+      const { config, cgroup = this.#options.cgroupOf(id) } = record;
+      const entry = known ?? new Entry(config, this.#options.folders.readLife(id), cgroup);
+      if (known === undefined) this.add(entry);
+      const { busy } = entry.serial;
+      const turn = this.#inTurn(entry, async () => {
+        const listed = tasks.get(id);
+        // The list omits tasks whose shims responded slowly, and it is stale if the container started or exited in the
+        // meantime. Query the task again in both cases.
+        const certain =
+          known === undefined
+            ? listed !== undefined || !entry.unresolved
+            : !busy && agrees(entry, listed);
+        if (certain) await this.#reconcile(entry, listed);
+        else await this.refresh(entry);
+      });
+      // Do not wait for a busy entry, because its current operation may be waiting for this resync.
+      if (!busy) turns.push(turn);
+    }
+    await Promise.all(turns);
+    // Sweep orphaned tasks in the background. The sweep runs twice, because a task that was being created when
+    // containerd died can appear a moment later.
+    for (const timer of this.#sweeps) timer.cancel();
+    this.#sweeps = ORPHANS_AFTER_MS.map((delayMs) =>
+      this.#options.clock.after(delayMs, () => {
+        this.#endOrphans().catch((error) => {
+          this.#options.log.warn('runtime: cannot end lost tasks', { error: messageOf(error) });
+        });
+      }),
+    );
+  }
+
+  /**
+   * Kills tasks that were being created when containerd died. containerd does not list or kill them, and they block a
+   * new task with the same ID.
+   */
+  async #endOrphans(): Promise<void> {
+    if (this.#closing.signal.aborted) return;
+    const { store, log } = this.#options;
+    const bundles = store.bundles();
+    if (bundles.length > 0) {
+      const tasks = await store.tasks(bundles.map(({ id }) => id));
+      const lost = bundles.filter(({ id }) => !tasks.has(id));
+      const turns = lost.map(({ id }) => {
+        const entry = this.#entries.get(id);
+        return entry === undefined
+          ? this.endOrphan(id)
+          : this.#inTurn(entry, () => this.endOrphan(id));
+      });
+      await Promise.all(turns);
+    }
+    for (const { pid, why } of await store.endIdleShims()) {
+      log.warn('runtime: a shim that no task refers to is left alone', { pid, why });
+    }
+  }
+
+  /**
+   * Kills a task that containerd lost. It checks again first, because the task may have been started or deleted since.
+   */
+  async endOrphan(id: string): Promise<void> {
+    const { store, cgroups, log } = this.#options;
+    if ((await store.task(id)) !== undefined) return;
+    const bundle = store.bundles().find((each) => each.id === id);
+    if (bundle === undefined) return;
+    try {
+      await store.endLostTask(bundle);
+    } catch (error) {
+      if (!isShoalError(error, 'failed-precondition')) throw error;
+      const why = error.message;
+      log.warn('container: containerd has lost its task, which is left alone', { id, why });
+      return;
+    }
+    log.warn('container: containerd had lost its task, which was ended', { id });
+    await cgroups.remove(this.#cgroupOf(id));
+  }
+
+  /** Updates the entry from containerd. Returns false if containerd reports the task's state as unknown. */
+  async refresh(entry: Entry): Promise<boolean> {
+    const task = await this.#options.store.task(entry.config.id);
+    await this.#reconcile(entry, task);
+    return task?.status !== TaskStatus.UNKNOWN;
+  }
+
+  async #reconcile(entry: Entry, task: TaskProcess | undefined): Promise<void> {
+    if (!this.holds(entry)) return;
+    const { clock, log } = this.#options;
+    switch (task?.status) {
+      case TaskStatus.RUNNING:
+      case TaskStatus.PAUSED:
+      case TaskStatus.PAUSING: {
+        if (entry.alive && entry.state.pid === task.pid) {
+          entry.paused(task.status !== TaskStatus.RUNNING);
+          return;
+        }
+        const startedAtMs = entry.unresolved
+          ? entry.life.startedAtMs
+          : processStartMs(task.pid, clock.now());
+        entry.began(task.pid, startedAtMs, task.status !== TaskStatus.RUNNING);
+        await this.saveLife(entry);
+        return;
+      }
+      case TaskStatus.STOPPED:
+        entry.taskLeft = true;
+        if (entry.life.finishedAtMs === 0) {
+          await this.#finish(entry, task.exitStatus, toMs(task.exitedAt) || clock.now());
+        } else await this.dropTask(entry);
+        return;
+      case undefined:
+        // The shim was killed or the host went down.
+        entry.taskLeft = false;
+        if (entry.unresolved) {
+          const end = this.#absence.endOf(entry.config.id);
+          entry.oomSeen ||= end?.oomKilled === true;
+          // A container that this process saw running cannot have been lost in a reboot.
+          const error = end === undefined && entry.alive ? SHIM_DIED : '';
+          if (end === undefined && !entry.alive) {
+            log.warn('container: lost while shoald was down, by a reboot or the exit of its shim', {
+              id: entry.config.id,
+            });
+          }
+          await this.#finish(entry, end?.exitCode ?? KILLED, end?.atMs || clock.now(), error);
+        }
+        return;
+      case TaskStatus.CREATED:
+        // The task is left over from an interrupted start and never ran.
+        await this.#options.store.killAndDeleteTask(entry.config.id);
+        entry.taskLeft = false;
+        return;
+      default:
+        // The shim did not respond to containerd within two seconds. Assume that the container is running, and retry.
+        if (entry.unresolved && !entry.alive) entry.began(0, entry.life.startedAtMs);
+        this.#lookAgain(entry);
+    }
+  }
+
+  #cgroupOf(id: string): string {
+    return this.#entries.get(id)?.cgroup ?? this.#options.cgroupOf(id);
+  }
+
+  #lookAgain(entry: Entry): void {
+    if (this.#closing.signal.aborted || this.#doubtful.has(entry)) return;
+    const look = () => {
+      this.#doubtful.delete(entry);
+      if (this.holds(entry)) void this.#inTurn(entry, () => this.refresh(entry));
+    };
+    this.#doubtful.set(entry, this.#options.clock.after(LOOK_AGAIN_MS, look));
+  }
+
+  /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
+  async began(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
+    const { config } = entry;
+    entry.began(pid, startedAtMs);
+    this.#events.emit({ kind: 'start', id: config.id, config });
+    await this.saveLife(entry);
+  }
+
+  /** Saves the outcome of a start. A failed write is only logged, because it does not change that outcome. */
+  async saveLife({ config, life }: Entry): Promise<void> {
+    await this.#options.folders.storeLife(config, life).catch((error: unknown) => {
+      const facts = { id: config.id, error: messageOf(error) };
+      this.#options.log.error('cannot store the state of a container', facts);
+    });
+  }
+
+  /** Records an exit. It saves the exit status and emits the event before it deletes the task from containerd. */
+  async #finish(entry: Entry, exitCode: number, atMs: number, error = ''): Promise<void> {
+    const { id } = entry.config;
+    if (error !== '') this.#options.log.warn(error, { id, exitCode });
+    const oomKilled = entry.oomSeen || this.#options.cgroups.oomKills(entry.cgroup) > 0;
+    const startedAtMs = entry.life.startedAtMs || atMs;
+    const life = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
+    this.#options.cgroups.forget(entry.cgroup);
+    this.#options.log.debug('container: ended', { id, exitCode, oomKilled });
+    let stored = true;
+    if (!entry.removing) {
+      try {
+        await this.#options.folders.storeLife(entry.config, life);
+      } catch (error) {
+        stored = false;
+        this.#options.log.error('cannot store how a container ended; its task is kept instead', {
+          id,
+          error: messageOf(error),
+        });
+      }
+    }
+    entry.ended(life);
+    const { config } = entry;
+    this.#events.emit({ kind: 'exit', id, exitCode, oomKilled, startedAtMs, atMs, config });
+    if (stored) await this.dropTask(entry);
+    else entry.logsDone = true;
+  }
+
+  /**
+   * Deletes the task, which frees the shim's memory and waits for the log helper to flush. Pass `kill` if a start with
+   * an unknown outcome may have left the task running.
+   */
+  async dropTask(entry: Entry, how: 'ended' | 'kill' = 'ended'): Promise<void> {
+    const { id } = entry.config;
+    const drop = () =>
+      how === 'kill'
+        ? this.#options.store.killAndDeleteTask(id)
+        : this.#options.store.deleteTask(id);
+    try {
+      if (entry.taskLeft) entry.isClean = await this.#deletes.run(drop);
+      entry.taskLeft = false;
+    } finally {
+      entry.logsDone = true;
+    }
+  }
+
+  /** Queues background work in `entry.serial`. A failure is logged and schedules a refresh of the container. */
+  #inTurn(entry: Entry, work: () => Promise<unknown>): Promise<void> {
+    const done = entry.serial.run(work).then(() => undefined);
+    return done.catch((error) => {
+      const { id } = entry.config;
+      this.#options.log.warn('container: cannot follow its state', {
+        id,
+        error: messageOf(error),
+      });
+      this.#lookAgain(entry);
+    });
+  }
+}
+
+export function noSuchContainer(id: string): ShoalError {
+  return new ShoalError('not-found', `No such container: ${id}`);
+}
+
+/** Reports whether a listed task matches the entry's state. */
+function agrees(entry: Entry, task: TaskProcess | undefined): boolean {
+  return task?.status === TaskStatus.RUNNING || task?.status === TaskStatus.PAUSED
+    ? entry.alive && entry.state.pid === task.pid
+    : task === undefined && !entry.unresolved;
+}

@@ -1,0 +1,165 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import { isId } from '../../../shared/ids.ts';
+import { withoutPrefix } from '../../../shared/model/cidr.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import type {
+  HostAttachment,
+  HostEndpoint,
+  HostNetworks,
+  HostWiring,
+} from '../../network/bridge/types.ts';
+import type { HostNameFiles } from '../common/name-files.ts';
+import type { EventBus } from '../events/events.ts';
+import type {
+  Container,
+  ContainerChange,
+  ContainerConfig,
+  ContainerNetwork,
+  Runtime,
+} from '../runtime/types.ts';
+import { finder } from './options/find.ts';
+import { type LinkedContainer, linkEnv } from './options/link-env.ts';
+import { attachmentOf, DEFAULT_NETWORK, linkOf, nameFilesOf } from './options/networks.ts';
+import { type CreateRequest, requestOf } from './options/request.ts';
+
+export type ConnectionsDeps = Readonly<{
+  runtime: Pick<Runtime, 'get' | 'list'>;
+  networks: HostNetworks;
+  /** `gateway` is the address for `host-gateway`. If empty, the host's address on the container's network is used. */
+  host: () => Promise<HostNameFiles & Readonly<{ gateway: string }>>;
+  events: EventBus;
+}>;
+
+/** Attaches containers to their networks while they run, and computes the resulting configuration changes. */
+export class HostConnections {
+  readonly #deps: ConnectionsDeps;
+
+  constructor(deps: ConnectionsDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * At startup, keeps the network attachments of running containers and removes all others. `ofTask` returns the
+   * attachment of a task's container.
+   */
+  async adopt(ofTask: (config: ContainerConfig) => HostAttachment | undefined): Promise<void> {
+    const { runtime, networks } = this.#deps;
+    const running = (await runtime.list()).filter(({ state }) => state.pid > 0);
+    await networks.adopt(
+      running.flatMap(({ config }) => {
+        if (config.standalone === undefined) return ofTask(config) ?? [];
+        const attachment = attachmentFor(config);
+        if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
+        // `wiredBy` stored these endpoints, so they are HostEndpoints.
+        const joined = config.network.endpoints as readonly HostEndpoint[];
+        return { ...attachment, joined };
+      }),
+    );
+  }
+
+  /** Attaches a container's networks before it starts. Returns the change to its configuration, if any. */
+  async connect(config: ContainerConfig): Promise<ContainerChange | undefined> {
+    const { runtime, networks } = this.#deps;
+    if (config.standalone === undefined) return undefined;
+    const request = requestOf(config.standalone);
+    const [, otherId] = /^container:(.+)$/.exec(request.hostConfig.networkMode) ?? [];
+    if (otherId !== undefined) {
+      return news(config, sharedWith(await runtime.get(otherId), otherId));
+    }
+    const attachment = attachmentFor(config);
+    if (attachment === undefined) return undefined;
+    const wiring = await networks.attach(attachment, new AbortController().signal);
+    this.#tell('connect', config, wiring);
+    const change = wiredBy(request, config, wiring, await this.#deps.host());
+    const linked = linkEnv(config.name, await this.#linked(request, config.name));
+    return news(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
+  }
+
+  /** Returns the `--link` targets on the default network. On other networks, links only provide DNS names. */
+  async #linked({ hostConfig }: CreateRequest, name: string): Promise<LinkedContainer[]> {
+    const { runtime, networks } = this.#deps;
+    if (hostConfig.links.length === 0 || hostConfig.networkMode !== DEFAULT_NETWORK) return [];
+    const find = finder(await runtime.list());
+    return hostConfig.links.map(linkOf).map(([alias, reference]) => {
+      const other = find(reference);
+      const address = other && networks.wiring(other.id)?.interfaces[0]?.address;
+      if (other?.standalone === undefined || address === undefined) {
+        throw new ShoalError(
+          'failed-precondition',
+          `Cannot link to a non running container: /${reference} AS /${name}/${alias}`,
+        );
+      }
+      return { alias, address: withoutPrefix(address), config: requestOf(other.standalone).config };
+    });
+  }
+
+  /** Detaches a container's networks after it has exited. Does nothing if it has none. */
+  async disconnect(config: ContainerConfig): Promise<void> {
+    const { networks } = this.#deps;
+    const wiring = networks.wiring(config.id);
+    if (wiring === undefined) return;
+    await networks.detach(config.id);
+    this.#tell('disconnect', config, wiring);
+  }
+
+  #tell(action: string, config: ContainerConfig, { endpoints }: HostWiring): void {
+    for (const { networkId, networkName } of endpoints) {
+      this.#deps.events.publish({
+        type: 'network',
+        action,
+        actorId: networkId,
+        attributes: {
+          container: config.id,
+          name: networkName,
+          type: isId(networkId) ? 'overlay' : 'bridge',
+        },
+      });
+    }
+  }
+}
+
+/** Returns the change, or undefined if the configuration already has these values. */
+function news(config: ContainerConfig, change: ContainerChange): ContainerChange | undefined {
+  const isNew = Object.entries(change).some(
+    ([key, value]) => !sameValue(config[key as keyof ContainerChange], value),
+  );
+  return isNew ? change : undefined;
+}
+
+function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
+  const { id, name, hostname, standalone } = config;
+  return standalone && attachmentOf(requestOf(standalone), { id, name, hostname });
+}
+
+/**
+ * Returns the configuration change for a new attachment, including name files with the addresses assigned for this run.
+ */
+function wiredBy(
+  request: CreateRequest,
+  { hostname }: ContainerConfig,
+  wiring: HostWiring,
+  host: HostNameFiles & Readonly<{ gateway: string }>,
+): ContainerChange {
+  return {
+    network: { mode: 'netns', path: wiring.netnsPath, endpoints: wiring.endpoints },
+    ports: wiring.ports,
+    sysctls: { ...wiring.sysctls, ...request.hostConfig.sysctls },
+    ...nameFilesOf(request, hostname, wiring, host),
+  };
+}
+
+/** Returns the change for `--network container:X`, which shares X's network namespace, hosts file and resolv.conf. */
+function sharedWith(other: Container | undefined, id: string): ContainerChange {
+  if (other === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
+  const { config, state } = other;
+  if (state.pid === 0) {
+    throw new ShoalError(
+      'failed-precondition',
+      `cannot join network namespace of a non running container: ${id}`,
+    );
+  }
+  const path = `/proc/${state.pid}/ns/net`;
+  const network: ContainerNetwork =
+    config.network.mode === 'host' ? { mode: 'host' } : { mode: 'netns', path, endpoints: [] };
+  return { network, hosts: config.hosts, resolvConf: config.resolvConf };
+}

@@ -1,0 +1,335 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { isDiskFault, isOutOfSpace } from '../../../shared/disk-errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { newHexId } from '../../../shared/ids.ts';
+import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import type { Random } from '../../../shared/random.ts';
+import type { ImageGate } from '../../image/trust/types.ts';
+import type { Image, Images } from '../../image/types.ts';
+import type { HostNetworks } from '../../network/bridge/types.ts';
+import { volumesOfOne } from '../common/remove-container.ts';
+import type { VolumeClaims } from '../common/volume-claims.ts';
+import { containerEvent } from '../events/container-events.ts';
+import type { EventBus } from '../events/events.ts';
+import { checkLogTag } from '../log-drivers/origin.ts';
+import type { Container, ContainerConfig, Runtime } from '../runtime/types.ts';
+import type { Volumes } from '../volume/types.ts';
+import { isUp, type Lifecycle } from './lifecycle.ts';
+import { checkName, nameTaken, randomName } from './names.ts';
+import { type OptionsHost, planContainer } from './options/container-config.ts';
+import { finder } from './options/find.ts';
+import { linkOf } from './options/networks.ts';
+import { checkPlatform } from './options/platform.ts';
+import { type CreateRequest, checkRequest, requestOf } from './options/request.ts';
+import { updateOf } from './options/update-request.ts';
+
+/** Records container creations and removals in progress, so that the daemon can clean up after a crash. */
+export interface HalfDone {
+  begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
+  end(id: string): void;
+  /** Makes all earlier calls of `end` survive a power loss. */
+  sync(): Promise<void>;
+  left(): readonly Readonly<{ id: string; volumes: readonly string[]; sinceMs: number }>[];
+}
+
+export type StandaloneDeps = Readonly<{
+  runtime: Runtime;
+  lifecycle: Lifecycle;
+  images: Images;
+  gate: ImageGate;
+  volumes: Volumes;
+  volumeClaims: VolumeClaims;
+  networks: Pick<HostNetworks, 'rename' | 'unlink'>;
+  halfDone: HalfDone;
+  events: EventBus;
+  host: () => Promise<OptionsHost>;
+  clock: Clock;
+  random: Random;
+  log: Log;
+}>;
+
+/** Creates, renames, updates and removes standalone containers, which belong to no service. */
+export class StandaloneContainers {
+  readonly #deps: StandaloneDeps;
+  /** Maps names to ids for containers that are being created or renamed, so that no two get the same name. */
+  readonly #names = new Map<string, string>();
+  /**
+   * Containers whose creation is incomplete. The state is `left` if the creation failed because containerd was
+   * unavailable.
+   */
+  readonly #halfMade = new Map<string, 'making' | 'left'>();
+
+  constructor(deps: StandaloneDeps) {
+    this.#deps = deps;
+  }
+
+  /** Removes containers that an earlier process left partially created or removed. Call it first at startup. */
+  async open(): Promise<void> {
+    for (const left of this.#deps.halfDone.left()) {
+      await this.#takeAway(left).catch((error: unknown) => {
+        if (!isDiskFault(error)) throw error;
+        const fields = { id: left.id, error: messageOf(error) };
+        this.#deps.log.warn('cannot finish the removal of a container', fields);
+      });
+    }
+  }
+
+  /** Removes partially created containers whenever containerd becomes available again. Runs until the signal aborts. */
+  async follow(signal: AbortSignal): Promise<void> {
+    const { runtime, halfDone, log } = this.#deps;
+    for await (const event of runtime.events(signal)) {
+      if (event.kind !== 'resync') continue;
+      for (const left of halfDone.left()) {
+        if (this.#halfMade.get(left.id) !== 'left') continue;
+        await this.#takeAway(left).catch((error: unknown) =>
+          log.warn('container: half made, cannot be removed yet', {
+            id: left.id,
+            error: messageOf(error),
+          }),
+        );
+      }
+    }
+  }
+
+  /**
+   * Reports whether a container's creation is in progress or has failed. Such a container must be hidden from users.
+   */
+  isHalfMade(id: string): boolean {
+    return this.#halfMade.has(id);
+  }
+
+  async #takeAway({ id, volumes: own, sinceMs }: ReturnType<HalfDone['left']>[number]) {
+    const { runtime, volumes, volumeClaims, halfDone } = this.#deps;
+    const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
+    // Keep a container that was started after the marker was written. Its removal failed, and the user got that error.
+    if (startedAtMs <= sinceMs) {
+      await runtime.remove(id, { force: true });
+      await volumes.removeAnonymous(own);
+    }
+    halfDone.end(id);
+    this.#halfMade.delete(id);
+    volumeClaims.end(id);
+  }
+
+  /**
+   * Creates a container and returns its id. An empty name generates a random one, and an empty `platform` accepts any
+   * image. The operation continues if the client disconnects, so it leaves no partial container.
+   */
+  async create(
+    asked: string,
+    body: unknown,
+    platform = '',
+  ): Promise<{ id: string; warnings: string[] }> {
+    const { runtime, images, volumes, volumeClaims, halfDone, events, clock, random } = this.#deps;
+    const request = checkRequest(body);
+    const image = await images.get(request.config.image);
+    checkPlatform(image, request.config.image, platform);
+    const candidate = { image, name: request.config.image };
+    await this.#deps.gate.admit(candidate, new AbortController().signal);
+    const containerId = newHexId(random);
+    return this.#withName(asked, containerId, async (name) => {
+      const find = finder(await runtime.list());
+      const host = await this.#deps.host();
+      const mountedImages = await this.#imagesOf(request);
+      const nowMs = clock.now();
+      const context = { containerId, name, nowMs, image, host, find, mountedImages };
+      const planned = planContainer(request, context);
+      const wanted = planned.volumes.map((each) =>
+        each.name === '' ? { ...each, name: newHexId(random), anonymous: true } : each,
+      );
+      const own = wanted.flatMap((each) => ('anonymous' in each ? [each.name] : []));
+      halfDone.begin({ id: containerId, volumes: own });
+      this.#halfMade.set(containerId, 'making');
+      volumeClaims.add(
+        containerId,
+        wanted.map((each) => each.name),
+      );
+      try {
+        const made = await Promise.all(
+          wanted.map(({ name: volume, ...options }) => volumes.ensure(volume, options)),
+        );
+        const config = planned.configWith(made);
+        checkLogTag(config, host.hostname);
+        await runtime.create(config, image, [], new AbortController().signal);
+        events.publish(containerEvent(config, 'create'));
+      } catch (error) {
+        // containerd is unavailable, so the partial container can only be removed later.
+        if (isShoalError(error, 'unavailable')) {
+          this.#halfMade.set(containerId, 'left');
+          throw error;
+        }
+        await volumes.removeAnonymous(own);
+        this.#made(containerId);
+        throw error;
+      }
+      this.#made(containerId);
+      if (!request.hostConfig.autoRemove) await halfDone.sync();
+      return { id: containerId, warnings: [...planned.warnings] };
+    });
+  }
+
+  /** Clears the creation marker, after success or failure. */
+  #made(id: string): void {
+    this.#deps.halfDone.end(id);
+    this.#halfMade.delete(id);
+    this.#deps.volumeClaims.end(id);
+  }
+
+  /**
+   * Removes a container. With `volumes`, also removes its anonymous volumes. Unless `force` is set, throws Docker's
+   * error if it is running.
+   */
+  async remove(id: string, options: Readonly<{ force: boolean; volumes: boolean }>): Promise<void> {
+    const { runtime, lifecycle, volumes, halfDone, events } = this.#deps;
+    const container = await this.#need(id);
+    if (!options.force) this.#refuseWhileUp(container);
+    await lifecycle.endFor(id, options.force, async () => {
+      // Check again, because a start may have been in progress.
+      if (!options.force) this.#refuseWhileUp(await this.#need(id));
+      const own = options.volumes ? volumesOfOne(await runtime.list(), id) : [];
+      try {
+        halfDone.begin({ id, volumes: own });
+      } catch (error) {
+        // The marker only matters after a crash, and this removal may be the way to free space.
+        if (!isOutOfSpace(error)) throw error;
+      }
+      await runtime.remove(id, { force: options.force });
+      await volumes.removeAnonymous(own);
+      halfDone.end(id);
+      events.publish(containerEvent(container.config, 'destroy'));
+    });
+  }
+
+  /** Resolves the images that the request uses as mounts. */
+  async #imagesOf({ hostConfig: { mounts } }: CreateRequest): Promise<Map<string, Image>> {
+    const names = mounts.flatMap(({ type, source }) => (type === 'image' ? [source] : []));
+    const get = async (name: string) => {
+      try {
+        return [name, await this.#deps.images.get(name)] as const;
+      } catch (error) {
+        if (!isShoalError(error, 'not-found')) throw error;
+        // Do not return 404, because clients would respond by pulling the container's own image.
+        throw new ShoalError('invalid-argument', error.message, { cause: error });
+      }
+    };
+    return new Map(await Promise.all(names.map(get)));
+  }
+
+  async rename(id: string, asked: string): Promise<void> {
+    const { runtime, events } = this.#deps;
+    const { config } = await this.#need(id);
+    refuseTask(config, 'rename');
+    if (asked === '' || asked === '/') {
+      throw new ShoalError('invalid-argument', 'Neither old nor new names may be empty');
+    }
+    if (checkName(asked) === config.name) {
+      throw new ShoalError(
+        'invalid-argument',
+        'Renaming a container with the same name as its current name',
+      );
+    }
+    await this.#withName(asked, id, async (name) => {
+      await runtime.configure(id, { name });
+      await this.#deps.networks.rename(id, name);
+      const extra = { oldName: `/${config.name}` };
+      events.publish(containerEvent({ ...config, name }, 'rename', extra));
+    });
+  }
+
+  /** Changes a container's restart policy and resource limits. The limits apply immediately if it is running. */
+  async update(id: string, body: unknown): Promise<string[]> {
+    const { runtime, lifecycle, events } = this.#deps;
+    return lifecycle.change(id, async () => {
+      const { config } = await this.#need(id);
+      const { resources, standalone } = config;
+      if (standalone === undefined) throw taskRefusal(config, 'update');
+      const { limits } = await this.#deps.host();
+      const update = updateOf(standalone, limits, body);
+      if (!sameValue(update.resources, resources)) await runtime.update(id, update.resources);
+      await lifecycle.mark(id, update.record);
+      events.publish(containerEvent(config, 'update'));
+      return update.warnings;
+    });
+  }
+
+  /** Implements `docker rm --link CONTAINER/ALIAS`, which removes the alias but neither container. */
+  async unlink(link: string): Promise<void> {
+    const { runtime, lifecycle, networks } = this.#deps;
+    const [name = '', alias] = link.split('/').filter(Boolean);
+    if (alias === undefined) {
+      throw new ShoalError(
+        'failed-precondition',
+        'Conflict, cannot remove the default link name of the container',
+      );
+    }
+    const found = finder(await runtime.list())(name);
+    if (found === undefined) throw new ShoalError('not-found', `No such container: ${link}`);
+    await lifecycle.change(found.id, async () => {
+      const { standalone } = (await this.#need(found.id)).config;
+      const links = standalone === undefined ? [] : requestOf(standalone).hostConfig.links;
+      const left = links.filter((each) => linkOf(each)[0] !== alias);
+      if (left.length === links.length) {
+        throw new ShoalError('not-found', `No such container: ${link}`);
+      }
+      await lifecycle.mark(found.id, ({ hostConfig }) => ({
+        hostConfig: { ...hostConfig, Links: left },
+      }));
+      await networks.unlink(found.id, alias);
+    });
+  }
+
+  #refuseWhileUp(container: Container): void {
+    const { config, state } = container;
+    const refuse = (why: string) =>
+      new ShoalError('failed-precondition', `cannot remove container "${config.name}": ${why}`);
+    const first = 'stop the container before removing or force remove';
+    if (state.status === 'paused') {
+      throw refuse('container is paused and must be unpaused first');
+    }
+    if (isUp(container)) throw refuse(`container is running: ${first}`);
+    if (this.#deps.lifecycle.isRestarting(config.id)) {
+      throw refuse(`container is restarting: ${first}`);
+    }
+  }
+
+  /** Reserves a name for a container while `use` runs. */
+  async #withName<T>(
+    asked: string,
+    containerId: string,
+    use: (name: string) => Promise<T>,
+  ): Promise<T> {
+    const wanted = asked === '' ? '' : checkName(asked);
+    const all = await this.#deps.runtime.list();
+    // There must be no await between here and the reservation.
+    const holders = new Map([...all.map(({ config }) => [config.name, config.id] as const)]);
+    for (const [name, id] of this.#names) holders.set(name, id);
+    const holder = holders.get(wanted);
+    if (holder !== undefined) throw nameTaken(wanted, holder);
+    const name = wanted || randomName(this.#deps.random, (one) => holders.has(one));
+    this.#names.set(name, containerId);
+    try {
+      return await use(name);
+    } finally {
+      this.#names.delete(name);
+    }
+  }
+
+  async #need(id: string): Promise<Container> {
+    const container = await this.#deps.runtime.get(id);
+    if (container !== undefined) return container;
+    throw new ShoalError('not-found', `No such container: ${id}`);
+  }
+}
+
+/** Throws if the container belongs to a task, because the managers control those. */
+export function refuseTask(config: ContainerConfig, what: string): void {
+  if (config.standalone === undefined) throw taskRefusal(config, what);
+}
+
+function taskRefusal({ id }: ContainerConfig, what: string): ShoalError {
+  return new ShoalError(
+    'failed-precondition',
+    `cannot ${what} container ${id}: it belongs to a task of a service: use docker service update`,
+  );
+}

@@ -1,0 +1,47 @@
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { parseJson } from '../../../../shared/json-fields.ts';
+import { arrayOf, isString } from '../../../../shared/json-shape.ts';
+
+/** A container that is being created or removed, and its anonymous volumes. */
+export type HalfDone = Readonly<{ id: string; volumes: readonly string[] }>;
+
+/**
+ * Marker files for operations that need cleanup if this process crashes, one per container. They are not synced when
+ * written. The page cache survives a process crash, and a sync would add disk latency to every container start.
+ */
+export class HalfDoneFiles {
+  readonly #folder: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+  }
+
+  begin({ id, volumes }: HalfDone): void {
+    writeFileSync(join(this.#folder, id), JSON.stringify(volumes), { mode: 0o600 });
+  }
+
+  end(id: string): void {
+    rmSync(join(this.#folder, id), { force: true });
+  }
+
+  /**
+   * Makes the deletion of markers durable. A marker that reappeared after a power loss would cause its container to be
+   * removed.
+   */
+  sync(): Promise<void> {
+    return syncDirectory(this.#folder);
+  }
+
+  left(): (HalfDone & Readonly<{ sinceMs: number }>)[] {
+    return readdirSync(this.#folder).map((id) => {
+      const path = join(this.#folder, id);
+      const noted = parseJson(readFileSync(path, 'utf8'));
+      // If the marker is corrupt, the volumes remain until they are pruned.
+      const volumes = arrayOf(isString)(noted) ? (noted as string[]) : [];
+      return { id, volumes, sinceMs: statSync(path).mtimeMs };
+    });
+  }
+}

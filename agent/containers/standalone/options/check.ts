@@ -1,0 +1,262 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import { parseIp } from '../../../../shared/model/cidr.ts';
+import { healthcheckProblem } from '../../../../shared/model/healthcheck.ts';
+import { HOST_GATEWAY } from '../../../../shared/model/host-gateway.ts';
+import {
+  checkLogDriver,
+  isForwarding,
+  isKeptLogOption,
+  isLogDriver,
+  isLogOption,
+  UNLIMITED_LOG,
+} from '../../../../shared/model/log-driver.ts';
+import { logNumber } from '../../../../shared/model/log-number.ts';
+import { isForwardingOption } from '../../../../shared/model/log-options.ts';
+import { checkLogPatterns } from '../../../../shared/model/log-patterns.ts';
+import { signalNumber } from '../../../../shared/model/signal.ts';
+import { isSysctlName } from '../../../../shared/model/sysctl.ts';
+import { ulimitProblem } from '../../../../shared/model/ulimit.ts';
+import { capabilities } from '../../runtime/capabilities.ts';
+import { parseDeviceRule } from '../../runtime/devices.ts';
+import type { RestartPolicy } from '../../runtime/standalone-record.ts';
+import type { ConfigRequest } from './config.ts';
+import type { HostConfigRequest } from './host-config.ts';
+
+/** Validates the `Config` part of a request. Throws ShoalError `invalid-argument` with Docker's messages. */
+export function checkConfig(config: ConfigRequest): void {
+  const { env, workingDir, stopSignal, healthcheck } = config;
+  refuseIf(
+    workingDir !== '' && !workingDir.startsWith('/'),
+    `the working directory '${workingDir}' is invalid, it needs to be an absolute path`,
+  );
+  refuseIf(
+    stopSignal !== '' && signalNumber(stopSignal) === undefined,
+    `invalid signal: ${stopSignal}`,
+  );
+  const wrong = env.find((entry) => entry === '' || entry.startsWith('='));
+  refuseIf(wrong !== undefined, `invalid environment variable: ${wrong}`);
+  const problem = healthcheck && healthcheckProblem(healthcheck, 'Healthcheck');
+  if (problem !== undefined) throw refused(problem);
+  for (const port of config.exposedPorts) {
+    refuseIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
+  }
+}
+
+const MODES = {
+  IPC: ['', 'none', 'private', 'shareable', 'host'],
+  PID: ['', 'host'],
+  UTS: ['', 'host'],
+  'cgroup namespace': ['', 'host', 'private'],
+};
+
+/** Validates the `HostConfig` part of a request, and rejects options that Linux or Shoal does not support. */
+export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest): void {
+  checkRestartPolicy(asked.restartPolicy);
+  refuseIf(
+    asked.autoRemove && asked.restartPolicy.name !== 'no',
+    "can't create 'AutoRemove' container with restart policy",
+  );
+  for (const [field, names] of [
+    ['CapAdd', asked.capAdd],
+    ['CapDrop', asked.capDrop],
+  ] as const) {
+    try {
+      capabilities(names, []);
+    } catch (error) {
+      throw refused(`invalid ${field}: ${(error as Error).message}`);
+    }
+  }
+  for (const limit of asked.ulimits) {
+    const problem = ulimitProblem(limit);
+    if (problem !== undefined) throw refused(problem);
+  }
+  for (const name of Object.keys(asked.sysctls)) {
+    refuseIf(!isSysctlName(name), `${JSON.stringify(name)} is not the name of a sysctl`);
+  }
+  refuseIf('' in asked.annotations, EMPTY_ANNOTATION);
+  for (const host of asked.extraHosts) checkExtraHost(host);
+  for (const server of asked.dns) {
+    refuseIf(parseIp(server) === undefined, `bad nameserver address: ${server}`);
+  }
+  checkPorts(asked);
+  checkNamespaces(config, asked);
+  for (const { cgroupPermissions } of asked.devices) {
+    refuseIf(!/^[rwm]*$/.test(cgroupPermissions), `invalid device mode: ${cgroupPermissions}`);
+  }
+  asked.deviceCgroupRules.forEach(parseDeviceRule);
+  checkDeviceRequests(asked);
+  refuseIf(asked.shmSize < 0, 'SHM size can not be less than 0');
+  refuseIf(
+    Math.abs(asked.oomScoreAdj) > 1000,
+    `Invalid value ${asked.oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
+  );
+  refuseIf(
+    !['', 'default'].includes(asked.isolation),
+    `invalid isolation '${asked.isolation}' on linux`,
+  );
+  refuseIf(
+    !['', ...OCI_RUNTIMES, 'io.containerd.runc.v2'].includes(asked.runtime),
+    `unknown or invalid runtime name: ${asked.runtime}`,
+  );
+  checkStorage(asked.storageOpt);
+  const { type: name, config: options } = asked.logConfig;
+  refuseIf(
+    name !== '' && !isLogDriver(name) && !MISSING_LOG_DRIVERS.includes(name),
+    `logger: no log driver named '${name}' is registered`,
+  );
+  checkLogDriver('LogConfig', { name, options });
+  checkLogPatterns('LogConfig', options);
+  if (isForwarding(name)) return;
+  // Without a driver name, the host's default applies. Its options are validated later, when the driver is known.
+  const isKnown = (option: string) =>
+    isLogOption(option) || (name === '' && isForwardingOption(option));
+  const unknown = Object.keys(options).find((option) => !isKnown(option));
+  refuseIf(
+    unknown !== undefined,
+    `unknown log opt '${unknown}' for ${name || 'json-file'} log driver`,
+  );
+  const wrong = Object.entries(options).find(
+    ([option, value]) => isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(value),
+  );
+  refuseIf(wrong !== undefined, `invalid value for ${wrong?.join(': ')}: use for example 10m`);
+}
+
+/**
+ * Validates `--storage-opt`. File system support for the size limit is checked when the container's layer is created.
+ */
+function checkStorage(options: HostConfigRequest['storageOpt']): void {
+  for (const [name, value] of Object.entries(options)) {
+    refuseIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
+    refuseIf(!logNumber(value), `invalid size: '${value}': use for example size=10G`);
+  }
+}
+
+/** Both names select the host's runtime, because clients request `runc` when they mean the default. */
+const OCI_RUNTIMES = ['runc', 'crun'];
+
+/** Docker log drivers that Shoal lacks. They are rejected as unsupported instead of unknown. */
+const MISSING_LOG_DRIVERS = ['etwlogs'];
+
+const EMPTY_ANNOTATION =
+  'invalid Annotations: the empty string is not permitted as an annotation key';
+
+export function checkRestartPolicy({ name, maximumRetryCount }: RestartPolicy): void {
+  const refuse = (why: string) => refused(`invalid restart policy: maximum retry count ${why}`);
+  if (maximumRetryCount < 0) throw refuse('cannot be negative');
+  if (maximumRetryCount !== 0 && name !== 'on-failure') {
+    throw refuse("can only be used with 'on-failure'");
+  }
+}
+
+/** Validates an `--add-host` value of the form `NAME:ADDRESS`. */
+function checkExtraHost(host: string): void {
+  const [, name = '', address = ''] = /^([^:]*):(.*)$/.exec(host) ?? [];
+  refuseIf(name === '', `bad format for add-host: ${JSON.stringify(host)}`);
+  refuseIf(
+    address !== HOST_GATEWAY && parseIp(address) === undefined,
+    `invalid IP address in add-host: ${JSON.stringify(address)}`,
+  );
+}
+
+function checkPorts({ portBindings }: HostConfigRequest): void {
+  for (const [port, bindings] of Object.entries(portBindings)) {
+    refuseIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
+    for (const { hostIp, hostPort } of bindings) {
+      refuseIf(
+        hostPort !== '' && portRange(hostPort) === undefined,
+        `invalid port specification: ${JSON.stringify(hostPort)}`,
+      );
+      refuseIf(hostIp !== '' && parseIp(hostIp) === undefined, `invalid IP address: ${hostIp}`);
+    }
+  }
+}
+
+function checkNamespaces(config: ConfigRequest, asked: HostConfigRequest): void {
+  const modes = [
+    ['IPC', asked.ipcMode],
+    ['PID', asked.pidMode],
+    ['UTS', asked.utsMode],
+    ['cgroup namespace', asked.cgroupnsMode],
+  ] as const;
+  for (const [kind, mode] of modes) {
+    const isOther = (kind === 'IPC' || kind === 'PID') && /^container:./.test(mode);
+    refuseIf(!isOther && !MODES[kind].includes(mode), `invalid ${kind} mode: ${mode}`);
+  }
+  refuseIf(
+    !['', 'host'].includes(asked.usernsMode),
+    `invalid USER mode: ${asked.usernsMode}: this host maps no users; use --user`,
+  );
+  refuseIf(
+    asked.utsMode === 'host' && config.hostname !== '',
+    'conflicting options: hostname and the UTS mode',
+  );
+  refuseIf(
+    asked.utsMode === 'host' && config.domainname !== '',
+    'conflicting options: domainname and the UTS mode',
+  );
+  refuseIf(
+    asked.networkMode === 'host' && asked.links.length > 0,
+    "conflicting options: host type networking can't be used with links. This would result in undefined behavior",
+  );
+  if (!/^container(:|$)/.test(asked.networkMode)) return;
+  const conflicts = [
+    [!/^container:./.test(asked.networkMode), NO_SUCH_FORM],
+    [config.hostname !== '', 'hostname and the network mode'],
+    [
+      asked.links.length > 0,
+      "container type network can't be used with links. This would result in undefined behavior",
+    ],
+    [asked.dns.length > 0, 'dns and the network mode'],
+    [asked.extraHosts.length > 0, 'custom host-to-IP mapping and the network mode'],
+    [
+      Object.keys(asked.portBindings).length > 0 || asked.publishAllPorts,
+      'port publishing and the container type network mode',
+    ],
+    [config.exposedPorts.length > 0, 'port exposing and the container type network mode'],
+  ] as const;
+  for (const [is, what] of conflicts) {
+    refuseIf(is, what === NO_SUCH_FORM ? what : `conflicting options: ${what}`);
+  }
+}
+
+const NO_SUCH_FORM = 'invalid network mode: invalid container format container:<name|id>';
+
+function checkDeviceRequests({ deviceRequests }: HostConfigRequest): void {
+  for (const { driver, count, deviceIds, capabilities: wanted, options } of deviceRequests) {
+    if (driver === 'cdi') {
+      refuseIf(count !== 0, 'unexpected count in CDI device request');
+      refuseIf(Object.keys(options).length > 0, 'unexpected options in CDI device request');
+      continue;
+    }
+    refuseIf(
+      count !== 0 && deviceIds.length > 0,
+      'cannot set both Count and DeviceIDs on device request',
+    );
+    const sets = wanted.map((set) => `[${set.join(' ')}]`).join(' ');
+    refuseIf(
+      !['', 'nvidia', 'amd'].includes(driver) || !wanted.some((set) => set.includes('gpu')),
+      `could not select device driver ${JSON.stringify(driver)} with capabilities: [${sets}]`,
+    );
+  }
+}
+
+/** Reports whether the text is a port such as `80` or `80/udp`. */
+function isPort(port: string): boolean {
+  const [, number] = /^(\d+)(\/(tcp|udp|sctp))?$/.exec(port) ?? [];
+  return number !== undefined && Number(number) > 0 && Number(number) <= 65_535;
+}
+
+/** Parses a port or range such as `8000` or `8000-8010`. */
+export function portRange(text: string): { first: number; last: number } | undefined {
+  const [, low, high = low] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
+  const [first, last] = [Number(low), Number(high)];
+  return low === undefined || first > last || last > 65_535 ? undefined : { first, last };
+}
+
+function refuseIf(isWrong: boolean, message: string): void {
+  if (isWrong) throw refused(message);
+}
+
+function refused(message: string): ShoalError {
+  return new ShoalError('invalid-argument', message);
+}

@@ -1,0 +1,338 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import {
+  checkMergedLogOptions,
+  isLogDriver,
+  isLogOption,
+  logKept,
+  storedLogOptions,
+} from '../../../../shared/model/log-driver.ts';
+import { logNumber } from '../../../../shared/model/log-number.ts';
+import { hasLogOption } from '../../../../shared/model/log-options.ts';
+import type { Image } from '../../../image/types.ts';
+import type { HostNameFiles } from '../../common/name-files.ts';
+import type { TaskDefaults } from '../../common/task-defaults.ts';
+import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
+import { isSlice } from '../../runtime/cgroup-place.ts';
+import { withImageDefaults, withImageHealthcheck } from '../../runtime/image-defaults.ts';
+import { defaultSwapBytes } from '../../runtime/limits.ts';
+import type { ContainerDevices, ContainerNamespaces } from '../../runtime/options.ts';
+import type { ContainerConfig, ContainerNetwork } from '../../runtime/types.ts';
+import type { HostConfigRequest } from './host-config.ts';
+import { limitsOf } from './limits.ts';
+import { mountsOf, plannedMounts, type VolumeRequest } from './mounts.ts';
+import { DEFAULT_NETWORK, nameFilesOf, uselessDriverOptions, withProtocol } from './networks.ts';
+import { type CreateRequest, requestJson } from './request.ts';
+import { securityOf } from './security.ts';
+import { type Confinement, uselessOptions } from './warnings.ts';
+
+/** The properties of this host that affect a container's configuration. */
+export type OptionsHost = HostNameFiles &
+  Readonly<{
+    hostname: string;
+    /** The address for `host-gateway`. If empty, the host's address on the container's network is used. */
+    gateway: string;
+    limits: LimitFacts;
+    confinement: Confinement;
+    /** Name of the OCI runtime, either `crun` or `runc`. */
+    ociRuntime: string;
+    /** The daemon's defaults for settings that a request omits. */
+    defaults: TaskDefaults;
+  }>;
+
+/** Looks up a container on this host by name, id or id prefix. */
+export type FindContainer = (reference: string) => ContainerConfig | undefined;
+
+/** The inputs for creating a container, other than the request. */
+export type CreateContext = Readonly<{
+  containerId: string;
+  /** The container name, without a leading slash. */
+  name: string;
+  nowMs: number;
+  image: Image;
+  host: OptionsHost;
+  find: FindContainer;
+  /** The images used as mounts, keyed by their names in the request. */
+  mountedImages: ReadonlyMap<string, Image>;
+}>;
+
+/** The plan for creating a container from a fully validated request. */
+export type PlannedContainer = Readonly<{
+  /** The volumes to create first, including anonymous ones that the request or the image declares. */
+  volumes: readonly VolumeRequest[];
+  /** Returns the final configuration. Pass the created volumes in the order of `volumes`. */
+  configWith: (
+    volumes: readonly Readonly<{ name: string; mountpoint: string }>[],
+  ) => ContainerConfig;
+  /** Warnings about options that have no effect on this host. */
+  warnings: readonly string[];
+}>;
+
+const STOP_GRACE_S = 10; // Docker's default
+const SHM_BYTES = 64 * 1024 * 1024;
+
+/** Plans a container. Throws ShoalError `invalid-argument` with Docker's messages if it cannot be created. */
+export function planContainer(request: CreateRequest, context: CreateContext): PlannedContainer {
+  const declared = [...request.config.volumes, ...context.image.config.volumes];
+  const mounts = plannedMounts(request.hostConfig, declared, context.find, context.mountedImages);
+  const { config: made, warnings } = containerConfigOf(request, context);
+  return {
+    volumes: mounts.flatMap(({ volume }) => volume ?? []),
+    configWith: (volumes) => ({ ...made, mounts: mountsOf(mounts, volumes) }),
+    warnings,
+  };
+}
+
+/** Returns the container's configuration without its mounts. */
+function containerConfigOf(
+  request: CreateRequest,
+  context: CreateContext,
+): { config: Omit<ContainerConfig, 'mounts'>; warnings: string[] } {
+  const { config } = request;
+  const { containerId, name, image, host, find } = context;
+  const hostConfig = withHostDefaults(request.hostConfig, host.defaults);
+  const { resources, warnings } = limitsOf(hostConfig, host.limits);
+  const merged = mergedWith(image, config);
+  const network = networkOf(request);
+  const sharesName = network.mode === 'host' || hostConfig.utsMode === 'host';
+  const [, other = ''] = /^container:(.+)$/.exec(hostConfig.networkMode) ?? [];
+  const given = other === '' ? config.hostname : find(other)?.hostname;
+  const hostname = given || (sharesName ? host.hostname : containerId.slice(0, 12));
+  const healthcheck = withImageHealthcheck(config.healthcheck, image.config.healthcheck);
+  const exposed = [...config.exposedPorts, ...image.config.exposedPorts].map(withProtocol);
+  const filled: CreateRequest = {
+    ...request,
+    config: {
+      ...config,
+      ...merged,
+      entrypoint: [...merged.entrypoint],
+      cmd: [...merged.cmd],
+      env: shownEnv(config.env, image.config.env),
+      workingDir: config.workingDir || image.config.workingDir,
+      stopSignal: config.stopSignal || image.config.stopSignal,
+      hostname,
+      healthcheck,
+      exposedPorts: [...new Set(exposed)],
+      volumes: [...new Set([...config.volumes, ...image.config.volumes])],
+    },
+    hostConfig: withDefaults(hostConfig, host, find),
+  };
+  const security = securityOf(hostConfig);
+  const namespaces = namespacesOf(filled.hostConfig);
+  const devices = devicesOf(hostConfig);
+  return {
+    warnings: [
+      ...warnings,
+      ...uselessOptions(request.hostConfig, host.confinement),
+      ...uselessDriverOptions(request.networking),
+    ],
+    config: {
+      id: containerId,
+      name,
+      image: config.image,
+      imageId: image.id,
+      chainId: image.chainId,
+      createdAtMs: context.nowMs,
+      ...merged,
+      groups: hostConfig.groupAdd,
+      tty: config.tty,
+      openStdin: config.openStdin,
+      hostname,
+      readOnly: hostConfig.readonlyRootfs,
+      init: hostConfig.init ?? host.defaults.init ?? false,
+      stopGraceMs: (config.stopTimeout ?? STOP_GRACE_S) * 1_000,
+      files: [],
+      resources,
+      capabilityAdd: hostConfig.capAdd,
+      capabilityDrop: hostConfig.capDrop,
+      sysctls: hostConfig.sysctls,
+      ulimits: hostConfig.ulimits,
+      oomScoreAdj: hostConfig.oomScoreAdj,
+      ...unlessEmpty({ security, namespaces }),
+      ...(devices === undefined ? {} : { devices }),
+      ...(hostConfig.cgroupParent === ''
+        ? {}
+        : { cgroupParent: parentOf(hostConfig, host.limits) }),
+      ...(hostConfig.shmSize === 0 ? {} : { shmBytes: hostConfig.shmSize }),
+      ...storageOf(hostConfig),
+      ...(config.domainname === '' ? {} : { domainname: config.domainname }),
+      ...unlessEmpty({ annotations: hostConfig.annotations }),
+      network,
+      ports: [],
+      ...nameFilesOf(filled, hostname, undefined, host),
+      ...logOf(hostConfig),
+      standalone: {
+        ...requestJson(filled),
+        ...(healthcheck === undefined ? {} : { healthcheck }),
+        autoRemove: hostConfig.autoRemove,
+        restartPolicy: hostConfig.restartPolicy,
+        restartCount: 0,
+        stopped: false,
+      },
+    },
+  };
+}
+
+/** Returns `Config.Env` as Docker stores it: the request's entries, then those of the image that the request does not name. */
+function shownEnv(own: readonly string[], ofImage: readonly string[]): string[] {
+  const nameOf = (entry: string) => entry.split('=', 1)[0];
+  const named = new Set(own.map(nameOf));
+  return [...own, ...ofImage.filter((entry) => !named.has(nameOf(entry)))];
+}
+
+/** Applies the daemon's defaults. Ulimits and log options are merged by name. */
+function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): HostConfigRequest {
+  const own = (given: string[], fallback: readonly string[]) =>
+    given.length > 0 ? given : [...fallback];
+  const limited = new Set(asked.ulimits.map(({ name }) => name));
+  const { type, config } = asked.logConfig;
+  const foreign = Object.keys(config).find(
+    (name) => !isLogOption(name) && !hasLogOption(defaults.logDriver, name),
+  );
+  if (type === '' && foreign !== undefined) {
+    throw new ShoalError(
+      'invalid-argument',
+      `unknown log opt '${foreign}' for ${defaults.logDriver} log driver`,
+    );
+  }
+  const isDefault = type === '' || type === defaults.logDriver;
+  const joins = asked.networkMode.startsWith('container:');
+  return {
+    ...asked,
+    ...(joins
+      ? {}
+      : {
+          dns: own(asked.dns, defaults.nameservers),
+          dnsSearch: own(asked.dnsSearch, defaults.dnsSearch),
+          dnsOptions: own(asked.dnsOptions, defaults.dnsOptions),
+        }),
+    ulimits: [...asked.ulimits, ...defaults.ulimits.filter(({ name }) => !limited.has(name))],
+    logConfig: {
+      type: type || defaults.logDriver,
+      config: { ...(isDefault && defaults.logOptions), ...config },
+    },
+  };
+}
+
+/** Applies the image's defaults. `--entrypoint ''` clears both the image's entrypoint and its command. */
+function mergedWith(image: Image, config: CreateRequest['config']) {
+  const merged = withImageDefaults(config, image.config);
+  const entrypoint = merged.entrypoint.join() === '' ? [] : merged.entrypoint;
+  if (entrypoint.length + merged.cmd.length === 0) {
+    throw new ShoalError('invalid-argument', 'no command specified');
+  }
+  return { ...merged, entrypoint };
+}
+
+function networkOf({ config, hostConfig: { networkMode } }: CreateRequest): ContainerNetwork {
+  if (config.networkDisabled) return { mode: 'none' };
+  if (networkMode === 'none' || networkMode === 'host') return { mode: networkMode };
+  // Networks are attached at each start. Until then, the container holds no addresses or ports.
+  return { mode: 'netns', path: '', endpoints: [] };
+}
+
+/** Returns the storage limit. `checkRequest` has already validated it. */
+function storageOf({ storageOpt }: HostConfigRequest): Pick<ContainerConfig, 'storageBytes'> {
+  const [storageBytes] = Object.values(storageOpt).map(logNumber);
+  return storageBytes === undefined ? {} : { storageBytes };
+}
+
+/** Fills in the defaults that Docker sets and that inspect shows. */
+function withDefaults(
+  asked: HostConfigRequest,
+  host: OptionsHost,
+  find: FindContainer,
+): HostConfigRequest {
+  const byId = (mode: string) => {
+    const [, reference] = /^container:(.+)$/.exec(mode) ?? [];
+    if (reference === undefined) return mode;
+    const other = find(reference);
+    if (other === undefined) {
+      throw new ShoalError('invalid-argument', `No such container: ${reference}`);
+    }
+    return `container:${other.id}`;
+  };
+  const usualNetwork = ['', 'default'].includes(asked.networkMode);
+  return {
+    ...asked,
+    networkMode: usualNetwork ? DEFAULT_NETWORK : byId(asked.networkMode),
+    pidMode: byId(asked.pidMode),
+    ipcMode: shareable(byId(asked.ipcMode), find) || 'private',
+    cgroupnsMode: asked.cgroupnsMode || (host.limits.cgroupVersion === 2 ? 'private' : 'host'),
+    shmSize: asked.shmSize || (host.defaults.shmBytes ?? SHM_BYTES),
+    runtime: asked.runtime || host.ociRuntime,
+    memorySwap: asked.memorySwap || defaultSwapBytes(asked.memory),
+    memorySwappiness: asked.memorySwappiness === -1 ? undefined : asked.memorySwappiness,
+    pidsLimit: (asked.pidsLimit ?? 0) > 0 ? asked.pidsLimit : undefined,
+  };
+}
+
+/** Returns the IPC mode. Throws if it refers to a container whose IPC namespace is not shareable. */
+function shareable(mode: string, find: FindContainer): string {
+  const [, id] = /^container:(.+)$/.exec(mode) ?? [];
+  const donor = id === undefined ? undefined : find(id);
+  if (donor === undefined || ['shareable', 'host'].includes(donor.namespaces?.ipc ?? ''))
+    return mode;
+  throw new ShoalError(
+    'invalid-argument',
+    `container ${id}: non-shareable IPC (hint: use IpcMode:shareable for the donor container)`,
+  );
+}
+
+function namespacesOf(asked: HostConfigRequest): ContainerNamespaces {
+  const { pidMode, ipcMode, utsMode, cgroupnsMode } = asked;
+  return {
+    ...(pidMode === '' ? {} : { pid: pidMode as NonNullable<ContainerNamespaces['pid']> }),
+    ...(ipcMode === 'private' ? {} : { ipc: ipcMode as NonNullable<ContainerNamespaces['ipc']> }),
+    ...(utsMode === 'host' ? { uts: 'host' } : {}),
+    cgroup: cgroupnsMode === 'private' ? 'private' : 'host',
+  };
+}
+
+function devicesOf(asked: HostConfigRequest): ContainerDevices | undefined {
+  const { devices, deviceCgroupRules, deviceRequests } = asked;
+  if (devices.length + deviceCgroupRules.length + deviceRequests.length === 0) return undefined;
+  return {
+    mappings: devices.map(({ pathOnHost, pathInContainer, cgroupPermissions }) => ({
+      source: pathOnHost,
+      target: pathInContainer || pathOnHost,
+      access: cgroupPermissions || 'rwm',
+    })),
+    rules: deviceCgroupRules,
+    cdi: deviceRequests.flatMap(({ driver, deviceIds }) => (driver === 'cdi' ? deviceIds : [])),
+    gpus: deviceRequests
+      .filter(({ driver }) => driver !== 'cdi')
+      .map(({ count, deviceIds, capabilities }) => ({ count, ids: deviceIds, capabilities })),
+  };
+}
+
+/**
+ * Validates the cgroup parent. With systemd it must be a slice. Otherwise it is normalized to an absolute cgroup path.
+ */
+function parentOf({ cgroupParent }: HostConfigRequest, { hasSlices }: LimitFacts): string {
+  if (hasSlices) {
+    if (isSlice(cgroupParent) && !cgroupParent.includes('/')) return cgroupParent;
+    throw new ShoalError(
+      'invalid-argument',
+      'cgroup-parent for systemd cgroup should be a valid slice named as "xxx.slice"',
+    );
+  }
+  const parts = cgroupParent.split('/').filter((part) => part !== '' && part !== '.');
+  if (parts.length > 0 && !parts.includes('..')) return `/${parts.join('/')}`;
+  throw new ShoalError('invalid-argument', `invalid cgroup-parent: ${cgroupParent}`);
+}
+
+function logOf({ logConfig: { type, config } }: HostConfigRequest) {
+  const logDriver = isLogDriver(type) ? type : 'json-file';
+  checkMergedLogOptions(logDriver, config);
+  return {
+    logDriver,
+    ...logKept(logDriver, config),
+    ...storedLogOptions(logDriver, config),
+  };
+}
+
+function unlessEmpty<T extends Readonly<Record<string, object>>>(parts: T): Partial<T> {
+  return Object.fromEntries(
+    Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0),
+  ) as Partial<T>;
+}

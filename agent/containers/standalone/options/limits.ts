@@ -1,0 +1,254 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { CgroupAbilities, LimitFacts } from '../../runtime/cgroup-limits.ts';
+import type { BlockLimits } from '../../runtime/options.ts';
+import type { ContainerResources } from '../../runtime/types.ts';
+import type { LimitsRequest } from './host-config.ts';
+
+/** Docker's minimum memory limit. A container cannot start with less. */
+const LEAST_MEMORY = 6 * 1024 * 1024;
+
+/**
+ * Converts the requested resource limits using Docker's rules and messages. Invalid limits throw `invalid-argument`,
+ * and limits that this host does not support are dropped with a warning. `isUpdate` means that the request changes an
+ * existing container.
+ */
+export function limitsOf(
+  asked: LimitsRequest,
+  host: LimitFacts,
+  isUpdate = false,
+): { resources: ContainerResources; warnings: string[] } {
+  const warnings: string[] = [];
+  const able = (ability: keyof CgroupAbilities, isAsked: boolean, warning: string) => {
+    if (!isAsked || host.abilities[ability]) return isAsked;
+    warnings.push(warning);
+    return false;
+  };
+  const memory = memoryOf(asked, isUpdate, able);
+  const cpu = cpuOf(asked, host, able);
+  const block = blockOf(asked, able);
+  if (asked.oomKillDisable && memory.oomKillDisable && asked.memory === 0) {
+    warnings.push(
+      'OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.',
+    );
+  }
+  const pids = asked.pidsLimit ?? 0;
+  const hasPids = able(
+    'PidsLimit',
+    pids > 0,
+    'Your kernel does not support PIDs limit capabilities or the cgroup is not mounted. PIDs limit discarded.',
+  );
+  return {
+    resources: {
+      ...memory,
+      ...cpu,
+      pids: hasPids ? pids : 0,
+      ...(Object.keys(block).length > 0 ? { block } : {}),
+    },
+    warnings,
+  };
+}
+
+type Able = (ability: keyof CgroupAbilities, isAsked: boolean, warning: string) => boolean;
+
+function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
+  const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = asked;
+  refuseIf(memory !== 0 && memory < LEAST_MEMORY, 'Minimum memory limit allowed is 6MB');
+  refuseIf(
+    asked.kernelMemory !== 0 || asked.kernelMemoryTcp !== 0,
+    'kernel memory limits are not supported: Linux has none since 5.4; use --memory, which counts kernel memory too',
+  );
+  const hasMemory = able(
+    'MemoryLimit',
+    memory > 0,
+    'Your kernel does not support memory limit capabilities or the cgroup is not mounted. Limitation discarded.',
+  );
+  const hasSwap = able(
+    'SwapLimit',
+    hasMemory && memorySwap !== -1,
+    'Your kernel does not support swap limit capabilities or the cgroup is not mounted. Memory limited without swap.',
+  );
+  refuseIf(
+    memory > 0 && memorySwap > 0 && memorySwap < memory,
+    'Minimum memoryswap limit should be larger than memory limit, see usage',
+  );
+  refuseIf(
+    memory === 0 && memorySwap > 0 && !isUpdate,
+    'You should always set the Memory limit when using Memoryswap limit, see usage',
+  );
+  refuseIf(
+    memorySwappiness < -1 || memorySwappiness > 100,
+    `Invalid value: ${memorySwappiness}, valid memory swappiness range is 0-100`,
+  );
+  const hasSwappiness = able(
+    'MemorySwappiness',
+    memorySwappiness >= 0,
+    'Your kernel does not support memory swappiness capabilities or the cgroup is not mounted. Memory swappiness discarded.',
+  );
+  refuseIf(
+    memoryReservation !== 0 && memoryReservation < LEAST_MEMORY,
+    'Minimum memory reservation allowed is 6MB',
+  );
+  refuseIf(
+    memory > 0 && memory < memoryReservation,
+    'Minimum memory limit can not be less than memory reservation limit, see usage',
+  );
+  const hasReservation = able(
+    'MemoryReservation',
+    memoryReservation > 0,
+    'Your kernel does not support memory soft limit capabilities or the cgroup is not mounted. Limitation discarded.',
+  );
+  const waits = able(
+    'OomKillDisable',
+    asked.oomKillDisable ?? false,
+    'Your kernel does not support OomKillDisable. OomKillDisable discarded.',
+  );
+  return {
+    memoryBytes: hasMemory ? memory : 0,
+    memoryReservationBytes: hasReservation ? memoryReservation : 0,
+    ...(memorySwap !== 0 && (hasSwap || memorySwap === -1 || isUpdate)
+      ? { memorySwapBytes: memorySwap }
+      : {}),
+    ...(hasSwappiness ? { memorySwappiness } : {}),
+    ...(waits ? { oomKillDisable: true } : {}),
+  };
+}
+
+function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Able) {
+  const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = asked;
+  const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = asked;
+  const conflict = (name: string) =>
+    `Conflicting options: Nano CPUs and CPU ${name} cannot both be set`;
+  refuseIf(nanoCpus > 0 && cpuPeriod > 0, conflict('Period'));
+  refuseIf(nanoCpus > 0 && cpuQuota > 0, conflict('Quota'));
+  refuseIf(
+    nanoCpus > 0 && !host.abilities.CpuCfsQuota,
+    'NanoCPUs can not be set, as your kernel does not support CPU CFS scheduler or the cgroup is not mounted',
+  );
+  refuseIf(
+    nanoCpus < 0 || nanoCpus > host.cpus * 1e9,
+    `range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`,
+  );
+  refuseIf(cpuShares < 0, `invalid CPU shares (${cpuShares}): value must be a positive integer`);
+  refuseIf(
+    cpuPeriod !== 0 && (cpuPeriod < 1_000 || cpuPeriod > 1_000_000),
+    'CPU cfs period can not be less than 1ms (i.e. 1000) or larger than 1s (i.e. 1000000)',
+  );
+  refuseIf(cpuQuota > 0 && cpuQuota < 1_000, 'CPU cfs quota can not be less than 1ms (i.e. 1000)');
+  refuseIf(
+    (cpuRealtimePeriod !== 0 || cpuRealtimeRuntime !== 0) && !host.abilities.CpuRealtime,
+    'kernel does not support CPU real-time scheduler',
+  );
+  refuseIf(
+    cpuRealtimePeriod !== 0 && cpuRealtimeRuntime > cpuRealtimePeriod,
+    'cpu real-time runtime cannot be higher than cpu real-time period',
+  );
+  refuseIf(asked.cpuCount !== 0 || asked.cpuPercent !== 0, onWindows('CpuCount and CpuPercent'));
+  const hasCfs = able(
+    'CpuCfsQuota',
+    cpuPeriod !== 0 || cpuQuota !== 0,
+    'Your kernel does not support CPU CFS scheduler. CPU period/quota discarded.',
+  );
+  const hasShares = able(
+    'CPUShares',
+    cpuShares > 0,
+    'Your kernel does not support CPU shares or the cgroup is not mounted. Shares discarded.',
+  );
+  const hasSets = able(
+    'CPUSet',
+    cpusetCpus !== '' || cpusetMems !== '',
+    'Your kernel does not support cpuset or the cgroup is not mounted. Cpuset discarded.',
+  );
+  checkSet('cpus', 'CPUs', cpusetCpus, host.processors);
+  checkSet('mems', 'memory nodes', cpusetMems, host.memoryNodes);
+  return {
+    nanoCpus,
+    ...(hasShares ? { cpuShares } : {}),
+    ...(hasCfs && cpuPeriod !== 0 ? { cpuPeriodUs: cpuPeriod } : {}),
+    ...(hasCfs && cpuQuota !== 0 ? { cpuQuotaUs: cpuQuota } : {}),
+    ...(cpuRealtimePeriod !== 0 ? { realtimePeriodUs: cpuRealtimePeriod } : {}),
+    ...(cpuRealtimeRuntime !== 0 ? { realtimeRuntimeUs: cpuRealtimeRuntime } : {}),
+    ...(hasSets && cpusetCpus !== '' ? { cpuset: cpusetCpus } : {}),
+    ...(hasSets && cpusetMems !== '' ? { memoryNodes: cpusetMems } : {}),
+  };
+}
+
+function blockOf(asked: LimitsRequest, able: Able): BlockLimits {
+  const { blkioWeight } = asked;
+  refuseIf(
+    blkioWeight !== 0 && (blkioWeight < 10 || blkioWeight > 1000),
+    'Range of blkio weight is from 10 to 1000',
+  );
+  refuseIf(
+    asked.ioMaximumBandwidth !== 0 || asked.ioMaximumIOps !== 0,
+    'Invalid QoS settings: linux does not support Maximum IO Bandwidth or Maximum IO IOps',
+  );
+  const hasWeight = able(
+    'BlkioWeight',
+    blkioWeight > 0,
+    'Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.',
+  );
+  const hasWeights = able(
+    'BlkioWeightDevice',
+    asked.blkioWeightDevice.length > 0,
+    'Your kernel does not support Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.',
+  );
+  const throttle = (
+    field: 'readBytes' | 'writeBytes' | 'readOperations' | 'writeOperations',
+    given: readonly Readonly<{ path: string; rate: number }>[],
+    what: string,
+  ) =>
+    able(
+      'BlkioThrottle',
+      given.length > 0,
+      `Your kernel does not support ${what} limit or the cgroup is not mounted. Block I/O ${what} limit discarded.`,
+    )
+      ? { [field]: Object.fromEntries(given.map(({ path, rate }) => [path, rate])) }
+      : {};
+  return {
+    ...(hasWeight ? { weight: blkioWeight } : {}),
+    ...(hasWeights
+      ? {
+          weights: Object.fromEntries(
+            asked.blkioWeightDevice.map(({ path, weight }) => [path, weight]),
+          ),
+        }
+      : {}),
+    ...throttle('readBytes', asked.blkioDeviceReadBps, 'BPS read'),
+    ...throttle('writeBytes', asked.blkioDeviceWriteBps, 'BPS write'),
+    ...throttle('readOperations', asked.blkioDeviceReadIOps, 'IOPS read'),
+    ...throttle('writeOperations', asked.blkioDeviceWriteIOps, 'IOPS write'),
+  };
+}
+
+function checkSet(field: string, what: string, asked: string, available: string): void {
+  if (asked === '') return;
+  const wanted = numbersIn(asked);
+  refuseIf(wanted === undefined, `Invalid value ${asked} for cpuset ${field}`);
+  const there = new Set(numbersIn(available));
+  refuseIf(
+    (wanted ?? []).some((number) => !there.has(number)),
+    `Requested ${what} are not available - requested ${asked}, available: ${available}`,
+  );
+}
+
+const MOST_PROCESSORS = 8192;
+
+/** Parses a cpuset list such as `0-2,4`. Returns undefined if it is invalid. */
+function numbersIn(set: string): number[] | undefined {
+  const numbers: number[] = [];
+  for (const part of set.split(',')) {
+    const [, first, last = first] = /^\s*(\d+)(?:-(\d+))?\s*$/.exec(part) ?? [];
+    const [low, high] = [Number(first), Number(last)];
+    if (first === undefined || high < low || high > MOST_PROCESSORS) return undefined;
+    for (let number = low; number <= high; number += 1) numbers.push(number);
+  }
+  return numbers;
+}
+
+function onWindows(fields: string): string {
+  return `invalid option: ${fields} are for Windows containers`;
+}
+
+function refuseIf(isWrong: boolean, message: string): void {
+  if (isWrong) throw new ShoalError('invalid-argument', message);
+}

@@ -1,0 +1,17 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import { parsePlatform } from '../../../image/manifest.ts';
+import type { Image } from '../../../image/types.ts';
+
+/**
+ * Throws Docker's `not-found` error if the image does not match `--platform`. Clients then pull the right image and
+ * retry.
+ */
+export function checkPlatform(image: Image, name: string, asked: string): void {
+  if (asked === '') return;
+  const { os, architecture } = parsePlatform(asked, image);
+  if (os === image.os && architecture === image.architecture) return;
+  throw new ShoalError(
+    'not-found',
+    `image with reference ${name} was found but does not provide the specified platform (${asked})`,
+  );
+}

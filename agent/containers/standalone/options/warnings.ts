@@ -1,0 +1,43 @@
+import { isForwarding } from '../../../../shared/model/log-driver.ts';
+import { isTuningOption } from '../../../../shared/model/log-options.ts';
+import type { HostConfigRequest } from './host-config.ts';
+import { securityOf } from './security.ts';
+
+/** The Linux security modules that are enabled on this host. */
+export type Confinement = Readonly<{ apparmor: boolean; selinux: boolean }>;
+
+const IGNORED_VOLUME_DRIVER =
+  "WARNING: the container-wide volume-driver configuration is ignored for volumes specified via 'mount'. Use '--mount type=volume,volume-driver=...' instead";
+const CONSISTENCIES = ['cached', 'delegated', 'consistent'];
+
+/** Returns a warning for each option that has no effect on this host. As in Docker, the container is still created. */
+export function uselessOptions(asked: HostConfigRequest, host: Confinement): string[] {
+  const { mounts, binds, logConfig } = asked;
+  const { apparmor = 'unconfined', labels = [] } = securityOf(asked);
+  const consistency = [
+    ...mounts.map((mount) => mount.consistency),
+    ...binds.flatMap((bind) => (bind.split(':')[2] ?? '').split(',')),
+  ].find((word) => CONSISTENCIES.includes(word));
+  const isForwarded = isForwarding(logConfig.type);
+  const logOptions = isForwarded ? Object.keys(logConfig.config).filter(isTuningOption) : [];
+  const label = host.selinux ? undefined : labels.find((each) => each !== 'disable');
+  const hasVolumeMount = mounts.some(({ type }) => type === 'volume');
+  return [
+    ...(asked.volumeDriver !== '' && hasVolumeMount ? [IGNORED_VOLUME_DRIVER] : []),
+    ...(consistency === undefined
+      ? []
+      : [
+          `The consistency "${consistency}" of a mount has no effect: on Linux all are consistent.`,
+        ]),
+    ...logOptions.map(
+      (name) =>
+        `The log option "${name}" has no effect: lines wait on this host until they are sent.`,
+    ),
+    ...(apparmor === 'unconfined' || host.apparmor
+      ? []
+      : [`The AppArmor profile "${apparmor}" has no effect: AppArmor is off on this host.`]),
+    ...(label === undefined
+      ? []
+      : [`The SELinux label "${label}" has no effect: SELinux is off on this host.`]),
+  ];
+}

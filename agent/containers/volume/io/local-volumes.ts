@@ -1,0 +1,339 @@
+import type { Stats } from 'node:fs';
+import { readdir, rmdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { newHexId } from '../../../../shared/ids.ts';
+import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
+import {
+  isBoolean,
+  isNumber,
+  isString,
+  objectWith,
+  optional,
+  recordOf,
+} from '../../../../shared/json-shape.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import { checkVolumeOptions } from '../../../../shared/model/volume-options.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { type MountRequest, mountRequest } from '../mount-line.ts';
+import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
+import type { MountedFolders, Volume, VolumeChange, Volumes } from '../types.ts';
+import type { Mounter } from './mounter.ts';
+import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
+
+/** The unit of `Stats.blocks`, regardless of the file system's block size. */
+const BLOCK_BYTES = 512;
+
+/** The content of volume.json. Files written by earlier versions have no `options`. */
+type Stored = Omit<Volume, 'mountpoint' | 'options'> & Partial<Pick<Volume, 'options'>>;
+
+const STORED = objectWith({
+  name: isString,
+  driver: isString,
+  labels: recordOf(isString),
+  options: optional(recordOf(isString)),
+  createdAtMs: isNumber,
+  anonymous: isBoolean,
+});
+
+export type LocalVolumesDeps = Readonly<{
+  mounter: Mounter;
+  clock: Clock;
+  random: Random;
+  /** Handles volumes whose driver is not `local`. */
+  plugins?: VolumePlugins | undefined;
+  /** Called after a volume has been created or removed. */
+  onChange?: (change: VolumeChange) => void;
+}>;
+
+/**
+ * Stores volumes as directories, with the files in `<directory>/<name>/_data` and the metadata in `<name>/volume.json`.
+ * The metadata is written last and atomically, so a directory without it is not a volume yet. While containers use a
+ * plugin volume, the plugin's current path for it is bind mounted on `_data`.
+ */
+export class LocalVolumes implements Volumes, MountedFolders {
+  readonly #directory: string;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #mounter: Mounter;
+  readonly #plugins: VolumePlugins | undefined;
+  readonly #onChange: LocalVolumesDeps['onChange'];
+  #warnings: readonly string[] = [];
+  /** Creations in progress. Several tasks can request the same new volume at once, and it must be created only once. */
+  readonly #making = new Map<string, Promise<Volume>>();
+
+  /** Names of the mounted volumes. Loaded on first use. */
+  #mounted: Promise<Set<string>> | undefined;
+
+  constructor(directory: string, { mounter, clock, random, plugins, onChange }: LocalVolumesDeps) {
+    this.#onChange = onChange;
+    this.#directory = directory;
+    this.#mounter = mounter;
+    this.#plugins = plugins;
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  async list(): Promise<readonly Volume[]> {
+    const own = await this.#recorded();
+    const names = new Set(own.map(({ name }) => name));
+    const theirs = await this.#plugins?.list();
+    this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
+    const others = (theirs?.volumes ?? []).filter(({ name }) => !names.has(name));
+    return [...own, ...others.map((one) => this.#volume(foreign(one)))];
+  }
+
+  async drivers(): Promise<readonly string[]> {
+    return [LOCAL_DRIVER, ...((await this.#plugins?.drivers()) ?? [])];
+  }
+
+  get warnings(): readonly string[] {
+    return this.#warnings;
+  }
+
+  async #recorded(): Promise<readonly Volume[]> {
+    const names = await readdir(this.#directory).catch(nothingThere<string[]>([]));
+    const volumes = await Promise.all(
+      names.map((name) => this.#read(name).catch(this.#asDamaged(name))),
+    );
+    return volumes.filter((volume) => volume !== undefined);
+  }
+
+  /** Looks up a volume, including a plugin volume that has not been used on this host yet. */
+  async #find(name: string): Promise<Volume | undefined> {
+    const own = await this.#read(name);
+    if (own !== undefined) return own;
+    const theirs = await this.#plugins?.find(name);
+    return theirs && this.#volume(foreign(theirs));
+  }
+
+  async get(name: string): Promise<Volume> {
+    checkVolumeName(name);
+    const volume = await this.#find(name);
+    if (volume === undefined) throw new ShoalError('not-found', `get ${name}: no such volume`);
+    return volume;
+  }
+
+  async ensure(asked: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
+    const { driver = '', labels = {}, options = {} } = wanted;
+    const anonymous = wanted.anonymous ?? asked === '';
+    const name = asked === '' ? newHexId(this.#random) : asked;
+    checkVolumeName(name);
+    if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
+    let making = this.#making.get(name);
+    if (making === undefined) {
+      const createdAtMs = this.#clock.now();
+      making = this.#make({ name, driver, labels, options, createdAtMs, anonymous });
+      this.#making.set(name, making);
+      const done = () => this.#making.delete(name);
+      making.then(done, done);
+    }
+    const volume = await making;
+    if (driver !== '' && driver !== volume.driver) {
+      throw new ShoalError(
+        'already-exists',
+        `create ${name}: driver '${volume.driver}' already has volume '${name}': volume name must be unique`,
+      );
+    }
+    // The options of a plugin volume that was created elsewhere are unknown, so they cannot be compared.
+    const isUnknown = volume.driver !== LOCAL_DRIVER && Object.keys(volume.options).length === 0;
+    const isAny = isUnknown || Object.keys(options).length === 0;
+    if (isAny || sameValue(volume.options, options)) return volume;
+    throw new ShoalError(
+      'already-exists',
+      `create ${name}: driver '${volume.driver}' already has volume '${name}' with other options: volume name must be unique: remove it first, or use another name`,
+    );
+  }
+
+  async remove(name: string, options: Parameters<Volumes['remove']>[1]): Promise<void> {
+    checkVolumeName(name);
+    const volume = await this.#find(name).catch(this.#asDamaged(name));
+    if (volume === undefined) {
+      if (options.force) return;
+      throw new ShoalError('not-found', `get ${name}: no such volume`);
+    }
+    if (options.users.length > 0) {
+      throw new ShoalError(
+        'failed-precondition',
+        `remove ${name}: volume is in use - [${options.users.join(', ')}]`,
+      );
+    }
+    // A device may be mounted on it, and that device's files must not be deleted.
+    if (volume.damage !== undefined) await this.unmount(name);
+    else if (!isFolder(volume)) {
+      try {
+        await this.unmount(name);
+        if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.remove(volume.driver, name);
+      } catch (error) {
+        // As in Docker, a forced removal drops the local record even if the plugin fails.
+        if (volume.driver === LOCAL_DRIVER || !options.force) throw error;
+        await this.#mounter.unmount(volume.mountpoint);
+      }
+      // Never delete recursively here. If the device were still mounted, that would delete its files.
+      await rmdir(volume.mountpoint).catch(nothingThere(undefined));
+    }
+    // Delete the record first, so that an interrupted removal leaves a directory that is no longer a volume.
+    await removeDurably(join(this.#directory, name, 'volume.json'));
+    await removeDurably(join(this.#directory, name));
+    this.#onChange?.({ action: 'destroy', volume });
+  }
+
+  async mounted(): Promise<readonly string[]> {
+    return [...(await this.#mountedNames())];
+  }
+
+  async mount(name: string): Promise<void> {
+    const volume = await this.#read(name);
+    if (volume === undefined || isFolder(volume)) return;
+    const { mountpoint: target } = volume;
+    const mounted = await this.#mountedNames();
+    // Check every time. If the device was unmounted externally, writes would go to the host's disk.
+    if (!(await this.#mounter.isMounted(target))) {
+      // Record a plugin volume first, so that the plugin's mount is undone even if the bind mount fails.
+      if (volume.driver !== LOCAL_DRIVER) mounted.add(name);
+      await this.#mounter.mount(await this.#requestFor(volume), target);
+    }
+    mounted.add(name);
+  }
+
+  async unmount(name: string): Promise<void> {
+    const volume = await this.#read(name).catch(this.#asDamaged(name));
+    if (volume?.damage !== undefined) await this.#mounter.unmount(volume.mountpoint);
+    else if (volume !== undefined && !isFolder(volume)) {
+      await this.#mounter.unmount(volume.mountpoint);
+      const isTheirs = (await this.#plugins?.mounted())?.includes(name);
+      if (isTheirs) await this.#plugins?.unmount(volume.driver, name);
+    }
+    (await this.#mountedNames()).delete(name);
+  }
+
+  async removeAnonymous(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      const volume = await this.#read(name).catch(this.#asDamaged(name));
+      if (volume?.anonymous) await this.remove(name, { force: true, users: [] });
+    }
+  }
+
+  async sizeBytes(name: string): Promise<number> {
+    const volume = await this.get(name);
+    if (!isFolder(volume)) return 0;
+    let total = 0;
+    for await (const { size } of filesOf(volume)) total += size;
+    return total;
+  }
+
+  /**
+   * Returns the disk usage of a directory volume. Holes in sparse files are not counted, and hard-linked files count
+   * once.
+   */
+  async diskBytes(volume: Volume): Promise<number> {
+    const counted = new Set<number>();
+    let total = 0;
+    for await (const { ino, nlink, blocks } of filesOf(volume)) {
+      if (counted.has(ino)) continue;
+      if (nlink > 1) counted.add(ino);
+      total += blocks * BLOCK_BYTES;
+    }
+    return total;
+  }
+
+  async #requestFor({ name, driver, options }: Volume): Promise<MountRequest> {
+    const request = driver === LOCAL_DRIVER ? mountRequest(options) : undefined;
+    if (request !== undefined) return request;
+    if (this.#plugins === undefined)
+      throw new ShoalError('not-found', `plugin "${driver}" not found`);
+    return { type: 'none', device: await this.#plugins.mount(driver, name), options: 'rbind' };
+  }
+
+  /** Returns the mounted volumes, including those that an earlier daemon process left mounted. */
+  #mountedNames(): Promise<Set<string>> {
+    this.#mounted ??= (async () => {
+      const mounted = new Set(await this.#plugins?.mounted());
+      for (const volume of await this.#recorded()) {
+        if (isFolder(volume)) continue;
+        if (await this.#mounter.isMounted(volume.mountpoint)) mounted.add(volume.name);
+      }
+      return mounted;
+    })().catch((error: unknown) => {
+      this.#mounted = undefined;
+      throw error;
+    });
+    return this.#mounted;
+  }
+
+  async #make(asked: Stored): Promise<Volume> {
+    const { name, options = {} } = asked;
+    const existing = await this.#read(name);
+    if (existing !== undefined) return existing;
+    const theirs = asked.anonymous ? undefined : await this.#plugins?.find(name);
+    const driver = theirs?.driver ?? (asked.driver || LOCAL_DRIVER);
+    const stored = theirs === undefined ? { ...asked, driver } : { ...asked, driver, options: {} };
+    if (theirs === undefined && driver !== LOCAL_DRIVER) {
+      if (this.#plugins === undefined)
+        throw new ShoalError('not-found', `plugin "${driver}" not found`);
+      await this.#plugins.create(driver, name, options);
+    }
+    const home = join(this.#directory, stored.name);
+    await createDirectory(join(home, '_data'), 0o755);
+    await replaceFile(join(home, 'volume.json'), JSON.stringify(stored));
+    const volume = this.#volume(stored);
+    this.#onChange?.({ action: 'create', volume });
+    return volume;
+  }
+
+  async #read(name: string): Promise<Volume | undefined> {
+    const remedy = `to keep the volume's files, delete this file and create the volume again; to discard them, run "docker volume rm ${name}"`;
+    const shape = (json: unknown) => STORED(json) && (json as Stored).name === name;
+    const stored = await readStateFile<Stored>(
+      join(this.#directory, name, 'volume.json'),
+      shape,
+      remedy,
+    );
+    return stored && this.#volume(stored);
+  }
+
+  /** Returns a `catch` handler that substitutes a placeholder for a volume whose record is corrupt. */
+  #asDamaged(name: string): (error: unknown) => Volume {
+    const unknown = { name, driver: LOCAL_DRIVER, labels: {}, createdAtMs: 0, anonymous: false };
+    return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
+  }
+
+  #volume(stored: Stored): Volume {
+    return {
+      ...stored,
+      options: stored.options ?? {},
+      mountpoint: join(this.#directory, stored.name, '_data'),
+    };
+  }
+}
+
+async function* filesOf({ mountpoint }: Volume): AsyncGenerator<Stats> {
+  for (const entry of await readdir(mountpoint, { recursive: true, withFileTypes: true })) {
+    if (!entry.isFile()) continue;
+    const found = await stat(join(entry.parentPath, entry.name)).catch(
+      nothingThere<Stats | undefined>(undefined),
+    );
+    if (found !== undefined) yield found;
+  }
+}
+
+/** Reports whether a volume is a plain directory, which needs no mount. */
+export function isFolder({ driver, options }: Pick<Volume, 'driver' | 'options'>): boolean {
+  return driver === LOCAL_DRIVER && mountRequest(options) === undefined;
+}
+
+/** Returns the record for a plugin volume that was not created through this host. */
+function foreign({ name, driver, createdAtMs }: PluginVolume): Stored {
+  return { name, driver, createdAtMs, labels: {}, anonymous: false };
+}
+
+/** Returns a `catch` handler that yields `instead` for a missing file or directory and rethrows other errors. */
+function nothingThere<T>(instead: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return instead;
+    throw error;
+  };
+}

@@ -1,0 +1,165 @@
+import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { syncTree } from '../../../../shared/io/tree-sync.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import { untilZero } from '../../../host/file-tool/until-zero.ts';
+import { checkVolumeName } from '../names.ts';
+import type { Volume } from '../types.ts';
+import { wholeArchive } from '../whole-archive.ts';
+import { isFolder, type LocalVolumes } from './local-volumes.ts';
+
+export type VolumeArchivesDeps = Readonly<{
+  /** The directory in which `volumes` stores its volumes. */
+  directory: string;
+  volumes: LocalVolumes;
+  tool: FileTool;
+}>;
+
+/** The information needed to decide whether a volume can be moved from or to this host. */
+export type VolumeState = Readonly<{
+  /** Undefined if this host has no volume with the name. */
+  volume: Volume | undefined;
+  /** Whether the volume is a plain directory, as opposed to a device or plugin volume. */
+  isFolder: boolean;
+  isEmpty: boolean;
+  /** Disk usage, excluding holes in sparse files. */
+  usedBytes: number;
+  /** Free space on the file system that holds the volumes. */
+  freeBytes: number;
+}>;
+
+/** The single top-level directory of an archive. Its entry preserves the owner and mode of the volume's root. */
+const TOP = 'data';
+const UNFINISHED = '.restore-';
+
+/**
+ * Exports and restores volumes as tar streams. The file tool changes its root before it reads or writes, so neither
+ * symlinks nor archive paths can escape the volume.
+ */
+export class VolumeArchives {
+  readonly #deps: VolumeArchivesDeps;
+  readonly #restoring = new Set<string>();
+
+  constructor(deps: VolumeArchivesDeps) {
+    this.#deps = deps;
+  }
+
+  async state(name: string): Promise<VolumeState> {
+    const { volumes, directory } = this.#deps;
+    await mkdir(directory, { recursive: true });
+    const { bsize, bavail } = await statfs(directory);
+    const volume = await volumes.get(name).catch(ifMissing);
+    const state = {
+      volume,
+      isFolder: true,
+      isEmpty: true,
+      usedBytes: 0,
+      freeBytes: bsize * bavail,
+    };
+    if (volume === undefined) return state;
+    if (!isFolder(volume)) return { ...state, isFolder: false };
+    const isEmpty = (await readdir(volume.mountpoint)).length === 0;
+    return { ...state, isEmpty, usedBytes: await volumes.diskBytes(volume) };
+  }
+
+  /**
+   * Returns a volume as a tar stream. Throws `not-found` and `unimplemented` immediately. Other errors surface while
+   * the stream is read.
+   */
+  async pack(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    const { volumes, directory, tool } = this.#deps;
+    mustBeFolder(await volumes.get(name));
+    const { output } = tool.start(['pack', join(directory, name), '/_data', TOP], signal);
+    return (await untilZero(output)).rest;
+  }
+
+  /**
+   * Restores an archive into a new or empty volume. The files appear atomically, and a failure changes nothing. `users`
+   * returns the containers that currently use the volume. `labels` only applies if the volume is created.
+   */
+  async restore(
+    name: string,
+    tar: AsyncIterable<Uint8Array>,
+    users: () => Promise<readonly string[]>,
+    signal: AbortSignal,
+    labels: Volume['labels'] = {},
+  ): Promise<void> {
+    checkVolumeName(name);
+    const { volumes, directory, tool } = this.#deps;
+    if (this.#restoring.has(name)) throw refused(name, 'another restore of it is under way');
+    this.#restoring.add(name);
+    const folder = join(directory, `${UNFINISHED}${name}`);
+    try {
+      const before = await this.#free(name, users);
+      await rm(folder, { recursive: true, force: true });
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      await tool.feed(['unpack', folder, '/', '-', '-'], wholeArchive(tar), signal);
+      const [top, ...others] = await readdir(folder);
+      if (top !== TOP || others.length > 0 || !(await lstat(join(folder, TOP))).isDirectory()) {
+        throw new ShoalError(
+          'invalid-argument',
+          `this is not a volume's archive: all of its files must be below "${TOP}/"`,
+        );
+      }
+      await syncTree(folder);
+      await this.#free(name, users);
+      const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
+      try {
+        // rename() replaces the target only if it is an empty directory.
+        await rename(join(folder, TOP), mountpoint);
+      } catch (error) {
+        if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
+        throw refused(name, messageOf(error));
+      }
+      await syncDirectory(join(directory, name));
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+      this.#restoring.delete(name);
+    }
+  }
+
+  /** Removes the temporary directories of restores that a daemon exit interrupted. Call it at startup. */
+  async sweep(): Promise<void> {
+    const { directory } = this.#deps;
+    const names = await readdir(directory).catch(() => []); // No volume has been created yet.
+    for (const name of names) {
+      if (!name.startsWith(UNFINISHED) || this.#restoring.has(name.slice(UNFINISHED.length)))
+        continue;
+      await rm(join(directory, name), { recursive: true, force: true });
+    }
+  }
+
+  /** Returns the volume if it exists. Throws if it is in use, is not empty or is not a plain directory. */
+  async #free(name: string, users: () => Promise<readonly string[]>): Promise<Volume | undefined> {
+    const volume = await this.#deps.volumes.get(name).catch(ifMissing);
+    const holding = await users();
+    if (holding.length > 0) {
+      throw refused(name, `it is in use by ${holding.join(', ')}: remove these containers first`);
+    }
+    if (volume === undefined) return undefined;
+    mustBeFolder(volume);
+    if ((await readdir(volume.mountpoint)).length > 0) {
+      throw refused(name, 'it has files: remove it first, or restore under another name');
+    }
+    return volume;
+  }
+}
+
+/** A `catch` handler that converts `not-found` to undefined. */
+function ifMissing(error: unknown): undefined {
+  if (!isShoalError(error, 'not-found')) throw error;
+}
+
+function mustBeFolder(volume: Volume): void {
+  if (isFolder(volume)) return;
+  throw new ShoalError(
+    'unimplemented',
+    `the files of volume ${volume.name} are on a device or with a plugin: back them up there`,
+  );
+}
+
+function refused(name: string, why: string): ShoalError {
+  return new ShoalError('failed-precondition', `volume ${name} cannot be restored: ${why}`);
+}

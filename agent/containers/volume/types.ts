@@ -1,0 +1,70 @@
+import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
+
+/** A volume on this host. */
+export type Volume = Readonly<{
+  name: string;
+  driver: string;
+  labels: Readonly<Record<string, string>>;
+  /** The driver options as given. If they name a device, it is mounted while a container uses the volume. */
+  options: VolumeOptions;
+  /** Host path of the volume's files. */
+  mountpoint: string;
+  createdAtMs: number;
+  /** Whether the volume was created without a name for one container, and is removed with that container. */
+  anonymous: boolean;
+  /** Set in a list if the volume's record cannot be read. Only `name` is known then. */
+  damage?: string;
+}>;
+
+export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;
+
+/**
+ * Manages volumes, which containers can share and which outlive them. Methods throw ShoalError with these codes:
+ * - `not-found` for a missing volume ("get x: no such volume") or plugin
+ * - `invalid-argument` for an invalid name or options
+ * - `unavailable` for an unreachable plugin
+ * - `failed-precondition` if the volume is in use
+ * - `already-exists` if the volume exists with different options
+ */
+export interface Volumes {
+  list(): Promise<readonly Volume[]>;
+  /** Returns `local` and the names of the volume plugins. */
+  drivers(): Promise<readonly string[]>;
+  /** Reasons why the last list() may be incomplete, such as a plugin that did not respond. */
+  readonly warnings: readonly string[];
+  get(name: string): Promise<Volume>;
+  /**
+   * Returns the volume, creating it if necessary. An empty name creates an anonymous volume. If `options` is omitted,
+   * an existing volume matches regardless of its options. Existing options are never changed.
+   */
+  ensure(
+    name: string,
+    wanted?: Readonly<{
+      driver?: string;
+      labels?: Readonly<Record<string, string>>;
+      options?: VolumeOptions;
+      /** Whether the name was generated, so that the volume is removed with its container. */
+      anonymous?: boolean;
+    }>,
+  ): Promise<Volume>;
+  /**
+   * Removes a volume and its files. Fails if `users`, the containers that use it, is not empty. With `force`, a missing
+   * volume is not an error.
+   */
+  remove(
+    name: string,
+    options: Readonly<{ force: boolean; users: readonly string[] }>,
+  ): Promise<void>;
+  /** Removes those of the given volumes that are anonymous. Call it after removing their container. */
+  removeAnonymous(names: readonly string[]): Promise<void>;
+  /** Returns the total size of a volume's files, or 0 for a device or plugin volume. */
+  sizeBytes(name: string): Promise<number>;
+}
+
+/** Mounts and unmounts device and plugin volumes. The methods do nothing for plain directory volumes. */
+export interface MountedFolders {
+  /** Returns the names of the mounted volumes. */
+  mounted(): Promise<readonly string[]>;
+  mount(name: string): Promise<void>;
+  unmount(name: string): Promise<void>;
+}

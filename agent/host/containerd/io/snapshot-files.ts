@@ -1,0 +1,25 @@
+import { dirname } from 'node:path';
+import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { syncTree } from '../../../../shared/io/tree-sync.ts';
+
+/** Returns the overlay directories of a snapshot, topmost first. */
+export function layerFolders(mounts: readonly Mount[]): string[] {
+  return mounts.flatMap((mount) => {
+    if (mount.type === 'bind') return [mount.source];
+    const option = (name: string) =>
+      mount.options.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
+    const upper = option('upperdir');
+    return [...(upper === undefined ? [] : [upper]), ...(option('lowerdir')?.split(':') ?? [])];
+  });
+}
+
+/**
+ * Makes the files of a layer survive a power loss. containerd syncs its record of a snapshot but neither the snapshot's directory
+ * nor its files, so call this before the snapshot is committed.
+ */
+export async function syncLayer(folder: string | undefined): Promise<void> {
+  if (folder === undefined) return;
+  const snapshot = dirname(folder);
+  await Promise.all([syncTree(folder), syncDirectory(snapshot), syncDirectory(dirname(snapshot))]);
+}

@@ -1,0 +1,135 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
+import { watchedFor } from '../../../../shared/watched-source.ts';
+
+/** Error codes for the tool's exit codes, which `../tool.h` defines. */
+const CODES: Readonly<Record<number, ErrorCode>> = {
+  3: 'not-found',
+  4: 'invalid-argument',
+  5: 'permission-denied', // ROOT_READ_ONLY
+  6: 'permission-denied', // MOUNT_READ_ONLY
+};
+const MOST_COMPLAINT_CHARS = 4_000;
+
+/** One invocation of the tool. */
+export type ToolRun = Readonly<{
+  /** The tool's stdout. It throws at the end if the tool failed. Leaving the loop early kills the tool. */
+  output: AsyncGenerator<Uint8Array, void, void>;
+  /** Resolves when the tool succeeds and rejects when it fails. */
+  ended: Promise<void>;
+}>;
+
+/** Runs the file tool, which reads and writes a container's files from inside its root. */
+export class FileTool {
+  readonly #path: string;
+
+  /** `path` is the binary that `../build.sh` builds. */
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Starts the tool. `input` is its entire stdin. */
+  start(args: readonly string[], signal: AbortSignal, input?: string): ToolRun {
+    signal.throwIfAborted();
+    const stdin = input === undefined ? 'ignore' : 'pipe';
+    const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
+    const ended = endOf(child, signal);
+    // The tool can exit before it has read all input. Report its error, not the broken pipe.
+    child.stdin?.on('error', () => undefined).end(input);
+    return { output: outputOf(child, ended), ended };
+  }
+
+  /** Runs the tool and returns its entire output. */
+  async read(args: readonly string[], signal: AbortSignal, input?: string): Promise<Buffer> {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of this.start(args, signal, input).output) chunks.push(chunk);
+    return Buffer.concat(chunks);
+  }
+
+  /**
+   * Runs the tool with a stream as stdin. If the stream fails, the tool is killed and its partial work is not undone.
+   */
+  async feed(
+    args: readonly string[],
+    input: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    signal.throwIfAborted();
+    const child = spawn(this.#path, args, { stdio: ['pipe', 'ignore', 'pipe'], env: {} });
+    const ended = endOf(child, signal);
+    let broken: unknown;
+    const onBroken = (error: unknown) => {
+      broken = error;
+      // Kill the tool before its stdin closes, which it could mistake for the end of the input.
+      child.kill('SIGKILL');
+    };
+    const watched = watchedFor(input, onBroken);
+    // The tool can exit before it has read all input. Report its error, not the broken pipe.
+    const feeding = pipeline(Readable.from(watched), child.stdin).catch(() => undefined);
+    try {
+      await ended;
+    } catch (error) {
+      throw broken ?? error;
+    } finally {
+      child.stdin.destroy();
+    }
+    await feeding;
+  }
+}
+
+async function* outputOf(
+  child: ChildProcess,
+  ended: Promise<void>,
+): AsyncGenerator<Uint8Array, void, void> {
+  try {
+    for await (const chunk of child.stdout ?? []) yield chunk as Buffer;
+    await ended;
+  } finally {
+    child.kill('SIGKILL');
+  }
+}
+
+function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
+  let complaint = '';
+  child.stderr?.on('data', (chunk) => {
+    if (complaint.length < MOST_COMPLAINT_CHARS) complaint += chunk;
+  });
+  const stop = () => child.kill('SIGKILL');
+  signal.addEventListener('abort', stop, { once: true });
+  // The error message can arrive after the exit event.
+  const told = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
+  const code = new Promise<number | null>((resolve, reject) => {
+    child.once('error', (error: NodeJS.ErrnoException) => {
+      reject(error.code === 'ENOENT' ? missing() : error);
+    });
+    // Use 'exit', because 'close' waits until all output has been read.
+    child.once('exit', resolve);
+  });
+  const ended = (async () => {
+    try {
+      const result = await code;
+      if (result === 0) return;
+      if (signal.aborted) throw signal.reason;
+      await told;
+      throw failure(result, complaint);
+    } finally {
+      signal.removeEventListener('abort', stop);
+    }
+  })();
+  ended.catch(() => undefined); // Avoids an unhandled rejection. Callers that await `ended` still get the error.
+  return ended;
+}
+
+function failure(code: number | null, complaint: string): ShoalError {
+  const known = code === null ? undefined : CODES[code];
+  return new ShoalError(known ?? 'internal', complaint || `the file tool ended with ${code}`);
+}
+
+function missing(): ShoalError {
+  return new ShoalError(
+    'unimplemented',
+    'files of containers cannot be reached on this host: its file tool is missing. Install gcc and libc6-dev, then run "shoal setup"',
+  );
+}

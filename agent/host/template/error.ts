@@ -1,0 +1,5 @@
+import { ShoalError } from '../../../shared/errors.ts';
+
+export function templateError(problem: string): ShoalError {
+  return new ShoalError('invalid-argument', `template: ${problem}`);
+}

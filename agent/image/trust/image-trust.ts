@@ -1,0 +1,197 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { familiarRepository, parseReference, type Reference } from '../reference.ts';
+import type { Image, RegistryAuth } from '../types.ts';
+import { holdsFor, type ImagePolicy, type ScanPolicy } from './policy.ts';
+import {
+  checkSignature,
+  MAX_SIGNATURES,
+  type Signature,
+  signatureTag,
+  signedDigest,
+} from './signature.ts';
+import type { Candidate, ImageGate, LocalSignatures, RemoteSignatures } from './types.ts';
+
+export type TrustDeps = Readonly<{
+  local: LocalSignatures;
+  remote: RemoteSignatures;
+  /** Verifies a signature. Throws `invalid-argument` for an unusable key. */
+  isSignedBy(keyPem: string, payload: Uint8Array, signature: string): boolean;
+  readKey(path: string): Promise<string>;
+  /** Runs the policy's command. Throws with the reason if the command rejects the image or fails. */
+  ask(command: readonly string[], signal: AbortSignal): Promise<void>;
+  /** Throws an error that lists the image's known vulnerabilities or explains why the scan failed. */
+  scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void>;
+  /** Returns the current policies. `of` names the owner of a policy in error messages. */
+  policies(): readonly Readonly<{ of: string; policy: ImagePolicy }>[];
+}>;
+
+/** Manages image signatures and enforces image policies on this host. */
+export class ImageTrust implements ImageGate {
+  readonly #deps: TrustDeps;
+
+  constructor(deps: TrustDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns all signatures of an image, regardless of the signer, and the repository to name in a new signature. */
+  async list(
+    { image, name, auth }: Candidate,
+    signal: AbortSignal,
+  ): Promise<Readonly<{ repository: string; signatures: readonly Signature[] }>> {
+    const digest = image.targetDigest;
+    const registries = registriesOf(image, name);
+    const found = [...(await this.#deps.local.of(digest))];
+    for (const registry of registries) {
+      found.push(...(await this.#deps.remote.read(registry, digest, auth, signal)).signatures);
+    }
+    const bySignature = new Map(found.map((each) => [each.signature, each]));
+    const [first = image.tags.map(parseReference)[0]] = registries;
+    const repository = first === undefined ? '' : `${first.domain}/${first.path}`;
+    return { repository, signatures: [...bySignature.values()] };
+  }
+
+  /** Returns the locally stored signatures of an image, for serving to other nodes. */
+  kept(digest: string): Promise<readonly Signature[]> {
+    return this.#deps.local.of(digest);
+  }
+
+  /**
+   * Stores a signature on this host, and pushes it to the image's registry if there is one. Returns the reference of
+   * the pushed signature.
+   */
+  async add(
+    { image, name, auth }: Candidate,
+    signature: Signature,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const digest = image.targetDigest;
+    checkSignature(signature, digest);
+    const before = await this.#deps.local.of(digest);
+    if (before.length >= MAX_SIGNATURES) {
+      throw new ShoalError(
+        'resource-exhausted',
+        `${name} has ${MAX_SIGNATURES} signatures already`,
+      );
+    }
+    const registry = registriesOf(image, name)[0];
+    if (registry !== undefined) {
+      await this.#deps.remote.add(registry, digest, signature, auth, signal);
+    }
+    await this.#deps.local.save(digest, [...before, signature]);
+    return registry && `${familiarRepository(registry)}:${signatureTag(digest)}`;
+  }
+
+  /** Throws `permission-denied` unless one of the keys (PEM) signed the image. */
+  async verify(candidate: Candidate, keys: readonly string[], signal: AbortSignal): Promise<void> {
+    const { image, name, auth, neighbours } = candidate;
+    const digest = image.targetDigest;
+    const isGood = ({ payload, signature }: Signature) =>
+      signedDigest(payload) === digest &&
+      keys.some((key) => this.#deps.isSignedBy(key, payload, signature));
+    const local = await this.#deps.local.of(digest);
+    if (local.some(isGood)) return;
+    const reasons: string[] = [];
+    let count = local.length;
+    /** Caches valid signatures so that the image can still run while the registry or the other node is unavailable. */
+    const keepsGood = async (found: readonly Signature[]) => {
+      count += found.length;
+      const good = found.filter(isGood);
+      if (good.length === 0) return false;
+      await this.#deps.local.save(digest, [...local, ...good].slice(-MAX_SIGNATURES));
+      return true;
+    };
+    for (const registry of registriesOf(image, name)) {
+      const found = await this.#read(registry, digest, auth, signal);
+      if (await keepsGood(found.signatures)) return;
+      if (found.missing !== undefined) reasons.push(found.missing);
+    }
+    if (neighbours && (await keepsGood(await neighbours.signatures(digest, signal)))) return;
+    const why =
+      count > 0
+        ? 'its signatures are by other keys'
+        : ['it has no signature', ...reasons].join(': ');
+    throw new ShoalError(
+      'permission-denied',
+      `${name} (${digest}) is not signed by a trusted key: ${why}`,
+    );
+  }
+
+  /**
+   * Caches the signatures of a newly pulled image if a policy may need them. The pull's credentials are no longer
+   * available when a container is created.
+   */
+  async learn({ image, name, auth }: Candidate, signal: AbortSignal): Promise<void> {
+    if (this.#deps.policies().every(({ policy }) => policy.signedBy.length === 0)) return;
+    const digest = image.targetDigest;
+    const known = await this.#deps.local.of(digest);
+    const found = new Map(known.map((each) => [each.signature, each]));
+    for (const registry of registriesOf(image, name)) {
+      // An unreachable registry is ignored here. The policy is enforced when a container is created.
+      const { signatures } = await this.#read(registry, digest, auth, signal);
+      for (const each of signatures) {
+        if (signedDigest(each.payload) === digest) found.set(each.signature, each);
+      }
+    }
+    if (found.size === known.length) return;
+    await this.#deps.local.save(digest, [...found.values()].slice(-MAX_SIGNATURES));
+  }
+
+  async admit(candidate: Candidate, signal: AbortSignal): Promise<void> {
+    const { image, name } = candidate;
+    for (const { of, policy } of this.#deps.policies()) {
+      try {
+        if (!holdsFor(policy, name, image)) continue;
+        await this.#judge(policy, candidate, signal);
+      } catch (error) {
+        signal.throwIfAborted();
+        // Fail closed. Any error during verification rejects the image.
+        const message = `refused by the image policy of ${of}: ${messageOf(error)}`;
+        throw new ShoalError('permission-denied', message, { cause: error });
+      }
+    }
+  }
+
+  async #judge(policy: ImagePolicy, candidate: Candidate, signal: AbortSignal): Promise<void> {
+    const { signedBy, command, scan } = policy;
+    if (signedBy.length === 0 && command.length === 0 && scan === undefined) {
+      throw new ShoalError('failed-precondition', 'it names neither keys nor a program');
+    }
+    if (signedBy.length > 0) {
+      const keys = await Promise.all(
+        signedBy.map((key) => (key.startsWith('/') ? this.#deps.readKey(key) : key)),
+      );
+      await this.verify(candidate, keys, signal);
+    }
+    if (scan !== undefined) await this.#deps.scan(candidate, scan, signal);
+    if (command.length > 0) {
+      await this.#deps.ask([...command, candidate.name, candidate.image.targetDigest], signal);
+    }
+  }
+
+  async #read(
+    registry: Reference,
+    digest: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ) {
+    try {
+      return await this.#deps.remote.read(registry, digest, auth, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      // The image may have another registry that is reachable.
+      return { signatures: [], missing: messageOf(error) };
+    }
+  }
+}
+
+/** Returns the repositories that contain the image, starting with the one that `name` refers to. */
+function registriesOf({ repoDigests, targetDigest }: Image, name: string): readonly Reference[] {
+  const all = repoDigests.map(parseReference).filter(({ digest }) => digest === targetDigest);
+  const isAsked = (reference: Reference) => {
+    const repository = familiarRepository(reference);
+    return (
+      name === repository || name.startsWith(`${repository}:`) || name.startsWith(`${repository}@`)
+    );
+  };
+  return [...all.filter(isAsked), ...all.filter((each) => !isAsked(each))];
+}

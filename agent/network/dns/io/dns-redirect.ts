@@ -1,0 +1,145 @@
+import { close, readSync, write } from 'node:fs';
+import { constants } from 'node:os';
+import { promisify } from 'node:util';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { onNftablesChange, openSockets, systemError } from '../../kernel/io/namespace-sockets.ts';
+import { errnoOf } from '../../kernel/netlink.ts';
+import {
+  type ListenerPorts,
+  legacyRouteReplacement,
+  redirectTransaction,
+  tableRequest,
+} from '../redirect.ts';
+
+/** Minimum time between two checks. It bounds the work for a container that changes its firewall constantly. */
+const CHECK_INTERVAL_MS = 20;
+/** A socket's receive buffer holds fewer messages than this. */
+const MAX_REPLIES = 1024;
+const NOT_FOUND = -constants.errno.ENOENT;
+
+// These calls can wait for kernel locks, so they run in the thread pool.
+const writeAsync = promisify(write);
+const closeAsync = promisify(close);
+
+/** Only the start of each reply is needed. The kernel discards the rest. */
+const replyBuffer = new Uint8Array(32);
+/** The last transaction that was encoded. Nearly all containers have the same ports. */
+let encoded: (ListenerPorts & { transaction: Uint8Array }) | undefined;
+
+export type DnsRedirectDeps = Readonly<{
+  netnsPath: string;
+  /** A netfilter socket in the namespace. `close()` closes it. */
+  netfilter: number;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Installs the rules that redirect 127.0.0.11:53 in one container, and restores them after the container flushes its ruleset. */
+export class DnsRedirect {
+  readonly #deps: DnsRedirectDeps;
+  #pending: Promise<unknown> = Promise.resolve();
+  #cancel: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(deps: DnsRedirectDeps) {
+    this.#deps = deps;
+  }
+
+  async install(ports: ListenerPorts): Promise<void> {
+    if (this.#isClosed) return;
+    const installed = addRules(this.#deps.netfilter, ports);
+    this.#pending = Promise.allSettled([installed]);
+    await installed;
+    this.#watch(ports);
+  }
+
+  /** Leaves the rules in place. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancel?.();
+    await this.#pending;
+    await closeAsync(this.#deps.netfilter);
+  }
+
+  #watch(ports: ListenerPorts): void {
+    if (this.#isClosed) return;
+    this.#cancel = onNftablesChange(this.#deps.netfilter, () => {
+      this.#pending = this.#restore(ports)
+        .catch((error: unknown) => this.#warn(error))
+        .then(() => this.#watchLater(ports));
+    });
+  }
+
+  #watchLater(ports: ListenerPorts): void {
+    if (this.#isClosed) return;
+    const timer = this.#deps.clock.after(CHECK_INTERVAL_MS, () => {
+      try {
+        this.#watch(ports);
+      } catch (error) {
+        this.#warn(error);
+      }
+    });
+    this.#cancel = () => timer.cancel();
+  }
+
+  async #restore(ports: ListenerPorts): Promise<void> {
+    const { netnsPath, netfilter } = this.#deps;
+    readReplies(netfilter);
+    // On the subscribed socket, notifications could displace the replies.
+    const [fd] = openSockets(netnsPath, ['netfilter']);
+    try {
+      if ((await request(fd, tableRequest())) === NOT_FOUND) await addRules(fd, ports);
+    } finally {
+      await closeAsync(fd);
+    }
+  }
+
+  #warn(error: unknown): void {
+    const { netnsPath, log } = this.#deps;
+    log.warn('cannot restore the DNS rules of a container', { netnsPath, error: messageOf(error) });
+  }
+}
+
+/** Converts the DNS route of a container that an earlier version started, and reports whether there was one. Closes the route socket `fd`. */
+export async function convertLegacyRoute(fd: number): Promise<boolean> {
+  try {
+    const errno = await request(fd, legacyRouteReplacement());
+    if (errno !== 0 && errno !== NOT_FOUND) throw systemError('replace the DNS route', errno);
+    return errno === 0;
+  } finally {
+    await closeAsync(fd);
+  }
+}
+
+async function addRules(fd: number, ports: ListenerPorts): Promise<void> {
+  if (encoded?.udp !== ports.udp || encoded.tcp !== ports.tcp) {
+    encoded = { ...ports, transaction: redirectTransaction(ports) };
+  }
+  const errno = await request(fd, encoded.transaction);
+  if (errno !== 0) throw systemError('add nftables rules', errno);
+}
+
+/** Returns the first negative errno, or 0. The kernel queues all replies before the write returns. */
+async function request(fd: number, messages: Uint8Array): Promise<number> {
+  await writeAsync(fd, messages);
+  return readReplies(fd);
+}
+
+/** Empties the socket. Returns the first negative errno in its messages, or 0. */
+function readReplies(fd: number): number {
+  let errno = 0;
+  for (let count = 0; count < MAX_REPLIES; count++) {
+    try {
+      const length = readSync(fd, replyBuffer);
+      errno ||= errnoOf(replyBuffer.subarray(0, length));
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'EAGAIN') break;
+      // ENOBUFS only reports that notifications were dropped.
+      if (code !== 'ENOBUFS') throw error;
+    }
+  }
+  return errno;
+}

@@ -1,0 +1,140 @@
+import { existsSync, statSync } from 'node:fs';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { openSockets } from '../../kernel/io/namespace-sockets.ts';
+import { CONTAINER_NAMESERVER } from '../../model/names.ts';
+import type { NameSource } from '../directory.ts';
+import { containerUpstreams } from '../upstreams.ts';
+import { DnsForwarder } from './dns-forwarder.ts';
+import { convertLegacyRoute, DnsRedirect } from './dns-redirect.ts';
+import { DnsServer } from './dns-server.ts';
+
+const NETNS_DIR = '/run/netns';
+/** IANA assigns no service to this port. An ephemeral port would occasionally collide with one that the container binds later. */
+const LISTENER = { address: CONTAINER_NAMESERVER, port: 1013 };
+
+export type DnsResolversOptions = Readonly<{
+  clock: Clock;
+  random: Random;
+  log: Log;
+  /** Replaces the servers in the host's /etc/resolv.conf. */
+  dnsForwarders?: readonly string[] | undefined;
+  /** Replaces port 53 of upstream servers, for tests. */
+  dnsForwarderPort?: number | undefined;
+}>;
+
+type Resolver = Readonly<{
+  /** Identifies the namespace. */
+  inode: number;
+  server: DnsServer;
+  redirect: DnsRedirect;
+  ready: Promise<void>;
+}>;
+
+/** Runs a DNS server on 127.0.0.11 in the network namespace of each container. A client is a container's id in the name source. */
+export class DnsResolvers {
+  readonly #names: NameSource;
+  readonly #options: DnsResolversOptions;
+  readonly #forwarder: DnsForwarder;
+  readonly #resolvers = new Map<string, Resolver>();
+  /** The adopted clients that have no server. */
+  readonly #failures = new Map<string, Readonly<{ namespace: string; error: string }>>();
+
+  constructor(names: NameSource, options: DnsResolversOptions) {
+    const { clock, dnsForwarders: servers, dnsForwarderPort: port } = options;
+    this.#names = names;
+    this.#options = options;
+    this.#forwarder = new DnsForwarder({ clock, servers, port });
+  }
+
+  /** The clients that were started or adopted, and not stopped. */
+  get clients(): string[] {
+    return [...this.#resolvers.keys(), ...this.#failures.keys()];
+  }
+
+  get warnings(): string[] {
+    const reasons = new Set([...this.#failures.values()].map(({ error }) => error));
+    return [...reasons].map((reason) => `a running container cannot resolve names: ${reason}`);
+  }
+
+  /** Starts the client's server unless it is running. If that fails, no socket stays open. */
+  async start(client: string, namespace: string): Promise<void> {
+    const netnsPath = `${NETNS_DIR}/${namespace}`;
+    let resolver = this.#resolvers.get(client);
+    try {
+      const inode = statSync(netnsPath).ino;
+      // A repair can replace a namespace with a new one of the same name.
+      if (resolver?.inode !== inode) {
+        this.stop(client);
+        resolver = { inode, ...this.#create(client, netnsPath) };
+        this.#resolvers.set(client, resolver);
+      }
+      await resolver.ready;
+    } catch (cause) {
+      if (this.#resolvers.get(client) === resolver) this.stop(client);
+      const message = `cannot start the container's DNS server: ${messageOf(cause)}`;
+      throw new ShoalError('internal', message, { cause });
+    }
+  }
+
+  /** Starts the server of an existing container, if it still has its namespace. A failure becomes a warning. */
+  async adopt(client: string, namespace: string): Promise<void> {
+    const previous = this.#failures.get(client);
+    this.#failures.delete(client);
+    if (!existsSync(`${NETNS_DIR}/${namespace}`)) return;
+    await this.start(client, namespace).catch((error: unknown) => {
+      const failure = { namespace, error: messageOf(error) };
+      this.#failures.set(client, failure);
+      if (failure.error === previous?.error) return;
+      this.#options.log.error('a container cannot resolve names', failure);
+    });
+  }
+
+  /** Tries again to start the servers that `adopt` could not start. */
+  async retry(): Promise<void> {
+    for (const [client, { namespace }] of [...this.#failures]) await this.adopt(client, namespace);
+  }
+
+  /** Closes the client's sockets, so that the kernel can free its namespace. */
+  stop(client: string): void {
+    this.#failures.delete(client);
+    const resolver = this.#resolvers.get(client);
+    if (resolver === undefined) return;
+    this.#resolvers.delete(client);
+    resolver.server.close();
+    // Closing a netfilter socket can take several milliseconds, so the caller does not wait for it.
+    resolver.redirect.close().catch((error: unknown) => {
+      this.#options.log.warn('cannot close a netlink socket', { client, error: messageOf(error) });
+    });
+  }
+
+  stopAll(): void {
+    for (const client of this.clients) this.stop(client);
+  }
+
+  #create(client: string, netnsPath: string): Omit<Resolver, 'inode'> {
+    const { clock, random, log } = this.#options;
+    const kinds = ['udp-listener', 'tcp-listener', 'netfilter', 'route'] as const;
+    const [udp, tcp, netfilter, route] = openSockets(netnsPath, kinds, LISTENER);
+    const container = { netnsPath, isLegacy: false };
+    const server = new DnsServer({
+      client,
+      names: this.#names,
+      forwarder: this.#forwarder,
+      upstreamsOf: (answer) => containerUpstreams(answer, container),
+      clock,
+      random,
+      log,
+    });
+    const redirect = new DnsRedirect({ netnsPath, netfilter, clock, log });
+    const ready = Promise.all([
+      server.listen({ fd: udp }, { fd: tcp }).then((ports) => redirect.install(ports)),
+      convertLegacyRoute(route).then((isLegacy) => {
+        container.isLegacy = isLegacy;
+      }),
+    ]).then(() => undefined);
+    return { server, redirect, ready };
+  }
+}

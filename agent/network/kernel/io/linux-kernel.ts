@@ -1,0 +1,447 @@
+import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { IPV4, IPV6 } from '../../model/family.ts';
+import {
+  GATEWAY_LINK,
+  HOST_LINK_PREFIX,
+  NETWORK_NAMESPACE_PREFIX,
+  TASK_NAMESPACE_PREFIX,
+  VXLAN_LINK,
+} from '../../model/names.ts';
+import type { Changes, CutFlow } from '../diff.ts';
+import { OVERLAY_LINKS } from '../foreign.ts';
+import {
+  type ContainerScript,
+  type Counters,
+  conntrackArguments,
+  type Kernel,
+  type Namespace,
+} from '../kernel.ts';
+import { LEGACY_RULE, LEGACY_TABLE } from '../legacy-flows.ts';
+import { type Dump, parseCounters, parseHost, parseNetwork } from '../parse.ts';
+import type { NamespaceState } from '../state.ts';
+import { ruleCount, type TableShape } from '../tables.ts';
+import { passForeignFilters, removeFromForeignFilters } from './foreign-filters.ts';
+import type { HostForwarding } from './forwarding.ts';
+import { removeOldHistory } from './old-history.ts';
+import { pinFlows } from './pin-flows.ts';
+import { run } from './run.ts';
+import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
+
+const NETNS_DIR = '/run/netns';
+const NSFS_MAGIC = 0x6e736673;
+/**
+ * With at least this many flows to delete, it is cheaper to list the conntrack table first and skip flows that do not
+ * exist.
+ */
+const CUT_ONE_BY_ONE = 4;
+
+type Shells = { ip: IpShell; ip6: IpShell; bridge: IpShell; nft: NftShell; reader: NftReader };
+
+/** Implements `Kernel` with iproute2, nft and conntrack. */
+export class LinuxKernel implements Kernel {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #forwarding: HostForwarding;
+  readonly #shells = new Map<Namespace, Shells>();
+  readonly #scripts: ScriptShell;
+  readonly #closing = new AbortController();
+  #tidied: Promise<void> | undefined;
+  #conntrackMissing = false;
+
+  constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding }) {
+    this.#forwarding = deps.forwarding;
+    this.#clock = deps.clock;
+    this.#log = deps.log;
+    this.#scripts = new ScriptShell(deps.clock);
+  }
+
+  async prepareHost(): Promise<void> {
+    await this.#forwarding.prepare();
+    // Run this in the background, because the file can be large.
+    this.#tidied ??= removeOldHistory(this.#closing.signal, this.#log);
+  }
+
+  passForeign(): Promise<readonly string[]> {
+    return passForeignFilters(OVERLAY_LINKS);
+  }
+
+  async hasAddress(address: string): Promise<boolean> {
+    const { status, stdout, stderr } = await run('ip', ['-o', 'addr', 'show', 'to', address]);
+    if (status === 0) return stdout.trim() !== '';
+    throw new ShoalError('internal', `cannot list the addresses of the host: ${stderr.trim()}`);
+  }
+
+  async namespaces(): Promise<string[]> {
+    // The directory does not exist until the first namespace does. Other errors must not look like an empty list, or
+    // all namespaces would be recreated.
+    const names = await readdir(NETNS_DIR).catch((error) => {
+      ignoreMissing(error);
+      return [];
+    });
+    return names.filter(
+      (name) => name.startsWith(NETWORK_NAMESPACE_PREFIX) || name.startsWith(TASK_NAMESPACE_PREFIX),
+    );
+  }
+
+  isNamespace(name: string): Promise<boolean> {
+    return isNamespace(name);
+  }
+
+  async makeNamespaces(names: readonly string[]): Promise<void> {
+    // A tool that is still running in an old namespace of the same name would keep operating on that one.
+    await Promise.all(names.map((name) => this.#closeShells(name)));
+    const lines = names.map((name) => `netns add ${name}`);
+    check(lines, await this.#of(undefined).ip.run(lines), /File exists/);
+  }
+
+  async removeNamespaces(names: readonly string[]): Promise<void> {
+    await Promise.all(names.map((name) => this.#closeShells(name)));
+    const lines = names.map((name) => `netns del ${name}`);
+    const errors = await this.#of(undefined).ip.run(lines);
+    // A crash can leave a stale name that is not a mount point. Only its file needs to be removed.
+    for (const { index } of errors)
+      await unlink(`${NETNS_DIR}/${names[index]}`).catch(ignoreMissing);
+  }
+
+  async tune(namespace: Namespace, links: readonly string[], ipv6 = false): Promise<void> {
+    if (namespace === undefined) {
+      for (const link of links) {
+        // Allow published ports on 127.0.0.1. The rules in tables.ts restrict this.
+        await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
+        // The reverse path of a legacy connection depends on its mark.
+        await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
+        if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
+      }
+      if (ipv6 && (await this.#forwarding.enableIpv6())) await this.passForeign();
+      return;
+    }
+    const outcome = await run(
+      'nsenter',
+      [`--net=${NETNS_DIR}/${namespace}`, 'sh'],
+      `${NETWORK_SETTINGS}${ipv6 ? WITH_IPV6 : WITHOUT_IPV6}`,
+    );
+    if (outcome.status !== 0) {
+      throw new ShoalError('internal', `cannot set up namespace ${namespace}: ${outcome.stderr}`);
+    }
+  }
+
+  async dump(
+    namespace: Namespace,
+    table: TableShape,
+    table6?: TableShape,
+  ): Promise<NamespaceState> {
+    const script = dumpScript(table.name, table6 !== undefined);
+    const outcome =
+      namespace === undefined
+        ? await run('sh', [], script)
+        : await run('nsenter', [`--net=${NETNS_DIR}/${namespace}`, 'sh'], script);
+    const parts = outcome.stdout.split('\n%%\n');
+    const [links, addresses, routes, neighbours, rules, forwarding, tableText] = parts;
+    const [routes6 = '', rules6 = '', text6 = ''] = parts.slice(7);
+    if (outcome.status !== 0 || tableText === undefined) {
+      throw new ShoalError(
+        'internal',
+        `cannot read namespace ${namespace ?? 'of the host'}: ${outcome.stderr.trim()}`,
+      );
+    }
+    const dump: Dump = {
+      links: links ?? '',
+      addresses: addresses ?? '',
+      routes: routes ?? '',
+      neighbours: neighbours ?? '',
+      rules: rules ?? '',
+      forwarding: forwarding ?? '',
+      table: tableText,
+      ...(table6 && {
+        ipv6: { routes: routes6, rules: rules6, table: text6, ruleCount: ruleCount(table6) },
+      }),
+    };
+    return namespace === undefined
+      ? parseHost(dump, ruleCount(table))
+      : parseNetwork(dump, ruleCount(table));
+  }
+
+  async counters(
+    namespace: Namespace,
+    table: string,
+    sets: readonly string[],
+  ): Promise<ReadonlyMap<string, Counters>> {
+    const answers = await this.#of(namespace).reader.sets(table, sets);
+    return new Map(sets.map((name, index) => [name, parseCounters(answers[index] ?? '')]));
+  }
+
+  async makeLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
+    // "File exists" is an error here. Such a link belongs to a namespace that is being destroyed, so a retry will
+    // succeed.
+    check(lines, await this.#of(namespace).ip.run(lines), /^$/);
+    // The namespace may be recreated under the same name, and a running tool would keep operating on the old one.
+    if (namespace !== undefined) await this.#closeShells(namespace);
+  }
+
+  async removeLinks(namespace: Namespace, names: readonly string[]): Promise<void> {
+    const lines = names.map((name) => `link del ${name}`);
+    check(lines, await this.#of(namespace).ip.run(lines), GONE);
+  }
+
+  async wire(containers: readonly ContainerScript[]): Promise<(string | undefined)[]> {
+    if (containers.length === 0) return [];
+    const script = containers
+      .map(
+        ({ namespace, lines }, index) =>
+          `ip -n ${namespace} -force -batch - <<'END'\n${lines.join('\n')}\nEND\necho "%% ${index}" >&2\n`,
+      )
+      .join('');
+    const answers = (await this.#scripts.run(script)).split(/^%% \d+\n/m);
+    return containers.map(({ lines }, index) => {
+      const answer = answers[index];
+      if (answer === undefined) return 'the shell ended early';
+      const errors = lineErrors(answer, lines.length, 0);
+      // Output that belongs to no line means that the namespace could not be entered.
+      if (errors.length === 0) return answer.trim() === '' ? undefined : answer.trim();
+      const real = errors.filter(
+        ({ index: at, message }) =>
+          !/File exists/.test(message) && !hasNoIpv6(lines[at] ?? '', message),
+      );
+      return real.length === 0
+        ? undefined
+        : real.map(({ index: at, message }) => `${lines[at]}: ${message}`).join('; ');
+    });
+  }
+
+  async apply(
+    namespace: Namespace,
+    changes: Changes,
+    transactions: readonly string[],
+  ): Promise<void> {
+    const { bridge, nft } = this.#of(namespace);
+    await this.#runIp(namespace, changes.before, /File exists/);
+    check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
+    for (const transaction of transactions) await nft.apply(transaction);
+    await this.#cut(namespace, changes.cut);
+    await this.#pin(changes.pinned ?? []);
+    await this.#runIp(namespace, changes.after, GONE);
+  }
+
+  /** A failure interrupts old connections, but must not prevent the conversion. */
+  async #pin(subnets: readonly string[]): Promise<void> {
+    if (subnets.length === 0) return;
+    this.#log.info('removing overlay subnets from the routing table of the host', {
+      subnets: subnets.join(' '),
+    });
+    await pinFlows(subnets).catch((error: unknown) => {
+      this.#log.warn('cannot keep the open connections of tasks', { error: messageOf(error) });
+    });
+  }
+
+  /** Runs `ip` lines. Those with the `-6` prefix go to a separate `ip -6` process. */
+  async #runIp(namespace: Namespace, lines: readonly string[], tolerated: RegExp): Promise<void> {
+    const { ip, ip6 } = this.#of(namespace);
+    const { rulePrefix } = IPV6;
+    const isIpv6 = (line: string) => line.startsWith(rulePrefix);
+    const plain = lines.filter((line) => !isIpv6(line));
+    check(plain, await ip.run(plain), tolerated);
+    const others = lines.filter(isIpv6).map((line) => line.slice(rulePrefix.length));
+    check(others, await ip6.run(others), tolerated);
+  }
+
+  /** Restarts `ip`, which caches the index of each link name even after another process has recreated the link. */
+  async forgetLinks(): Promise<void> {
+    await this.#shells.get(undefined)?.ip.close();
+  }
+
+  async removeHost(table: string): Promise<void> {
+    for (const { ip } of [IPV4, IPV6]) {
+      await run('nft', ['-f', '-'], `table ${ip} ${table}\ndelete table ${ip} ${table}\n`);
+    }
+    const { stdout } = await run('ip', ['-j', 'link', 'show']);
+    const links = (JSON.parse(stdout || '[]') as { ifname: string }[])
+      .map(({ ifname }) => ifname)
+      .filter((name) => name.startsWith(HOST_LINK_PREFIX));
+    const { ip } = this.#of(undefined);
+    const lines = [
+      ...links.map((name) => `link del ${name}`),
+      ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
+    ];
+    check(lines, await ip.run(lines), GONE);
+    // Most hosts have neither the rule nor the table, so ignore the exit status.
+    const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
+    for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
+    await removeFromForeignFilters(OVERLAY_LINKS);
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#tidied;
+    await Promise.all([
+      this.#scripts.close(),
+      ...[...this.#shells.keys()].map((namespace) => this.#closeShells(namespace)),
+    ]);
+  }
+
+  /**
+   * Deletes the conntrack entries of UDP flows to removed backends, which would otherwise last as long as the client
+   * sends. Without the conntrack tool, the entries can only time out, and a warning is logged once.
+   */
+  async #cut(namespace: Namespace, flows: readonly CutFlow[]): Promise<void> {
+    let wanted = flows.flatMap((flow) => {
+      const args = conntrackArguments(flow);
+      return args === undefined ? [] : [args];
+    });
+    if (wanted.length === 0 || this.#conntrackMissing) return;
+    if (wanted.length >= CUT_ONE_BY_ONE) {
+      const known = await this.#conntrack(namespace, [['-L', '-p', 'udp', '-o', 'extended']]);
+      wanted = wanted.filter((args) => {
+        const [, , , service = '', , backend] = args;
+        return (
+          known.includes(args[2] === '--orig-dst' ? `dst=${service} ` : `dport=${service} `) &&
+          (backend === undefined || known.includes(`src=${backend} `))
+        );
+      });
+      if (wanted.length === 0) return;
+    }
+    await this.#conntrack(
+      namespace,
+      wanted.map((args) => ['-D', ...args]),
+    );
+  }
+
+  async #conntrack(namespace: Namespace, calls: readonly string[][]): Promise<string> {
+    const enter = namespace === undefined ? [] : ['nsenter', `--net=${NETNS_DIR}/${namespace}`];
+    const [only, ...others] = calls;
+    // A single call needs no shell. This is the common case of one backend leaving one service.
+    const [command = '', ...args] =
+      others.length === 0 ? [...enter, 'conntrack', ...(only ?? [])] : [...enter, 'sh'];
+    const script = calls
+      .map((words) => `conntrack ${words.join(' ')} 2>/dev/null || [ $? != 127 ] || exit 127\n`)
+      .join('');
+    const { status, stdout } = await run(command, args, script).catch(() => ({
+      status: 127,
+      stdout: '',
+    }));
+    if (status === 127) {
+      this.#conntrackMissing = true;
+      this.#log.warn(
+        'conntrack is not installed: UDP clients keep a removed back-end until they pause for 2 minutes; install the package "conntrack"',
+      );
+    }
+    return stdout;
+  }
+
+  #of(namespace: Namespace): Shells {
+    const known = this.#shells.get(namespace);
+    if (known !== undefined) return known;
+    const shells: Shells = {
+      ip: new IpShell(this.#clock, namespace, 'ip'),
+      ip6: new IpShell(this.#clock, namespace, 'ip', ['-6']),
+      bridge: new IpShell(this.#clock, namespace, 'bridge'),
+      nft: new NftShell(this.#clock, namespace),
+      reader: new NftReader(this.#clock, namespace),
+    };
+    this.#shells.set(namespace, shells);
+    return shells;
+  }
+
+  async #closeShells(namespace: Namespace): Promise<void> {
+    const shells = this.#shells.get(namespace);
+    if (shells === undefined) return;
+    this.#shells.delete(namespace);
+    await Promise.all(Object.values(shells).map((shell) => shell.close()));
+  }
+}
+
+/** Returns false for a stale name without a namespace. Throws if the name does not exist. */
+export async function isNamespace(name: string): Promise<boolean> {
+  return (await statfs(`${NETNS_DIR}/${name}`)).type === NSFS_MAGIC;
+}
+
+/** Matches the errors for removing something that no longer exists. */
+const GONE =
+  /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/;
+
+/**
+ * Script that configures a network's namespace. Container links are created later and inherit strict reverse path
+ * filtering, which prevents address spoofing. The other links must not have it, because traffic on the ingress network
+ * does not follow the route to the client.
+ */
+const NETWORK_SETTINGS = `set -e
+ip link set lo up
+cd /proc/sys/net
+echo 1 > ipv4/ip_forward
+echo 0 > ipv4/conf/all/rp_filter
+echo 1 > ipv4/conf/default/rp_filter
+echo 0 > ipv4/conf/all/src_valid_mark
+echo 0 > ipv4/conf/default/src_valid_mark
+echo 0 > ipv4/conf/all/send_redirects
+echo 0 > ipv4/conf/default/send_redirects
+for link in ${VXLAN_LINK} ${GATEWAY_LINK}; do
+  [ ! -e ipv4/conf/$link ] || { echo 0 > ipv4/conf/$link/rp_filter; echo 0 > ipv4/conf/$link/send_redirects; }
+done
+`;
+
+const WITHOUT_IPV6 =
+  '[ ! -e ipv6 ] || { echo 1 > ipv6/conf/all/disable_ipv6; echo 1 > ipv6/conf/default/disable_ipv6; }\n';
+
+/** Enables IPv6 without autoconfiguration, because all addresses and neighbors are static. */
+const WITH_IPV6 = `cd ipv6/conf
+for link in default ${VXLAN_LINK} ${GATEWAY_LINK}; do
+  [ ! -e $link ] || { echo 1 > $link/addr_gen_mode; echo 0 > $link/accept_ra; echo 0 > $link/accept_dad; }
+done
+echo 0 > all/disable_ipv6
+echo 1 > all/forwarding
+`;
+
+function dumpScript(table: string, ipv6: boolean): string {
+  return [
+    'ip -d -j link show',
+    'ip -j addr show',
+    'ip -4 -j route show table all',
+    'ip -j neigh show nud permanent',
+    'ip -4 -j rule show',
+    'bridge -j fdb show',
+    `nft -j list table ip ${table} 2>/dev/null || true`,
+    ...(ipv6
+      ? [
+          'ip -6 -j route show table all 2>/dev/null || true',
+          'ip -6 -j rule show 2>/dev/null || true',
+          `nft -j list table ip6 ${table} 2>/dev/null || true`,
+        ]
+      : []),
+  ]
+    .map((command) => `${command} || exit 1\n`)
+    .join(`echo; echo %%\n`);
+}
+
+/**
+ * Reports whether `addrgenmode none` failed harmlessly because the link has no IPv6, due to the host or an MTU below
+ * 1280.
+ */
+function hasNoIpv6(line: string, message: string): boolean {
+  return line.endsWith('addrgenmode none') && /Address family not supported/.test(message);
+}
+
+/** Throws for the first line whose error does not match `tolerated`. */
+function check(lines: readonly string[], errors: readonly LineError[], tolerated: RegExp): void {
+  const real = errors.filter(({ message }) => !tolerated.test(message));
+  const [first] = real;
+  if (first === undefined) return;
+  throw new ShoalError(
+    'internal',
+    `"${lines[first.index]}" failed: ${first.message}${real.length > 1 ? ` (and ${real.length - 1} more)` : ''}`,
+  );
+}
+
+/** Writes a sysctl under /proc/sys/net. Does nothing if the file does not exist. */
+export async function writeSetting(name: string, value: string): Promise<void> {
+  const path = `/proc/sys/net/${name}`;
+  const now = await readFile(path, 'utf8').catch(() => undefined);
+  // The file is missing if its link has been deleted.
+  if (now === undefined || now.trim() === value) return;
+  await writeFile(path, value);
+}
+
+function ignoreMissing(error: NodeJS.ErrnoException): void {
+  if (error.code !== 'ENOENT') throw error;
+}

@@ -1,0 +1,91 @@
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import { getSystemErrorMessage } from 'node:util';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { LIB_FOLDER } from '../../../../shared/io/lib-folder.ts';
+
+/** The order matches `enum kind` in ../namespace-sockets/namespace-sockets.c. */
+const KINDS = [
+  'udp-listener',
+  'tcp-listener',
+  'udp-client',
+  'tcp-client',
+  'netfilter',
+  'route',
+] as const;
+type Kind = (typeof KINDS)[number];
+
+/** Each function returns a negative errno on failure. */
+type Addon = Readonly<{
+  openSockets(path: string, address: string, port: number, ...kinds: number[]): number[] | number;
+  startWatcher(): number;
+  watchNftables(fd: number): number;
+}>;
+
+let loaded: Addon | undefined;
+let listeners: Map<number, () => void> | undefined;
+
+/**
+ * Creates non-blocking sockets in the network namespace at `path` and returns their descriptors. An open socket keeps its namespace alive.
+ *
+ * - A listener is bound to `address` on `lo`. If `port` is in use, the listener gets an ephemeral port.
+ * - A UDP client is bound to an ephemeral port in the family of `address`. A TCP client is connecting to `address` and `port`.
+ * - `netfilter` and `route` are netlink sockets.
+ */
+export function openSockets<const Kinds extends readonly Kind[]>(
+  path: string,
+  kinds: Kinds,
+  { address, port } = { address: '0.0.0.0', port: 0 },
+): { [Index in keyof Kinds]: number } {
+  const numbers = kinds.map((kind) => KINDS.indexOf(kind));
+  const result = addon().openSockets(path, address, port, ...numbers);
+  if (typeof result === 'number') throw systemError(`create a socket in ${path}`, result);
+  return result as { [Index in keyof Kinds]: number };
+}
+
+/**
+ * Subscribes a `netfilter` socket to the nftables changes in its namespace, and calls `listener` once when the socket is readable.
+ * Returns a function that cancels the call. Cancel before you close the socket.
+ */
+export function onNftablesChange(fd: number, listener: () => void): () => void {
+  listeners ??= startWatcher();
+  const result = addon().watchNftables(fd);
+  if (result < 0) throw systemError('watch nftables', result);
+  listeners.set(fd, listener);
+  return () => {
+    if (listeners?.get(fd) === listener) listeners.delete(fd);
+  };
+}
+
+/** `errno` is negative. */
+export function systemError(action: string, errno: number): ShoalError {
+  return new ShoalError('internal', `cannot ${action}: ${getSystemErrorMessage(errno)}`);
+}
+
+function startWatcher(): Map<number, () => void> {
+  const fd = addon().startWatcher();
+  if (fd < 0) throw systemError('watch nftables', fd);
+  const waiting = new Map<number, () => void>();
+  new Socket({ fd, readable: true, writable: false }).unref().on('data', (reports: Buffer) => {
+    for (let at = 0; at < reports.length; at += 4) {
+      const readable = reports.readInt32LE(at);
+      const listener = waiting.get(readable);
+      waiting.delete(readable);
+      listener?.();
+    }
+  });
+  return waiting;
+}
+
+function addon(): Addon {
+  if (loaded !== undefined) return loaded;
+  const module = { exports: {} };
+  try {
+    process.dlopen(module, join(LIB_FOLDER, 'namespace-sockets.node'));
+  } catch (cause) {
+    const message = `${messageOf(cause)}: run "shoal setup" on this host`;
+    throw new ShoalError('failed-precondition', message, { cause });
+  }
+  loaded = module.exports as Addon;
+  return loaded;
+}

@@ -1,0 +1,48 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { release } from 'node:os';
+import type { NetworkFeature } from '../../../../shared/model/network-features.ts';
+import { TOOL_ENV } from './run.ts';
+
+/** Returns the cluster network features that this host supports. */
+export function networkFeatures(): NetworkFeature[] {
+  return [
+    'allow-from',
+    'bridge',
+    'node-local',
+    ...(hasIpv6() ? ['ipv6' as const] : []),
+    ...(canEncrypt() ? ['encrypted' as const] : []),
+  ];
+}
+
+/** Reports whether WireGuard is available, as a kernel module or as wireguard-go. */
+function canEncrypt(): boolean {
+  kernelHasWireguard ??= looksForModule();
+  return hasTool('wg') && (kernelHasWireguard || hasTool('wireguard-go'));
+}
+
+let kernelHasWireguard: boolean | undefined;
+
+function looksForModule(): boolean {
+  if (existsSync('/sys/module/wireguard')) return true;
+  const folder = `/lib/modules/${release()}`;
+  return ['modules.dep', 'modules.builtin'].some((name) => {
+    try {
+      return /\/wireguard\.ko/.test(readFileSync(`${folder}/${name}`, 'utf8'));
+    } catch {
+      return false; // A host that shares another machine's kernel has no modules directory.
+    }
+  });
+}
+
+function hasTool(name: string): boolean {
+  return TOOL_ENV.PATH.split(':').some((folder) => existsSync(`${folder}/${name}`));
+}
+
+/** Reports whether the kernel has IPv6 and it is not disabled. */
+export function hasIpv6(): boolean {
+  try {
+    return readFileSync('/proc/sys/net/ipv6/conf/lo/disable_ipv6', 'utf8').trim() === '0';
+  } catch {
+    return false; // A kernel without IPv6 has no such file.
+  }
+}

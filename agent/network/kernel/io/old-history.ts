@@ -1,0 +1,48 @@
+import { createReadStream } from 'node:fs';
+import { unlink } from 'node:fs/promises';
+import { createInterface } from 'node:readline';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { HOST_TABLE, NETWORK_TABLE } from '../../model/names.ts';
+
+/** The history file in which nft, without a home directory, recorded all commands from earlier Shoal versions. */
+const OLD_HISTORY = '/.nft.history';
+const LIBEDIT_HEADER = '_HiStOrY_V2_';
+const MARKER = /^list map ip shoal sync\d+$/;
+const OWN = new RegExp(
+  `^(?:(?:add|delete) element|list set) ip (?:${HOST_TABLE}|${NETWORK_TABLE}) `,
+);
+
+/** Removes the history file if it contains only Shoal's commands. Never rejects. */
+export async function removeOldHistory(
+  signal: AbortSignal,
+  log: Log,
+  path = OLD_HISTORY,
+): Promise<void> {
+  try {
+    if (!(await isOwn(path, signal))) return;
+    await unlink(path);
+    log.info('removed a file of old nft commands', { path });
+  } catch (error) {
+    const isExpected = signal.aborted || (error as NodeJS.ErrnoException).code === 'ENOENT';
+    if (!isExpected) log.warn('cannot remove old nft commands', { path, error: messageOf(error) });
+  }
+}
+
+async function isOwn(path: string, signal: AbortSignal): Promise<boolean> {
+  const input = createReadStream(path, { encoding: 'utf8', signal });
+  let markers = 0;
+  try {
+    for await (const escaped of createInterface({ input })) {
+      const line = escaped.replaceAll('\\040', ' '); // libedit's escape for a space
+      if (MARKER.test(line)) markers += 1;
+      else if (line !== LIBEDIT_HEADER && !line.split('; ').every((part) => OWN.test(part))) {
+        return false;
+      }
+    }
+  } finally {
+    input.destroy();
+  }
+  signal.throwIfAborted(); // After an abort, the rest of the file was not checked.
+  return markers > 0;
+}

@@ -1,0 +1,56 @@
+import { closeSync, read, write } from 'node:fs';
+import { promisify } from 'node:util';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { parseCidr } from '../../../../shared/model/cidr.ts';
+import { NETWORK_LINK_PREFIX } from '../../model/names.ts';
+import { dumpRequest, markRequests, parseDump } from '../conntrack.ts';
+import { isLegacyConnection, LEGACY_FLOW_BIT, LEGACY_TABLE } from '../legacy-flows.ts';
+import { errnoOf } from '../netlink.ts';
+import { openSockets, systemError } from './namespace-sockets.ts';
+import { run } from './run.ts';
+
+/** The kernel sends a dump in datagrams of at most 32 KiB. */
+const DATAGRAM_BYTES = 65_536;
+const readAsync = promisify(read);
+const writeAsync = promisify(write);
+
+/** Marks the host's current connections with these subnets, so that they outlive the routes in the main table. */
+export async function pinFlows(subnets: readonly string[]): Promise<void> {
+  for (const subnet of subnets) await exemptNarrowerRoutes(subnet);
+  const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? []);
+  // Nothing reads the errors of `updates`: they report connections that have closed since the dump.
+  const [dump, updates] = openSockets('/proc/self/ns/net', ['netfilter', 'netfilter']);
+  try {
+    await writeAsync(dump, dumpRequest());
+    const buffer = new Uint8Array(DATAGRAM_BYTES);
+    // Each read makes the kernel queue the next datagram.
+    for (let isDone = false; !isDone; ) {
+      const { bytesRead } = await readAsync(dump, buffer, 0, buffer.length, null);
+      const datagram = buffer.subarray(0, bytesRead);
+      if (errnoOf(datagram) !== 0) throw systemError('list connections', errnoOf(datagram));
+      const part = parseDump(datagram);
+      const legacy = part.connections.filter((connection) => isLegacyConnection(connection, cidrs));
+      if (legacy.length > 0) await writeAsync(updates, markRequests(legacy, LEGACY_FLOW_BIT));
+      isDone = part.isDone;
+    }
+  } finally {
+    closeSync(dump);
+    closeSync(updates);
+  }
+}
+
+/** A narrower route of the host took precedence over the subnet, and must do so for marked connections as well. */
+async function exemptNarrowerRoutes(subnet: string): Promise<void> {
+  const family = subnet.includes(':') ? '6' : '4';
+  const listed = await ip(family, ['-j', 'route', 'show', 'root', subnet]);
+  const lines = (JSON.parse(listed || '[]') as { dst: string; dev?: string }[])
+    .filter(({ dst, dev = '' }) => dst !== subnet && !dev.startsWith(NETWORK_LINK_PREFIX))
+    .map(({ dst }) => `route replace throw ${dst} table ${LEGACY_TABLE}\n`);
+  if (lines.length > 0) await ip(family, ['-batch', '-'], lines.join(''));
+}
+
+async function ip(family: string, args: readonly string[], input?: string): Promise<string> {
+  const { status, stdout, stderr } = await run('ip', [`-${family}`, ...args], input);
+  if (status === 0) return stdout;
+  throw new ShoalError('internal', `cannot convert the routes of overlays: ${stderr.trim()}`);
+}

@@ -1,0 +1,65 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { doubledMs } from '../../../../shared/backoff.ts';
+import type { Clock, Timer } from '../../../../shared/clock.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { BRIDGE_TABLE, HOST_TABLE } from '../../model/names.ts';
+import { RuleChanges } from '../rule-changes.ts';
+
+const RETRY = { firstMs: 1_000, lastMs: 600_000 };
+
+/**
+ * Reports changes that other programs make to the host's firewall, using a small child process that the kernel
+ * notifies. If that process fails, changes are detected by the verification once a minute.
+ */
+export class RuleWatch extends RuleChanges {
+  readonly #program: string;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #child: ChildProcess | undefined;
+  #retry: Timer | undefined;
+  #failures = 0;
+
+  constructor(deps: Readonly<{ program: string; clock: Clock; log: Log }>) {
+    super(deps.clock);
+    this.#program = deps.program;
+    this.#clock = deps.clock;
+    this.#log = deps.log;
+    this.#start();
+  }
+
+  override close(): void {
+    super.close();
+    this.#retry?.cancel();
+    const child = this.#child;
+    this.#child = undefined;
+    child?.kill();
+  }
+
+  #start(): void {
+    const child = spawn(this.#program, [HOST_TABLE, BRIDGE_TABLE], {
+      env: {},
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    this.#child = child;
+    let reason = '';
+    child.on('error', (error) => {
+      reason = error.message;
+    });
+    child.stderr.on('data', (chunk) => {
+      reason = String(chunk).trim();
+    });
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      this.#failures = 0;
+      if (line === 'lost' || line === 'changed') this.notice(line);
+    });
+    child.on('close', () => {
+      if (this.#child !== child) return; // The watch was closed.
+      this.#failures += 1;
+      if (this.#failures === 1) {
+        this.#log.warn('changes of firewalls are noticed once a minute only', { reason });
+      }
+      this.#retry = this.#clock.after(doubledMs(this.#failures, RETRY), () => this.#start());
+    });
+  }
+}

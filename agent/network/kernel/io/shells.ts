@@ -1,0 +1,344 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import type { Clock, Timer } from '../../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { Namespace } from '../kernel.ts';
+import { type Outcome, run, TOOL_ENV } from './run.ts';
+
+/** Idle time after which a tool is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
+const IDLE_MS = 5_000;
+/** Timeout for one batch, after which the tool is killed. */
+const ANSWER_MS = 30_000;
+/**
+ * Amount of input after which a tool is restarted, because nft keeps every line in its in-memory history. With one
+ * query per second, this happens every few minutes and costs 5 ms.
+ */
+const RENEW_BYTES = 256 * 1024;
+/** Maximum line length for `nft -i`. A longer transaction runs in a separate process. */
+const MAX_LINE_BYTES = 60_000;
+
+/** A failed line, identified by its index in the batch. */
+export type LineError = Readonly<{ index: number; message: string }>;
+
+/** A tool's response to one batch. `output` is its stderr, and `shown` is its stdout if that is captured. */
+type Said = Readonly<{ output: string; linesBefore: number; shown: string }>;
+
+/**
+ * A long-running tool that reads commands from a pipe. A batch takes 0.3 ms, compared with 4 ms for a new process. Each
+ * batch ends with a marker command that produces a recognizable message on stderr.
+ */
+abstract class Shell {
+  readonly #clock: Clock;
+  readonly #command: readonly string[];
+  readonly #shows: boolean;
+  #child: ChildProcess | undefined;
+  #output = '';
+  /** The tool's stdout, if it is captured. */
+  #shown = '';
+  #waiting: { done: () => boolean; reject: (error: Error) => void } | undefined;
+  #idle: Timer | undefined;
+  /** Never rejects. */
+  #queue: Promise<void> = Promise.resolve();
+  #sequence = 0;
+  /** Number of lines sent to the current process. `ip` reports line numbers relative to its start. */
+  #linesFed = 0;
+  #bytesFed = 0;
+
+  constructor(clock: Clock, namespace: Namespace, tool: readonly string[], shows = false) {
+    this.#clock = clock;
+    this.#shows = shows;
+    this.#command = inNamespace(namespace, tool);
+  }
+
+  /** Stops the tool after the queued batches. The next batch starts it again. */
+  close(): Promise<void> {
+    this.#idle?.cancel();
+    const ended = this.#queue.then(() => this.#end());
+    this.#queue = ended;
+    return ended;
+  }
+
+  /**
+   * Sends `text` and returns the tool's stderr up to the `end` marker. Batches run one at a time. Stdout is a separate
+   * pipe, so `complete` must report whether all of it has arrived.
+   */
+  protected batch(
+    text: (sequence: number) => string,
+    end: (sequence: number) => string,
+    complete: (output: string, shown: string) => boolean = () => true,
+  ): Promise<Said> {
+    const next = this.#queue.then(() => {
+      this.#sequence += 1;
+      return this.#exchange(text(this.#sequence), end(this.#sequence), complete);
+    });
+    this.#queue = next.then(
+      () => undefined,
+      () => undefined,
+    );
+    return next;
+  }
+
+  async #exchange(
+    text: string,
+    end: string,
+    complete: (output: string, shown: string) => boolean,
+  ): Promise<Said> {
+    this.#idle?.cancel();
+    if (this.#bytesFed >= RENEW_BYTES) await this.#end();
+    const child = this.#start();
+    this.#output = '';
+    this.#shown = '';
+    const linesBefore = this.#linesFed;
+    this.#linesFed += text.split('\n').length - 1;
+    this.#bytesFed += text.length;
+    const limit = this.#clock.after(ANSWER_MS, () => child.kill('SIGKILL'));
+    try {
+      const output = await new Promise<string>((resolve, reject) => {
+        const done = () => {
+          const at = this.#output.indexOf(end);
+          if (at < 0 || !complete(this.#output.slice(0, at), this.#shown)) return false;
+          resolve(this.#output.slice(0, at));
+          return true;
+        };
+        this.#waiting = { done, reject };
+        child.stdin?.write(text);
+      });
+      return { output, linesBefore, shown: this.#shown };
+    } finally {
+      limit.cancel();
+      this.#waiting = undefined;
+      this.#idle = this.#clock.after(IDLE_MS, () => void this.close());
+    }
+  }
+
+  async #end(): Promise<void> {
+    const child = this.#child;
+    this.#child = undefined;
+    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    const limit = this.#clock.after(ANSWER_MS, () => child.kill('SIGKILL'));
+    await new Promise<void>((resolve) => {
+      child.once('exit', () => resolve());
+      child.stdin?.end();
+    });
+    limit.cancel();
+  }
+
+  #start(): ChildProcess {
+    if (this.#child !== undefined) return this.#child;
+    const [command = '', ...args] = this.#command;
+    const shows = this.#shows ? 'pipe' : 'ignore';
+    const child = spawn(command, args, { env: TOOL_ENV, stdio: ['pipe', shows, 'pipe'] });
+    this.#child = child;
+    this.#linesFed = 0;
+    this.#bytesFed = 0;
+    const fail = (reason: string) => {
+      if (this.#child !== child) return; // This process has been replaced.
+      this.#child = undefined;
+      this.#waiting?.reject(
+        new ShoalError('internal', `${this.#command.join(' ')} ${reason}: ${this.#output.trim()}`),
+      );
+    };
+    child.on('error', (error) => fail(error.message));
+    // Use `close` rather than `exit`, because the error message may still be in the pipe.
+    child.on('close', (code, signal) => fail(`ended (${signal ?? code})`));
+    child.stdin?.on('error', () => undefined); // The `close` handler reports the failure.
+    child.stderr?.setEncoding('utf8');
+    const heard = () => {
+      if (this.#waiting?.done()) this.#waiting = undefined;
+    };
+    child.stderr?.on('data', (chunk: string) => {
+      this.#output += chunk;
+      heard();
+    });
+    child.stdout?.setEncoding('utf8');
+    child.stdout?.on('data', (chunk: string) => {
+      this.#shown += chunk;
+      heard();
+    });
+    return child;
+  }
+}
+
+/** `ip -batch` or `bridge -batch` in one namespace. */
+export class IpShell extends Shell {
+  constructor(
+    clock: Clock,
+    namespace: Namespace,
+    tool: 'ip' | 'bridge',
+    options: readonly string[] = [],
+  ) {
+    super(clock, namespace, [tool, ...options, '-force', '-batch', '-']);
+  }
+
+  /** Runs all lines, continuing after failures, and returns the failures. */
+  async run(lines: readonly string[]): Promise<LineError[]> {
+    if (lines.length === 0) return [];
+    const { output, linesBefore } = await this.batch(
+      (n) => `${lines.join('\n')}\nsync${n}\n`,
+      (n) => `"sync${n}"`,
+    );
+    return lineErrors(output, lines.length, linesBefore);
+  }
+}
+
+/**
+ * A long-running `sh` in the host's namespace, for tools that need one process per job. Spawning from the shell takes a
+ * few tenths of a millisecond. Spawning from the much larger shoald blocks it for several milliseconds.
+ */
+export class ScriptShell extends Shell {
+  constructor(clock: Clock) {
+    super(clock, undefined, ['sh']);
+  }
+
+  /** Runs a script of complete lines and returns its stderr. */
+  async run(script: string): Promise<string> {
+    const { output } = await this.batch(
+      (n) => `${script}echo sync${n} >&2\n`,
+      (n) => `sync${n}\n`,
+    );
+    return output;
+  }
+}
+
+/** `nft -i` in one namespace. Each line is one transaction. */
+export class NftShell extends Shell {
+  readonly #namespace: Namespace;
+  readonly #tool: string;
+  #isInteractive = true;
+
+  constructor(clock: Clock, namespace: Namespace, tool = 'nft') {
+    super(clock, namespace, [tool, '-i']);
+    this.#namespace = namespace;
+    this.#tool = tool;
+  }
+
+  /** Applies one transaction, which must not contain comments. Throws with nft's error message. */
+  async apply(transaction: string): Promise<void> {
+    // A table definition with blocks does not fit on one line.
+    const isLine = transaction.length <= MAX_LINE_BYTES && !transaction.includes('{\n');
+    if (isLine && this.#isInteractive) {
+      try {
+        return await this.#applyLine(transaction);
+      } catch (error) {
+        if (!isWithoutShell(error)) throw error;
+        this.#isInteractive = false;
+      }
+    }
+    const { status, stderr } = await once(this.#namespace, [this.#tool, '-f', '-'], transaction);
+    if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
+  }
+
+  async #applyLine(transaction: string): Promise<void> {
+    const { output } = await this.batch(
+      (n) => `${transaction.trim().replaceAll('\n', '; ')}\nlist map ip shoal sync${n}\n`,
+      (n) => `list map ip shoal sync${n}`,
+    );
+    const said = errorsOf(output);
+    if (said.length > 0) {
+      throw new ShoalError('internal', `nft: ${oneLine(said.join(' '))}`);
+    }
+  }
+}
+
+/** Lists nftables sets in one namespace. Each takes 0.3 ms, compared with 5 ms for a new process. */
+export class NftReader extends Shell {
+  readonly #namespace: Namespace;
+  readonly #tool: string;
+  #isInteractive = true;
+
+  constructor(clock: Clock, namespace: Namespace, tool = 'nft') {
+    super(clock, namespace, [tool, '-j', '-i'], true);
+    this.#namespace = namespace;
+    this.#tool = tool;
+  }
+
+  /**
+   * Returns each set as nft's JSON. `table` includes the family, as in `ip sw`. Throws nft's error if a set does not
+   * exist.
+   */
+  async sets(table: string, names: readonly string[]): Promise<string[]> {
+    const commands = names.map((name) => `list set ${table} ${name}`);
+    if (this.#isInteractive) {
+      try {
+        return await this.#show(commands);
+      } catch (error) {
+        if (!isWithoutShell(error)) throw error;
+        this.#isInteractive = false;
+      }
+    }
+    // Use one process per set, because nft 1.0 finds only the last set if one invocation lists several.
+    return Promise.all(commands.map((command) => this.#showAlone(command)));
+  }
+
+  async #show(commands: readonly string[]): Promise<string[]> {
+    const { output, shown } = await this.batch(
+      (n) => `${commands.join('\n')}\nlist map ip shoal sync${n}\n`,
+      (n) => `list map ip shoal sync${n}`,
+      (said, text) => answersIn(text).length + errorsOf(said).length >= commands.length,
+    );
+    const [error] = errorsOf(output);
+    if (error !== undefined) throw new ShoalError('internal', `nft: ${oneLine(error)}`);
+    return answersIn(shown);
+  }
+
+  async #showAlone(command: string): Promise<string> {
+    const { status, stdout, stderr } = await once(this.#namespace, [this.#tool, '-j', command]);
+    if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
+    return stdout;
+  }
+}
+
+function once(namespace: Namespace, tool: readonly string[], input?: string): Promise<Outcome> {
+  const [command = '', ...args] = inNamespace(namespace, tool);
+  return run(command, args, input);
+}
+
+// Use nsenter, because `ip -n` would keep a copy of all mounts for as long as it runs.
+function inNamespace(namespace: Namespace, tool: readonly string[]): readonly string[] {
+  return namespace === undefined ? tool : ['nsenter', `--net=/run/netns/${namespace}`, ...tool];
+}
+
+/** Reports whether nft lacks `-i`. Some distributions build it without a line editor, and it then exits immediately. */
+function isWithoutShell(error: unknown): boolean {
+  return /interactive CLI not supported/.test(messageOf(error));
+}
+
+/** Returns the complete JSON lines. nft built with readline also echoes its prompt and each command. */
+function answersIn(text: string): string[] {
+  const answers: string[] = [];
+  let from = 0;
+  for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n', from)) {
+    if (text.startsWith('{', from)) answers.push(text.slice(from, end));
+    from = end + 1;
+  }
+  return answers;
+}
+
+/** Returns the errors in nft's output, except for the last one, which the marker command causes. */
+function errorsOf(output: string): string[] {
+  return output.split(/^Error: /m).slice(1, -1);
+}
+
+/**
+ * Parses the pairs of a message and a "Command failed -:LINE" line from `ip`. `before` is the number of lines in
+ * earlier batches.
+ */
+export function lineErrors(output: string, count: number, before: number): LineError[] {
+  const errors: LineError[] = [];
+  let message = '';
+  for (const line of output.split('\n')) {
+    const number = /^Command failed -:(\d+)$/.exec(line)?.[1];
+    if (number === undefined) {
+      if (line.trim() !== '') message = message === '' ? line : `${message}; ${line}`;
+      continue;
+    }
+    const index = Number(number) - before - 1;
+    if (index >= 0 && index < count) errors.push({ index, message });
+    message = '';
+  }
+  return errors;
+}
+
+/** Shortens a tool's output to one line for an error message. */
+export function oneLine(text: string): string {
+  return text.replace(/\s+/g, ' ').trim().slice(0, 300);
+}

@@ -1,0 +1,398 @@
+import { type Family, IPV4 } from '../model/family.ts';
+import { hash32 } from '../model/hash.ts';
+import {
+  CONTAINER_LINK_PREFIX,
+  GATEWAY_LINK,
+  HOST_LINK_PREFIX,
+  HOST_MARK,
+  HOST_TABLE,
+  NETWORK_LINK_PREFIX,
+  NETWORK_TABLE,
+  PROBE_PORT,
+  VXLAN_LINK,
+} from '../model/names.ts';
+import { legacyChains, legacySets } from './legacy-flows.ts';
+import { policyChain, policySets } from './policies.ts';
+import { SLOT_COUNTS } from './slots.ts';
+import {
+  countChain,
+  countedSets,
+  HELD_PORTS_SETS,
+  heldAddressesSets,
+  holdPorts,
+  leaveHeldUntracked,
+  newConnection,
+  refuseOrHold,
+} from './traffic-rules.ts';
+
+/** The fixed part of an nftables table, which is everything except the elements of its sets and maps. */
+export type TableShape = Readonly<{
+  family: 'ip' | 'ip6' | 'inet';
+  name: string;
+  /** Declarations of sets and maps. */
+  declarations: readonly string[];
+  chains: readonly Readonly<{ name: string; hook?: string; rules: readonly string[] }>[];
+  fingerprint: number;
+}>;
+
+const SEED = 'seed 0x5eed';
+/**
+ * Placeholder expression that declares the type of a slot number. nft 1.0.6 accepts the real hash expression here, but
+ * then crashes when the table is listed.
+ */
+const NUMBER = 'numgen inc mod 16';
+const DNAT_FLOWS = 'ct status dnat';
+
+/** Conntrack mark of a connection from a task to an outside address that lies in the ingress subnet. */
+const OUTBOUND_MARK = 2;
+const FROM_HOST = `iifname "${GATEWAY_LINK}"`;
+const TO_HOST = `oifname "${GATEWAY_LINK}"`;
+const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
+
+/** Slot tables exist for virtual addresses and, on the ingress network, for published ports. */
+export type SlotKind = 'vip' | 'port';
+
+/** Returns the chain name for a slot table. Chain `s64` uses map `m64`, and chain `ps64` uses map `pm64`. */
+export function slotChain(count: number, kind: SlotKind = 'vip'): string {
+  return `${kind === 'port' ? 'p' : ''}s${count}`;
+}
+export function slotMap(count: number, kind: SlotKind = 'vip'): string {
+  return `${kind === 'port' ? 'p' : ''}m${count}`;
+}
+
+/**
+ * Returns the table of a network's namespace. It translates VIPs and published ports to backends, and outbound traffic
+ * to the network's NAT address. Replies are routed by mark, because a client's address may lie in the network's own
+ * subnet.
+ *
+ * The slot is a hash of the flow rather than a random number, so a flow that loses its conntrack entry usually reaches
+ * the same backend.
+ */
+export function networkTable(kind: {
+  internal: boolean;
+  ingress: boolean;
+  /** Whether any service on the network has a network policy. */
+  guarded?: boolean;
+  family?: Family;
+}): TableShape {
+  const { family = IPV4, guarded = false, ingress } = kind;
+  const { ip, addressType, icmp, protocol, hostInner } = family;
+  // nft 1.0.6 does not have enough registers for two IPv6 addresses plus the map key, so IPv6 hashes the port instead.
+  const service = family.version === 4 ? 'ip daddr' : 'th dport';
+  const hash = (count: number) =>
+    `${ip} daddr . jhash ${ip} saddr . th sport . ${service} mod ${count} ${SEED}`;
+  const published = `${FROM_HOST} fib daddr type local`;
+  const markReplies = `ct direction reply ct mark != { 0, ${OUTBOUND_MARK} } meta mark set ct mark`;
+  return shape(
+    NETWORK_TABLE,
+    [
+      ...SLOT_COUNTS.map(
+        (n) => `map ${slotMap(n)} { typeof ${ip} daddr . ${NUMBER} : ${ip} daddr; }`,
+      ),
+      `map svc { type ${addressType} : verdict; }`,
+      `set empty { type ${addressType}; }`,
+      `set hairpin { type ${addressType} . ${addressType}; }`,
+      `set subnets { type ${addressType}; flags interval; }`,
+      `set othersubnets { type ${addressType}; flags interval; }`,
+      'map vtep { type ether_addr : mark; }',
+      `map outbound { type ifname : ${addressType}; }`,
+      portsMap(family),
+      ...(ingress ? ingressSets(family) : []),
+      ...heldAddressesSets(family),
+      ...countedSets(family),
+      ...(guarded ? policySets(family) : []),
+    ],
+    [
+      ...SLOT_COUNTS.map((n) => ({
+        name: slotChain(n),
+        rules: [`dnat to ${hash(n)} map @${slotMap(n)}`],
+      })),
+      {
+        name: 'refuse',
+        rules: [
+          'meta l4proto tcp reject with tcp reset',
+          `reject with ${icmp} type port-unreachable`,
+        ],
+      },
+      ...(ingress ? ingressChains(family) : []),
+      {
+        // This runs before dstnat, which cannot reject packets, and after conntrack, so that draining flows continue.
+        name: 'guard',
+        hook: 'type filter hook prerouting priority -150',
+        rules: [
+          // Prevent source address spoofing. IPv6 has no rp_filter sysctl that would do this.
+          ...(family.version === 6 ? [`${FROM_TASK} fib saddr . iif oif missing drop`] : []),
+          `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
+          markReplies,
+          ...(ingress ? ingressGuards(family, published) : []),
+          ...refuseOrHold('refuse', family),
+        ],
+      },
+      // ICMP errors of this namespace, such as "fragmentation needed", follow the replies.
+      { name: 'errors', hook: 'type route hook output priority -150', rules: [markReplies] },
+      {
+        name: 'pre',
+        hook: 'type nat hook prerouting priority -100',
+        rules: [
+          `${published} dnat ${ip} to ${protocol} . th dport map @ports`,
+          ...(ingress ? [`${published} ${protocol} . th dport vmap @pub`] : []),
+          `ct mark != ${OUTBOUND_MARK} ${ip} daddr vmap @svc`,
+        ],
+      },
+      {
+        name: 'post',
+        hook: 'type nat hook postrouting priority 100',
+        rules: [
+          'snat to oifname map @outbound',
+          newConnection(family),
+          // A task drops packets from its own addresses, which an outside client may have too.
+          `ct mark != 0 ${ip} saddr . ${ip} daddr @hairpin snat to ${hostInner}`,
+          // A UDP server would send its reply into its other network.
+          `ct mark != 0 meta l4proto udp oifname "${CONTAINER_LINK_PREFIX}*" ${ip} saddr @othersubnets snat to ${hostInner}`,
+          // A task that reaches itself through a VIP sees the VIP as the client. A reply to its own address would stay
+          // inside the container, and a reply to an address outside the subnet would leave through another interface.
+          `${ip} saddr . ${ip} daddr @hairpin snat to ct original ${ip} daddr`,
+        ],
+      },
+      countChain(family),
+      ...(guarded ? [policyChain(family, 'refuse')] : []),
+      {
+        name: 'transit',
+        hook: 'type filter hook forward priority 0',
+        rules: [
+          // Invalid packets are not translated, and would reach the host with a task's address.
+          `${TO_HOST} ct state invalid drop`,
+          ...(ingress ? [rejectWithoutTask(family)] : []),
+          ...(kind.internal ? [`${TO_HOST} ct state new drop`] : []),
+        ],
+      },
+    ],
+    ip,
+  );
+}
+
+function portsMap({ addressType }: Family): string {
+  return `map ports { type inet_proto . inet_service : ${addressType} . inet_service; }`;
+}
+
+function ingressSets({ ip, addressType, protocol }: Family): string[] {
+  return [
+    ...SLOT_COUNTS.map(
+      (n) =>
+        `map ${slotMap(n, 'port')} { typeof ${protocol} . th dport . ${NUMBER} : ${ip} daddr . th dport; }`,
+    ),
+    'map pub { type inet_proto . inet_service : verdict; }',
+    'set held { type inet_proto . inet_service; }',
+    `set targets { type ${addressType} . inet_proto . inet_service; }`,
+  ];
+}
+
+function ingressChains(family: Family): TableShape['chains'] {
+  const { ip, protocol } = family;
+  const hash = (count: number) =>
+    `${protocol} . th dport . jhash ${ip} saddr . th sport . th dport mod ${count} ${SEED}`;
+  return [
+    ...SLOT_COUNTS.map((n) => ({
+      name: slotChain(n, 'port'),
+      rules: [`dnat ${ip} to ${hash(n)} map @${slotMap(n, 'port')}`],
+    })),
+    apartByHost(),
+    {
+      // Tasks do not opt in to the ingress network, so its subnet must not hide external servers that use the same
+      // addresses.
+      name: 'outside',
+      rules: [
+        `${ip} daddr . ${protocol} . th dport @targets return`,
+        `tcp dport ${PROBE_PORT} return`,
+        `ct mark set ${OUTBOUND_MARK}`,
+      ],
+    },
+  ];
+}
+
+function ingressGuards({ ip, protocol }: Family, published: string): string[] {
+  return [
+    // Set the mark on every packet, because a client's next flow from the same port may arrive through another host.
+    `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
+    `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
+    `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
+    // The host holds connections to this port, but its table is updated after this one. Drop them in the meantime.
+    `ct state new ${protocol} . th dport @held ${published} drop`,
+  ];
+}
+
+/**
+ * Replaces the `unreachable` route that other networks have for their subnet. With that route, the kernel could not send
+ * ICMP errors to clients whose address lies in the subnet.
+ */
+function rejectWithoutTask({ ip, icmp, version }: Family): string {
+  const type = version === 4 ? 'host-unreachable' : 'addr-unreachable';
+  return `${TO_HOST} ${ip} daddr @subnets meta mark != ${HOST_MARK} reject with ${icmp} type ${type}`;
+}
+
+/**
+ * Returns the chain that assigns a conntrack zone per peer host. Two flows can differ only in the host that the client
+ * contacted. Linux reuses a source port for different destinations, and traffic from 127.0.0.1 gets the same source
+ * address on every host. Conntrack would merge such flows and send all replies through the most recent host.
+ *
+ * The zone applies only to the original direction. The flows still collide in the reply direction, so the second one
+ * gets a different source port towards the task.
+ */
+function apartByHost(): TableShape['chains'][number] {
+  return {
+    name: 'apart',
+    hook: 'type filter hook prerouting priority -300', // before conntrack
+    rules: [
+      `iifname "${VXLAN_LINK}" ct original zone set jhash ether saddr mod 65535 ${SEED} offset 1`,
+    ],
+  };
+}
+
+/**
+ * Returns the table of the host's own namespace. It forwards published ports to the NAT address of a network, or to a task without
+ * networks, and masquerades egress. Only published ports and replies enter a network. Internal networks never leave the host.
+ * VXLAN packets are accepted only from the cluster's hosts.
+ */
+export function hostTable(kind: { dataPathPort: number; family?: Family }): TableShape {
+  const { family = IPV4 } = kind;
+  const { ip, addressType, protocol, hostInner, loopback } = family;
+  // The underlay between hosts uses IPv4.
+  const isUnderlay = family.version === 4;
+  const ours = `"${HOST_LINK_PREFIX}*"`;
+  const toInner = `snat to ${hostInner}`;
+  return shape(
+    HOST_TABLE,
+    [
+      portsMap(family),
+      ...(isUnderlay ? ['set nodes { type ipv4_addr; }'] : []),
+      `set egress { type ${addressType}; flags interval; }`,
+      'set loops { type ifname . ifname; }',
+      'set closed { type ifname; }',
+      ...HELD_PORTS_SETS,
+      ...countedSets(family),
+      ...legacySets(family),
+    ],
+    [
+      ...legacyChains(family),
+      // Tunneled packets are tracked in the network's namespace. Tracking the outer packets would cost each flow an
+      // entry on both hosts.
+      ...(isUnderlay
+        ? [
+            {
+              name: 'rawin',
+              hook: 'type filter hook prerouting priority -300',
+              rules: [
+                // These links have route_localnet, which turns off the kernel's own check.
+                `iifname ${ours} ip saddr ${loopback} drop`,
+                `udp dport ${kind.dataPathPort} notrack`,
+              ],
+            },
+          ]
+        : []),
+      {
+        name: 'rawout',
+        hook: 'type filter hook output priority -300',
+        rules: [
+          ...(isUnderlay ? [`udp dport ${kind.dataPathPort} notrack`] : []),
+          ...leaveHeldUntracked(family),
+        ],
+      },
+      holdPorts(family),
+      countChain(family),
+      { name: 'published', rules: [`dnat ${ip} to ${protocol} . th dport map @ports`] },
+      {
+        name: 'pre',
+        hook: 'type nat hook prerouting priority -100',
+        rules: [
+          // Only the host itself can use published ports on a loopback address.
+          `${ip} daddr != ${loopback} ${family.toThisHost} jump published`,
+        ],
+      },
+      {
+        name: 'out',
+        hook: 'type nat hook output priority -100',
+        rules: [`${family.toThisHost} jump published`],
+      },
+      {
+        name: 'post',
+        hook: 'type nat hook postrouting priority 100',
+        rules: [
+          newConnection(family),
+          // Rewrite the source if the reply would bypass this host or would be indistinguishable from the host's own
+          // traffic.
+          `oifname ${ours} ${ip} saddr ${loopback} ${toInner}`,
+          // A NAT address is local to this host and is not valid on the backend's host.
+          `iifname "${NETWORK_LINK_PREFIX}*" oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
+          `iifname . oifname @loops ${DNAT_FLOWS} ${toInner}`,
+          `oifname @closed ${DNAT_FLOWS} ${toInner}`,
+          // A UDP server that shares another network with the client would reply through that network.
+          `${protocol} udp iifname ${ours} oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
+          `iifname ${ours} oifname != ${ours} ${ip} saddr @egress masquerade`,
+        ],
+      },
+      {
+        name: 'transit',
+        hook: 'type filter hook forward priority 0',
+        rules: [
+          `iifname ${ours} ct state invalid drop`,
+          `oifname ${ours} ct state invalid,untracked drop`,
+          `oifname ${ours} ct state new ct status ! dnat drop`,
+          `iifname ${ours} oifname != ${ours} ${ip} saddr != @egress drop`,
+        ],
+      },
+      {
+        name: 'in',
+        hook: 'type filter hook input priority 0',
+        rules: [
+          ...(isUnderlay ? [`udp dport ${kind.dataPathPort} ip saddr != @nodes drop`] : []),
+          `iifname ${ours} ct direction original ${ip} daddr ${loopback} drop`,
+          `iifname != ${ours} iifname != "lo" ${ip} daddr ${hostInner} drop`,
+        ],
+      },
+    ],
+    ip,
+  );
+}
+
+/** Builds a table shape. It adds the map `gen`, which stores the fingerprint and the revision. */
+export function shape(
+  name: string,
+  declarations: readonly string[],
+  chains: TableShape['chains'],
+  family: TableShape['family'] = 'ip',
+): TableShape {
+  const all = [...declarations, 'map gen { type mark : mark; }'];
+  return {
+    family,
+    name,
+    declarations: all,
+    chains,
+    fingerprint: hash32(JSON.stringify([name, all, chains])),
+  };
+}
+
+/** Returns the total number of rules. A different count in the kernel means that the table was modified externally. */
+export function ruleCount(table: TableShape): number {
+  return table.chains.reduce((sum, { rules }) => sum + rules.length, 0);
+}
+
+/**
+ * Returns the nft script that replaces any existing table of this name with an empty one. Appended commands join the
+ * same transaction.
+ */
+export function tableText(table: TableShape): string {
+  const chains = table.chains.map(({ name, hook, rules }) => {
+    const base = hook === undefined ? [] : [`    ${hook}; policy accept;`];
+    return [`  chain ${name} {`, ...base, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
+  });
+  const named = `table ${table.family} ${table.name}`;
+  return [
+    named,
+    `delete ${named}`,
+    `${named} {`,
+    ...table.declarations.map((text) => `  ${text}`),
+    ...chains,
+    '}',
+    '',
+  ].join('\n');
+}

@@ -1,0 +1,103 @@
+import type { Family } from '../model/family.ts';
+
+// nftables rules that count traffic and hold connections to services without tasks. They use sets with per-element
+// counters. Looking up a packet's address increments its counter, so one rule serves all tasks.
+
+/** The counters of a task. Each is the name of a set of task addresses. */
+export const COUNTED = ['requests', 'replies', 'connections'] as const;
+export type Counted = (typeof COUNTED)[number];
+/**
+ * The set that counts held connection attempts. It contains VIPs in a network's table and published ports in the host's
+ * table.
+ */
+export const KNOCKS = 'knocks';
+
+export function countedSets({ addressType }: Family): string[] {
+  return COUNTED.map((name) => `set ${name} { type ${addressType}; counter; }`);
+}
+export function heldAddressesSets({ addressType }: Family): string[] {
+  return [`set ${KNOCKS} { type ${addressType}; counter; }`];
+}
+export const HELD_PORTS_SETS = [
+  'set held { type inet_proto . inet_service; }',
+  `set ${KNOCKS} { type inet_proto . inet_service; counter; }`,
+];
+
+const WRITES = 'tcp flags & (psh | syn | rst) == psh';
+const BEGINS = 'tcp flags & (fin | syn | rst | ack) == syn';
+
+/**
+ * Returns the rule that counts connections. It must be in a nat chain, which sees only the first packet of each
+ * connection.
+ */
+export function newConnection({ ip }: Family): string {
+  return `${ip} daddr @connections`;
+}
+
+/**
+ * Returns the chain that counts requests and replies. Each write ends with a PSH packet, so these packets approximate
+ * the messages of a request-response protocol. The chain runs after DNAT on the backend's host, so each packet is
+ * counted once on any path.
+ */
+export function countChain({ ip }: Family) {
+  return {
+    name: 'count',
+    hook: 'type filter hook forward priority 10',
+    rules: [
+      `${WRITES} ct direction original ${ip} daddr @requests`,
+      `${WRITES} ct direction reply ${ip} saddr @replies`,
+    ],
+  };
+}
+
+/**
+ * Returns the rules for VIPs without backends, for a filter chain before DNAT. A connection is held by dropping its
+ * first packet, which the client retransmits after a second and again later. The dropped packet leaves no conntrack
+ * entry that would keep the retransmission from a backend. A packet that does not open a connection is always rejected.
+ */
+export function refuseOrHold(refuse: string, { ip }: Family): string[] {
+  return [
+    `${ip} daddr @empty ct state new ${BEGINS} ${ip} daddr @${KNOCKS} drop`,
+    `${ip} daddr @empty ct state new meta l4proto udp ${ip} daddr @${KNOCKS} drop`,
+    `${ip} daddr @empty ct state new goto ${refuse}`,
+  ];
+}
+
+function toHeldPort({ protocol, toThisHost }: Family): string {
+  return `${protocol} . th dport @held ${toThisHost}`;
+}
+
+/** Returns the chain that holds connections to published ports, like `refuseOrHold` does for VIPs. */
+export function holdPorts(family: Family) {
+  const { protocol } = family;
+  const held = `${toHeldPort(family)} ct state new,untracked`;
+  return {
+    name: 'hold',
+    hook: 'type filter hook prerouting priority -150',
+    rules: [
+      `${held} ${BEGINS} ${protocol} . th dport @${KNOCKS} drop`,
+      `${held} meta l4proto udp ${protocol} . th dport @${KNOCKS} drop`,
+    ],
+  };
+}
+
+/**
+ * Returns rules that exempt local traffic to held ports from conntrack. Such a packet is dropped when it comes back in
+ * through `lo`, because a drop in the output hook would return an error to the sender. If it were tracked on output, it
+ * would leave an entry that makes the host itself the server.
+ */
+export function leaveHeldUntracked(family: Family): string[] {
+  return [
+    `${toHeldPort(family)} ${BEGINS} notrack`,
+    `${toHeldPort(family)} meta l4proto udp notrack`,
+  ];
+}
+
+/** Returns the set elements for the addresses of counted tasks. */
+export function countedElements(
+  links: readonly Readonly<{ address: string; counted: boolean }>[],
+): Record<Counted, ReadonlyMap<string, string>> {
+  const counted = new Map<string, string>();
+  for (const link of links) if (link.counted) counted.set(link.address, '');
+  return { requests: counted, replies: counted, connections: counted };
+}

@@ -1,0 +1,93 @@
+import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { isIpv4 } from './names.ts';
+
+// The VXLAN devices of encrypted networks are created in a namespace whose only link to other hosts is WireGuard. Their
+// packets therefore cannot leave unencrypted, whatever the state of keys and peers.
+
+/** WireGuard's overhead per packet over IPv4, which is 20 bytes for IP, 8 for UDP and 32 for WireGuard. */
+export const WIREGUARD_OVERHEAD_BYTES = 60;
+/** VXLAN's overhead per packet, which is the IPv4, UDP and VXLAN headers plus one Ethernet header. */
+const VXLAN_BYTES = 50;
+
+/** Matches a valid base64 key of 32 bytes. One invalid key would make `wg` reject the configuration for all peers. */
+const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
+
+export type KeyPair = Readonly<{ privateKey: string; publicKey: string }>;
+
+/** The public keys of this host and its peers. */
+export type KnownKeys = Readonly<{ own: string; peers: ReadonlySet<string> }>;
+
+/** The WireGuard configuration of a host, except for its private key. */
+export type EncryptedWayPlan = Readonly<{
+  /** Underlay address of this host. */
+  address: string;
+  port: number;
+  mtu: number;
+  /** Public keys of the other hosts, by underlay address. */
+  peers: ReadonlyMap<string, string>;
+  /** The public key that the managers currently distribute for this host. */
+  announcedKey: string;
+}>;
+
+export interface EncryptedWay {
+  /** Applies the plan, or throws. With `look`, it checks the kernel instead of trusting the cached state. */
+  bring(plan: EncryptedWayPlan, look: boolean): Promise<void>;
+  /** Removes the WireGuard setup. Succeeds if there is none. */
+  remove(): Promise<void>;
+}
+
+export function planEncryptedWay(
+  settings: Readonly<{ nodeId: string; hostAddress: string; dataPathPort: number; mtu: number }>,
+  hosts: ReadonlyMap<string, Host>,
+): EncryptedWayPlan {
+  const { nodeId, hostAddress, dataPathPort, mtu } = settings;
+  const peers = new Map<string, string>();
+  for (const { dataPathAddress, wireguardKey = '' } of hosts.values()) {
+    // Compare addresses rather than node IDs, because a former node on this host has the same address.
+    if (dataPathAddress !== hostAddress && KEY.test(wireguardKey) && isIpv4(dataPathAddress)) {
+      peers.set(dataPathAddress, wireguardKey);
+    }
+  }
+  return {
+    address: hostAddress,
+    port: dataPathPort + 1,
+    mtu: mtu + VXLAN_BYTES - WIREGUARD_OVERHEAD_BYTES,
+    peers,
+    announcedKey: hosts.get(nodeId)?.wireguardKey ?? '',
+  };
+}
+
+/**
+ * Returns the keys of the peers to start a handshake with immediately. Of two hosts, the one that applies a new key
+ * last must initiate, whether the key is its own or the peer's. The other host's earlier attempt was rejected and is
+ * retried only after several seconds.
+ */
+export function unmetPeers(before: KnownKeys | undefined, { own, peers }: KnownKeys): Set<string> {
+  if (before?.own !== own) return new Set(peers);
+  return new Set([...peers].filter((key) => !before.peers.has(key)));
+}
+
+/**
+ * Returns the configuration for `wg syncconf`. The peers in `unmet` get a keepalive, which starts a handshake
+ * immediately.
+ */
+export function wireguardConfig(
+  privateKey: string,
+  { port, peers }: Pick<EncryptedWayPlan, 'port' | 'peers'>,
+  unmet: ReadonlySet<string> = new Set(),
+): string {
+  const sections = [...peers].sort(([a], [b]) => (a < b ? -1 : 1));
+  return [
+    '[Interface]',
+    `PrivateKey = ${privateKey}`,
+    `ListenPort = ${port}`,
+    ...sections.flatMap(([address, publicKey]) => [
+      '[Peer]',
+      `PublicKey = ${publicKey}`,
+      `Endpoint = ${address}:${port}`,
+      `AllowedIPs = ${address}/32`,
+      `PersistentKeepalive = ${unmet.has(publicKey) ? 25 : 0}`,
+    ]),
+    '',
+  ].join('\n');
+}

@@ -1,0 +1,82 @@
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { formatIp, parseIp } from '../../../shared/model/cidr.ts';
+import { hasIpv6 } from './facts.ts';
+import { HOST_INNER_ADDRESS, NETWORK_INNER_ADDRESS } from './names.ts';
+
+/** The values in which plans and nftables tables differ between IPv4 and IPv6. */
+export type Family = Readonly<{
+  version: 4 | 6;
+  /** The nftables table family, and the prefix of address expressions in rules. */
+  ip: 'ip' | 'ip6';
+  addressType: 'ipv4_addr' | 'ipv6_addr';
+  /** Expression for the transport protocol. In IPv6, it can follow extension headers. */
+  protocol: 'ip protocol' | 'meta l4proto';
+  icmp: 'icmp' | 'icmpv6';
+  loopback: '127.0.0.0/8' | '::1';
+  /** The addresses of the host and of a network's namespace on the link between them. */
+  hostInner: string;
+  networkInner: string;
+  /**
+   * Rule expression that matches packets addressed to this host. It excludes ::1, which the kernel never routes through
+   * another link. `localhost` clients would otherwise hang instead of falling back to 127.0.0.1.
+   */
+  toThisHost: string;
+  /** Prefix length of a single address. */
+  bits: 32 | 128;
+  /** Destination of the default route in route keys. */
+  anywhere: 'default' | '::/0';
+  /** Prefix for `ip rule` commands, which need `-6` for IPv6. */
+  rulePrefix: '' | '-6 ';
+}>;
+
+export const IPV4: Family = {
+  version: 4,
+  ip: 'ip',
+  addressType: 'ipv4_addr',
+  protocol: 'ip protocol',
+  icmp: 'icmp',
+  loopback: '127.0.0.0/8',
+  hostInner: HOST_INNER_ADDRESS,
+  networkInner: NETWORK_INNER_ADDRESS,
+  toThisHost: `ip daddr != ${HOST_INNER_ADDRESS} fib daddr type local`,
+  bits: 32,
+  anywhere: 'default',
+  rulePrefix: '',
+};
+
+/** The inner addresses come from the subnet that network number 0 would get. No network has that number. */
+export const IPV6: Family = {
+  version: 6,
+  ip: 'ip6',
+  addressType: 'ipv6_addr',
+  protocol: 'meta l4proto',
+  icmp: 'icmpv6',
+  loopback: '::1',
+  hostInner: 'fd53:686f:6100::1',
+  networkInner: 'fd53:686f:6100::2',
+  toThisHost: 'ip6 daddr != { ::1, fd53:686f:6100::1 } fib daddr type local',
+  bits: 128,
+  anywhere: '::/0',
+  rulePrefix: '-6 ',
+};
+
+export function familiesOf(network: Network): readonly Family[] {
+  return hasIpv6(network) ? [IPV4, IPV6] : [IPV4];
+}
+
+/** Returns the address in the given family, or an empty string if there is none. */
+export function addressIn({ version }: Family, { address, address6 = '' }: Addressed): string {
+  const wanted = version === 4 ? address : address6;
+  return parseIp(wanted)?.family === version ? wanted : '';
+}
+
+export type Addressed = Readonly<{ address: string; address6?: string | undefined }>;
+
+/**
+ * Returns the next hop for a peer on the VXLAN device. It is the underlay address, or a link-local form of it for IPv6.
+ */
+export function nextHop({ version }: Family, underlay: string): string {
+  const ip = parseIp(underlay);
+  if (version === 4 || ip === undefined) return underlay;
+  return formatIp({ family: 6, value: (0xfe80n << 112n) | ip.value });
+}

@@ -1,0 +1,103 @@
+import { parseIp } from '../../../shared/model/cidr.ts';
+import { hash32 } from './hash.ts';
+
+/** Name prefixes of Shoal's namespaces. Other namespaces under /run/netns are never touched. */
+export const NETWORK_NAMESPACE_PREFIX = 'sw-n-';
+export const TASK_NAMESPACE_PREFIX = 'sw-t-';
+/** The namespace that contains only the WireGuard link to other hosts. */
+export const ENCRYPTED_NAMESPACE = 'sw-wireguard';
+/**
+ * Name prefixes of Shoal's links in the host's namespace. They lead to a network's namespace or directly to a
+ * container.
+ */
+export const HOST_LINK_PREFIX = 'sw-';
+export const NETWORK_LINK_PREFIX = 'sw-n';
+export const EGRESS_LINK_PREFIX = 'sw-g';
+/** Devices in a network's namespace. */
+export const VXLAN_LINK = 'vx';
+export const GATEWAY_LINK = 'gw';
+export const CONTAINER_LINK_PREFIX = 'c';
+export const NETWORK_TABLE = 'sw';
+export const HOST_TABLE = 'swi';
+/** The nftables table for this host's bridge networks. */
+export const BRIDGE_TABLE = 'shoal_bridge';
+
+/** The containers' gateway. No device has this address, and containers resolve it through a static neighbor entry. */
+export const CONTAINER_GATEWAY = '169.254.1.1';
+export const CONTAINER_GATEWAY6 = 'fe80::1';
+export const CONTAINER_GATEWAY_MAC = 'ee:ee:ee:ee:ee:ee';
+/** The address at which network namespaces reach the host. It is assigned to the host's `lo`. */
+export const HOST_INNER_ADDRESS = '169.254.64.1';
+/** Network name for the direct link between a container and its host. This is Docker's name for such a network. */
+export const EGRESS_NETWORK = 'bridge';
+/** Address pool for tasks on direct links to the host. */
+export const EGRESS_POOL = '172.26.0.0/16';
+/**
+ * The address at which the host reaches a network's namespace. All namespaces use the same one, because routes name the
+ * device.
+ */
+export const NETWORK_INNER_ADDRESS = '169.254.64.2';
+/** Packet mark, conntrack mark and routing table that lead from a network's namespace to the host. Peers use their addresses. */
+export const HOST_MARK = 1;
+/** TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published. */
+export const PROBE_PORT = 1;
+/** The DNS server in containers' /etc/resolv.conf. It matches Docker's address because images hard-code it. */
+export const CONTAINER_NAMESERVER = '127.0.0.11';
+
+export function networkNamespace(networkId: string): string {
+  return NETWORK_NAMESPACE_PREFIX + networkId.slice(0, 8);
+}
+
+export function taskNamespace(taskId: string): string {
+  return TASK_NAMESPACE_PREFIX + taskId.slice(0, 12);
+}
+
+/** The host's end of the link to a network's namespace. */
+export function networkLink(networkId: string): string {
+  return NETWORK_LINK_PREFIX + networkId.slice(0, 8);
+}
+
+/** The host's end of the link to a container that is on no network. */
+export function egressLink(taskId: string): string {
+  return EGRESS_LINK_PREFIX + taskId.slice(0, 10);
+}
+
+/** A container's link in a network's namespace. */
+export function containerLink(taskId: string): string {
+  return CONTAINER_LINK_PREFIX + taskId.slice(0, 12);
+}
+
+/**
+ * Returns a container's MAC address. It is derived from the task and network IDs, so it does not need to be stored. It
+ * does not depend on the IP address, so stale state from a previous owner of that address can never match.
+ */
+export function containerMac(taskId: string, networkId: string): string {
+  return `02:42:${hexBytes(hash32(`${taskId}/${networkId}`))}`;
+}
+
+/** Returns the MAC address of one end of the link between the host and a network's namespace. */
+export function gatewayMac(networkId: string, end: 'host' | 'network'): string {
+  return `02:${end === 'host' ? '45' : '46'}:${hexBytes(hash32(networkId))}`;
+}
+
+/** Returns the MAC address of a host's VXLAN device. Every host can derive it from the underlay address. */
+export function vtepMac(hostAddress: string): string {
+  return `02:44:${hexBytes(ipv4Number(hostAddress))}`;
+}
+
+/** Converts an IPv4 address to a 32-bit number. Throws RangeError for an invalid address. */
+export function ipv4Number(address: string): number {
+  const ip = parseIp(address);
+  if (ip?.family !== 4) throw new RangeError(`Cannot read "${address}" as an IPv4 address`);
+  return Number(ip.value);
+}
+
+export function isIpv4(address: string): boolean {
+  return parseIp(address)?.family === 4;
+}
+
+function hexBytes(value: number): string {
+  return [24, 16, 8, 0]
+    .map((shift) => ((value >>> shift) & 0xff).toString(16).padStart(2, '0'))
+    .join(':');
+}

@@ -1,0 +1,515 @@
+import { doubledMs } from '../../../shared/backoff.ts';
+import type { Clock, Timer } from '../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import type { PortHolder } from '../kernel/ports.ts';
+import type { RuleChange } from '../kernel/rule-changes.ts';
+import { type EncryptedWay, planEncryptedWay } from '../model/encryption.ts';
+import { type AttachedTask, clusterMtu } from '../model/facts.ts';
+import {
+  isIpv4,
+  NETWORK_NAMESPACE_PREFIX,
+  networkNamespace,
+  TASK_NAMESPACE_PREFIX,
+  taskNamespace,
+} from '../model/names.ts';
+import type {
+  DataPlane,
+  GuestLink,
+  Knocking,
+  LocalTask,
+  NetworkView,
+  TaskTraffic,
+  TrafficMeter,
+  Wiring,
+} from '../model/types.ts';
+import type { ContainerPlan } from './local.ts';
+import { Namespaces } from './namespaces.ts';
+import type { HostSettings } from './plan.ts';
+import { Rounds } from './rounds.ts';
+import { type Entry, rejectAll, release, TaskTable, type Waiter } from './task-table.ts';
+import { TrafficReader } from './traffic.ts';
+import { TaskWirer } from './wire-tasks.ts';
+
+/** Delay that batches a burst of changes into one round. A rolling update sends several views within this time. */
+const COALESCE_MS = 10;
+/**
+ * Delay that batches tasks that start together into one round. It is short so that a single task does not wait long.
+ */
+const ATTACH_COALESCE_MS = 2;
+const VERIFY_MS = 60_000;
+/** Verification interval while no task or service uses a network, when other tools can break very little. */
+const VERIFY_UNUSED_MS = 600_000;
+/**
+ * Minimum ratio of the verification interval to its duration. This limits verification to 2% of the time for large
+ * tables.
+ */
+const VERIFY_SHARE = 50;
+const RETRY = { firstMs: 100, lastMs: 30_000 };
+const DEFAULT_DATA_PATH_PORT = 4789;
+
+export type DataPlaneDeps = Readonly<{
+  nodeId: string;
+  hostAddress: string;
+  kernel: Kernel;
+  ports: PortHolder;
+  clock: Clock;
+  log: Log;
+  /** Host-local subnet for containers that have no networks. */
+  egressPool: string;
+  /** Identifies the host's network namespace for `ip link … netns`, as the ID of a process in it. */
+  hostNamespace: string;
+  netnsDir: string;
+  encryption: EncryptedWay;
+  /** Updates the DNS servers with the current view and tasks. Called in each round before attach calls resolve. */
+  onNames: (view: NetworkView | undefined, tasks: readonly AttachedTask[]) => Promise<void>;
+}>;
+
+/**
+ * The data plane of a host. It reconciles the kernel with the view and the local tasks in rounds. Attach, detach and
+ * new views only record the desired state and request a round. One round runs at a time and makes all changes, so there
+ * are no races.
+ */
+export class NetworkController implements DataPlane, TrafficMeter {
+  readonly #deps: DataPlaneDeps;
+  readonly #tasks: TaskTable;
+  readonly #namespaces: Namespaces;
+  readonly #traffic: TrafficReader;
+  readonly #wirer: TaskWirer;
+  #view: NetworkView | undefined;
+  #leaving: { entry: Entry; done: () => void }[] = [];
+  readonly #listeners = new Set<(revision: number) => void>();
+  readonly #faultListeners = new Set<(reason: string) => void>();
+  #fault = '';
+  #appliedRevision = 0;
+  #warnings: readonly string[] = [];
+  /** Whether the next round must list the existing namespaces. Set at startup and for each verification. */
+  #unlisted = true;
+  /** Whether the next round must check the firewall rules of other tools. */
+  #filtersChanged = false;
+  #isUsed = false;
+  #isBehindNat = false;
+  #encrypts = false;
+  #encryptionFault = '';
+  /** No round runs before `adopt`, because until then any namespace might belong to a running container. */
+  #adopted = false;
+  readonly #rounds: Rounds;
+  #verify: Timer | undefined;
+  #failedRounds = 0;
+  #afterRound: { resolve: () => void; reject: (error: unknown) => void }[] = [];
+  #stopped = false;
+
+  constructor(deps: DataPlaneDeps) {
+    this.#deps = deps;
+    this.#tasks = new TaskTable(deps);
+    this.#namespaces = new Namespaces(deps.kernel, deps.log);
+    this.#traffic = new TrafficReader(deps.kernel);
+    this.#rounds = new Rounds(deps.clock, () => this.#round());
+    this.#wirer = new TaskWirer(deps, this.#tasks, this.#namespaces, {
+      again: () => this.#ask(RETRY.firstMs),
+      giveUp: (entry) => {
+        this.#leaving.push({ entry, done: () => undefined });
+        this.#ask(0);
+      },
+    });
+  }
+
+  get appliedRevision(): number {
+    return this.#appliedRevision;
+  }
+
+  get warnings(): readonly string[] {
+    return this.#warnings;
+  }
+
+  onApplied(listener: (revision: number) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  onFault(listener: (reason: string) => void): () => void {
+    this.#faultListeners.add(listener);
+    return () => this.#faultListeners.delete(listener);
+  }
+
+  setView(view: NetworkView): void {
+    // Store indexes start at 1, so revision 0 means that no manager has sent a view yet.
+    if (view.revision === 0) return;
+    this.#view = view;
+    this.#ask(COALESCE_MS);
+  }
+
+  attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
+    if (signal.aborted) return Promise.reject(signal.reason);
+    if (this.#stopped) return Promise.reject(stoppedError());
+    const { hostAddress } = this.#deps;
+    if (!isIpv4(hostAddress)) return Promise.reject(noIpv4Error(hostAddress));
+    const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'making');
+    entry.task = task;
+    if (entry.state === 'broken') entry.state = 'making';
+    if (entry.state === 'wired' && entry.wiring !== undefined) return Promise.resolve(entry.wiring);
+    const { promise, resolve, reject } = Promise.withResolvers<Wiring>();
+    const onAbort = () => {
+      entry.waiters.delete(waiter);
+      reject(signal.reason);
+      if (entry.waiters.size === 0 && entry.state === 'making') void this.#leave(entry);
+    };
+    const waiter: Waiter = { resolve, reject };
+    entry.waiters.add(waiter);
+    signal.addEventListener('abort', onAbort, { once: true });
+    this.#ask(ATTACH_COALESCE_MS);
+    return promise.finally(() => signal.removeEventListener('abort', onAbort));
+  }
+
+  detach(taskId: string): Promise<void> {
+    const entry = this.#tasks.get(taskId);
+    return entry === undefined ? Promise.resolve() : this.#leave(entry);
+  }
+
+  expect(tasks: readonly LocalTask[]): void {
+    for (const task of tasks) {
+      const known = this.#tasks.get(task.taskId);
+      if (known === undefined) this.#tasks.add(task, 'wired');
+      else if (known.state === 'wired' && known.task.hostPorts.length === 0) {
+        known.task = task;
+        known.hostPorts = undefined;
+        delete known.plan;
+      }
+    }
+  }
+
+  async adopt(tasks: readonly LocalTask[]): Promise<void> {
+    this.expect(tasks);
+    this.#unlisted = true;
+    this.#adopted = true;
+    await this.#roundDone();
+  }
+
+  async removeAll(): Promise<void> {
+    await this.#stop(new ShoalError('cancelled', 'this host leaves the cluster'));
+    this.#namespaces.forget();
+    const names = await this.#deps.kernel.namespaces();
+    const networks = names.filter((name) => name.startsWith(NETWORK_NAMESPACE_PREFIX));
+    const tasks = names.filter((name) => !name.startsWith(NETWORK_NAMESPACE_PREFIX));
+    await this.#namespaces.remove(networks);
+    await this.#deps.kernel.removeNamespaces(tasks);
+    await this.#namespaces.removeHost();
+    await this.#deps.encryption.remove();
+    this.#encrypts = false;
+    await this.#deps.onNames(undefined, []);
+    // Reset to the initial state, because the host may join another cluster.
+    this.#view = undefined;
+    this.#appliedRevision = 0;
+    this.#unlisted = true;
+    this.#stopped = false;
+  }
+
+  hostInterface(
+    taskId: string,
+    networkId: string,
+  ): { netnsPath: string; name: string } | undefined {
+    const plan = this.#tasks.get(taskId)?.plan;
+    const link = plan?.interfaces.find((candidate) => candidate.networkId === networkId);
+    if (link === undefined) return undefined;
+    const netnsPath =
+      link.peerNamespace === undefined
+        ? '/proc/self/ns/net'
+        : `${this.#deps.netnsDir}/${link.peerNamespace}`;
+    return { netnsPath, name: link.peer };
+  }
+
+  /** Triggers an immediate check after another program has changed the host's firewall rules. */
+  rulesChanged(change: RuleChange): void {
+    if (this.#verify === undefined) return; // Nothing has been set up yet, or everything was removed.
+    if (change === 'lost') this.#distrust();
+    this.#filtersChanged = true;
+    this.#ask(0);
+  }
+
+  count(taskIds: ReadonlySet<string>): void {
+    this.#tasks.counted = taskIds;
+    this.#ask(COALESCE_MS);
+  }
+
+  async traffic(): Promise<ReadonlyMap<string, TaskTraffic>> {
+    const { counted } = this.#tasks;
+    const tasks = this.#tasks.attached().filter(({ task }) => counted.has(task.taskId));
+    return this.#stopped ? new Map() : this.#traffic.ofTasks(tasks);
+  }
+
+  get isHolding(): boolean {
+    return this.#traffic.isHolding(this.#namespaces.slices());
+  }
+
+  async knocks(): Promise<readonly Knocking[]> {
+    if (this.#stopped) return [];
+    return this.#traffic.knocks(this.#namespaces.slices(), this.#tasks.usedNetworks());
+  }
+
+  async close(): Promise<void> {
+    await this.#stop(stoppedError());
+    await this.#deps.kernel.close();
+  }
+
+  /** Stops reconciling and rejects pending calls. The kernel state is left unchanged. */
+  async #stop(reason: ShoalError): Promise<void> {
+    this.#stopped = true;
+    this.#verify?.cancel();
+    this.#verify = undefined;
+    await this.#rounds.end();
+    for (const { reject } of this.#afterRound.splice(0)) reject(reason);
+    for (const entry of this.#tasks.all()) {
+      this.#tasks.delete(entry.task.taskId);
+      rejectAll(entry, reason);
+      await release(entry);
+    }
+    for (const { entry, done } of this.#leaving.splice(0)) {
+      await release(entry);
+      done();
+    }
+  }
+
+  #leave(entry: Entry): Promise<void> {
+    this.#tasks.delete(entry.task.taskId);
+    rejectAll(entry, new ShoalError('cancelled', `task ${entry.task.taskId} is detached`));
+    return new Promise((resolve) => {
+      this.#leaving.push({ entry, done: resolve });
+      this.#ask(ATTACH_COALESCE_MS);
+    });
+  }
+
+  /** Resolves after a round that includes all changes made so far. */
+  #roundDone(): Promise<void> {
+    if (this.#stopped) return Promise.reject(stoppedError());
+    return new Promise((resolve, reject) => {
+      this.#afterRound.push({ resolve, reject });
+      this.#ask(0);
+    });
+  }
+
+  #ask(delayMs: number): void {
+    if (!this.#stopped && this.#adopted) this.#rounds.ask(delayMs);
+  }
+
+  async #round(): Promise<void> {
+    const { log } = this.#deps;
+    const waiting = this.#afterRound.splice(0);
+    const leaving = this.#leaving.splice(0);
+    const view = this.#view;
+    let good = false;
+    let fault = '';
+    try {
+      good = await this.#carryOut(view);
+      if (!good) fault = this.#encryptionFault || this.#namespaces.lastError;
+    } catch (error) {
+      this.#distrust();
+      fault = messageOf(error);
+      log.error('a round of the data plane failed', { error: fault });
+    }
+    this.#tellFault(fault);
+    await this.#bury(leaving);
+    await this.#deps.onNames(view, this.#tasks.attached());
+    this.#wirer.answer(good, fault);
+    for (const { resolve } of waiting) resolve();
+    if (!good) {
+      this.#failedRounds += 1;
+      this.#ask(doubledMs(this.#failedRounds, RETRY));
+      return;
+    }
+    this.#failedRounds = 0;
+    if (view !== undefined && view.revision !== this.#appliedRevision) {
+      this.#appliedRevision = view.revision;
+      for (const listener of this.#listeners) listener(view.revision);
+    }
+  }
+
+  #tellFault(fault: string): void {
+    if (fault === this.#fault) return;
+    this.#fault = fault;
+    for (const listener of this.#faultListeners) listener(fault);
+  }
+
+  /** Reconciles the kernel state. Returns true if it now matches the desired state. */
+  async #carryOut(view: NetworkView | undefined): Promise<boolean> {
+    const { kernel, clock, egressPool } = this.#deps;
+    const namespaces = this.#namespaces;
+    const startedMs = clock.monotonicMs();
+    const verifying = this.#unlisted;
+    this.#unlisted = false;
+    // Repeat this for each verification, because the host's sysctls may have been reloaded.
+    if (verifying) await kernel.prepareHost();
+    if (verifying) this.#isBehindNat = !(await kernel.hasAddress(this.#deps.hostAddress));
+    const settings = this.#settings(view);
+    const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
+    const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
+    await this.#bringEncryption(settings, view, verifying);
+    await namespaces.prepare(settings, existing, this.#encrypts);
+    await this.#wirer.wire(settings, verifying);
+    const exists = (link: ContainerPlan['interfaces'][number]) =>
+      namespaces.peerLink(link) !== undefined;
+    const good = await namespaces.apply(settings, view, {
+      links: (networkId) => this.#tasks.localLinks(networkId, exists),
+      egressLinks: this.#tasks.egressLinks(exists),
+      hostPorts: this.#tasks.hostPorts(),
+      egressPool,
+      unplannedLinks: this.#tasks.unplannedLinks(),
+    });
+    await namespaces.remove(gone);
+    const isUsed = this.#tasks.ids().length > 0 || isServing(view);
+    if (existing !== undefined || this.#filtersChanged) await this.#passForeign();
+    if (existing !== undefined) {
+      await this.#removeLeftovers(existing, view !== undefined);
+      this.#unlisted ||= !good;
+      this.#verifyLater(isUsed, clock.monotonicMs() - startedMs);
+    } else if (isUsed !== this.#isUsed) this.#verifyLater(isUsed, 0);
+    this.#isUsed = isUsed;
+    return good;
+  }
+
+  /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
+  async #bringEncryption(
+    settings: HostSettings,
+    view: NetworkView | undefined,
+    verifying: boolean,
+  ): Promise<void> {
+    const { encryption } = this.#deps;
+    const isNeeded = view !== undefined && this.#namespaces.needsEncryption;
+    this.#encryptionFault = '';
+    if (isNeeded) {
+      const look = verifying || !this.#encrypts;
+      try {
+        await encryption.bring(planEncryptedWay(settings, view.hosts), look);
+        this.#encrypts = true;
+      } catch (error) {
+        // Continue, because unencrypted networks do not depend on WireGuard.
+        this.#encrypts = false;
+        this.#encryptionFault = messageOf(error);
+        this.#deps.log.warn('networks cannot be encrypted', { error: this.#encryptionFault });
+      }
+    } else if (view !== undefined) {
+      // A previous process may have left WireGuard configured. If it did not, this costs one file lookup.
+      this.#encrypts = false;
+      await encryption.remove();
+    }
+  }
+
+  /** Lets Shoal's traffic through other tools' firewalls, which can be installed or reloaded at any time. */
+  async #passForeign(): Promise<void> {
+    const { kernel, log } = this.#deps;
+    this.#filtersChanged = false;
+    let warnings: readonly string[];
+    try {
+      warnings = await kernel.passForeign();
+    } catch (error) {
+      warnings = [`cannot look for filters of other tools: ${messageOf(error)}`];
+    }
+    for (const warning of warnings) {
+      if (!this.#warnings.includes(warning)) log.warn(warning);
+    }
+    this.#warnings = warnings;
+  }
+
+  #settings(view: NetworkView | undefined): HostSettings {
+    const { nodeId, hostAddress } = this.#deps;
+    const dataPathPort = view?.dataPathPort || DEFAULT_DATA_PATH_PORT;
+    return {
+      nodeId,
+      hostAddress,
+      isBehindNat: this.#isBehindNat,
+      dataPathPort,
+      mtu: clusterMtu(view?.hosts.values() ?? []),
+    };
+  }
+
+  /**
+   * Removes Shoal namespaces that are no longer needed. Network namespaces are removed only after a view has arrived.
+   */
+  async #removeLeftovers(existing: ReadonlySet<string>, hasView: boolean): Promise<void> {
+    const wanted = new Set([
+      ...this.#namespaces.names(),
+      ...this.#tasks.ids().map(taskNamespace),
+      // A view saved before a crash may lack the network that a container joined most recently.
+      ...[...this.#tasks.usedNetworks()].map(networkNamespace),
+    ]);
+    const left = [...existing].filter(
+      (name) => !wanted.has(name) && (hasView || name.startsWith(TASK_NAMESPACE_PREFIX)),
+    );
+    if (left.length === 0) return;
+    this.#deps.log.info('removing namespaces that nothing uses', { count: left.length });
+    await this.#deps.kernel.removeNamespaces(left);
+  }
+
+  /**
+   * Removes the namespaces and port reservations of detached tasks. Reconciliation has already removed their routes.
+   */
+  async #bury(leaving: readonly { entry: Entry; done: () => void }[]): Promise<void> {
+    if (leaving.length === 0) return;
+    // Skip tasks that have been attached again in the meantime.
+    const left = leaving.filter(({ entry }) => !this.#tasks.has(entry.task.taskId));
+    const gone = left.flatMap(({ entry }) =>
+      entry.task.guest === undefined ? [entry.task.taskId] : [],
+    );
+    try {
+      await this.#unwireGuests(left.flatMap(({ entry }) => entry.task.guest ?? []));
+      await this.#deps.kernel.removeNamespaces(gone.map(taskNamespace));
+    } catch (error) {
+      this.#unlisted = true;
+      this.#deps.log.warn('cannot remove namespaces; the next look will', {
+        error: messageOf(error),
+      });
+    }
+    for (const { entry, done } of leaving) {
+      await release(entry);
+      done();
+    }
+  }
+
+  /** Removes only the overlay interfaces of standalone containers, which may keep running. */
+  async #unwireGuests(guests: readonly GuestLink[]): Promise<void> {
+    const problems = await this.#deps.kernel.wire(
+      guests.map(({ namespace, interfaceName }) => ({
+        namespace,
+        lines: [`link del ${interfaceName}`],
+      })),
+    );
+    for (const [index, problem] of problems.entries()) {
+      if (problem === undefined) continue;
+      // Usually the container has exited and the link was deleted with its namespace.
+      this.#deps.log.debug('no link to remove', { ...guests[index], problem });
+    }
+  }
+
+  /** Discards the cached kernel state, so that the next round reads it again. */
+  #distrust(): void {
+    this.#unlisted = true;
+    this.#namespaces.distrust();
+  }
+
+  #verifyLater(isUsed: boolean, lastMs: number): void {
+    const leastMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
+    this.#verify?.cancel();
+    this.#verify = this.#deps.clock.after(Math.max(leastMs, lastMs * VERIFY_SHARE), () => {
+      this.#distrust();
+      this.#ask(0);
+    });
+  }
+}
+
+/**
+ * Reports whether any service may be using a network. Without a view, networks from before the restart may be in use.
+ */
+function isServing(view: NetworkView | undefined): boolean {
+  return view === undefined || view.vips.size + view.endpoints.size > 0;
+}
+
+function noIpv4Error(address: string): ShoalError {
+  return new ShoalError(
+    'failed-precondition',
+    `networks of tasks need IPv4 between hosts, and this one has ${address}: let it join again with an IPv4 --data-path-addr`,
+  );
+}
+
+function stoppedError(): ShoalError {
+  return new ShoalError('unavailable', 'the data plane of this host is closed');
+}

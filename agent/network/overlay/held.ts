@@ -1,0 +1,81 @@
+import type { Endpoint, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Backend } from '../kernel/slots.ts';
+import { addressIn, type Family, IPV4 } from '../model/family.ts';
+import type { NetworkSlice } from '../model/view.ts';
+
+/** Maps elements of the nftables set `knocks` to the ID of the service whose connections they hold. */
+export type Held = ReadonlyMap<string, string>;
+
+const NOTHING: Held = new Map();
+const addresses = { 4: new WeakMap<NetworkSlice, Held>(), 6: new WeakMap<NetworkSlice, Held>() };
+const ports = new WeakMap<NetworkSlice, Held>();
+
+/** Ready back-ends by service. */
+export function readyByService(
+  endpoints: readonly Endpoint[],
+  family: Family = IPV4,
+): Map<string, Backend[]> {
+  const groups = new Map<string, Backend[]>();
+  for (const endpoint of endpoints) {
+    const { serviceId, taskId, ready } = endpoint;
+    const address = addressIn(family, endpoint);
+    if (!ready || address === '') continue;
+    const group = groups.get(serviceId);
+    if (group === undefined) groups.set(serviceId, [{ taskId, address }]);
+    else group.push({ taskId, address });
+  }
+  return groups;
+}
+
+/** Returns a service's ingress ports, keyed as in the host's nftables table. */
+export function publishedKeys({ ports: published }: ServiceVip) {
+  return published
+    .filter(({ publishMode, publishedPort }) => publishMode !== 'host' && publishedPort !== 0)
+    .map((port) => ({
+      key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
+      targetPort: port.targetPort,
+    }));
+}
+
+/** Returns the VIPs on a network whose services have no ready backend and hold connections until one starts. */
+export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): Held {
+  return remembered(addresses[family.version], slice, (vip) => {
+    const address = addressIn(family, vip);
+    return address === '' ? [] : [address];
+  });
+}
+
+/** Returns the published ports of services that are holding connections. `slice` is the ingress network. */
+export function heldPorts(slice: NetworkSlice | undefined): Held {
+  if (slice === undefined) return NOTHING;
+  return remembered(ports, slice, (vip) =>
+    publishedKeys(vip)
+      .map(({ key }) => key)
+      .filter((key) => /^(tcp|udp) /.test(key)),
+  );
+}
+
+/** Memoizes the result per slice, because it is requested several times a second. */
+function remembered(
+  memo: WeakMap<NetworkSlice, Held>,
+  slice: NetworkSlice,
+  keysOf: (vip: ServiceVip) => readonly string[],
+): Held {
+  const known = memo.get(slice);
+  if (known !== undefined) return known;
+  const held = heldBy(slice, keysOf);
+  memo.set(slice, held);
+  return held;
+}
+
+function heldBy(slice: NetworkSlice, keysOf: (vip: ServiceVip) => readonly string[]): Held {
+  const candidates = slice.vips.filter(({ hold }) => hold);
+  if (candidates.length === 0) return NOTHING;
+  const ready = readyByService(slice.endpoints);
+  const held = new Map<string, string>();
+  for (const vip of candidates) {
+    if (ready.has(vip.serviceId)) continue;
+    for (const key of keysOf(vip)) held.set(key, vip.serviceId);
+  }
+  return held;
+}

@@ -1,0 +1,122 @@
+import { type Answer, Directory, type LocalNames } from '../../dns/directory.ts';
+import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
+import type { HostForwarding } from '../../kernel/io/forwarding.ts';
+import { SocketPortHolder } from '../../kernel/io/host-ports.ts';
+import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
+import { hasIpv6 } from '../../kernel/io/network-features.ts';
+import type { RuleChanges } from '../../kernel/rule-changes.ts';
+import { EGRESS_POOL, taskNamespace } from '../../model/names.ts';
+import type { LocalTask, NetworkView, Wiring } from '../../model/types.ts';
+import { publishedEverywhere, taskWithoutIpv6, withoutIpv6 } from '../../model/view.ts';
+import { NetworkController } from '../data-plane.ts';
+import { WireGuard } from './wireguard.ts';
+
+export type LinuxDataPlaneOptions = DnsResolversOptions &
+  Readonly<{
+    nodeId: string;
+    /** This host's underlay address in the cluster's view, which is the source of its VXLAN packets. */
+    hostAddress: string;
+    forwarding: HostForwarding;
+    /** Port reservations, shared with everything else that publishes ports on this host. */
+    ports?: SocketPortHolder | undefined;
+    /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
+    rules?: RuleChanges | undefined;
+    localNames?: LocalNames | undefined;
+    /** Subnet for containers without networks. It is host-local, so all hosts can use the same one. */
+    egressPool?: string | undefined;
+  }>;
+
+/**
+ * The data plane on Linux. The process must run as root in the host's network and mount namespaces. It requires
+ * iproute2, nftables and util-linux, and uses conntrack if it is installed.
+ */
+export class LinuxDataPlane extends NetworkController {
+  /** The WireGuard setup. The managers distribute its public key. */
+  readonly encryption: WireGuard;
+  readonly #dns: DnsResolvers;
+  readonly #directory: Directory;
+  readonly #hasIpv6 = hasIpv6();
+  readonly #unlisten: (() => void) | undefined;
+
+  constructor(options: LinuxDataPlaneOptions) {
+    const { nodeId, hostAddress, clock, log, ports = new SocketPortHolder() } = options;
+    const directory = new Directory(options.localNames);
+    const dns = new DnsResolvers(directory, options);
+    const encryption = new WireGuard({ clock, log });
+    super({
+      nodeId,
+      hostAddress,
+      encryption,
+      kernel: new LinuxKernel({ forwarding: options.forwarding, clock, log }),
+      ports,
+      clock,
+      log,
+      egressPool: options.egressPool ?? EGRESS_POOL,
+      hostNamespace: String(process.pid),
+      netnsDir: '/run/netns',
+      onNames: async (view, tasks) => {
+        directory.update(view, tasks);
+        ports.reserve(publishedEverywhere(view));
+        await dns.retry();
+      },
+    });
+    this.#dns = dns;
+    this.encryption = encryption;
+    this.#directory = directory;
+    this.#unlisten = options.rules?.listen((change) => this.rulesChanged(change));
+  }
+
+  /** Resolves a name as the task would. */
+  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): Answer {
+    return this.#directory.lookup(taskId, question);
+  }
+
+  override setView(view: NetworkView): void {
+    super.setView(this.#hasIpv6 ? view : withoutIpv6(view));
+  }
+
+  override get warnings(): readonly string[] {
+    return [...super.warnings, ...this.#dns.warnings];
+  }
+
+  override async attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
+    const { taskId, guest } = task;
+    const wiring = await super.attach(this.#hasIpv6 ? task : taskWithoutIpv6(task), signal);
+    // The bridge module runs the DNS server of a standalone container.
+    if (guest !== undefined) return wiring;
+    try {
+      await this.#dns.start(taskId, taskNamespace(taskId));
+    } catch (error) {
+      await this.detach(taskId);
+      throw error;
+    }
+    return wiring;
+  }
+
+  override async detach(taskId: string): Promise<void> {
+    await super.detach(taskId);
+    this.#dns.stop(taskId);
+  }
+
+  override expect(tasks: readonly LocalTask[]): void {
+    super.expect(this.#hasIpv6 ? tasks : tasks.map(taskWithoutIpv6));
+  }
+
+  override async adopt(tasks: readonly LocalTask[]): Promise<void> {
+    await super.adopt(tasks);
+    const own = tasks.filter(({ guest }) => guest === undefined);
+    await Promise.all(own.map(({ taskId }) => this.#dns.adopt(taskId, taskNamespace(taskId))));
+  }
+
+  override async removeAll(): Promise<void> {
+    await super.removeAll();
+    this.#dns.stopAll();
+  }
+
+  override async close(): Promise<void> {
+    this.#unlisten?.();
+    this.encryption.close();
+    await super.close();
+    this.#dns.stopAll();
+  }
+}

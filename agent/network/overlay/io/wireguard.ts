@@ -1,0 +1,207 @@
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { type Clock, sleep, type Timer } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { isNamespace } from '../../kernel/io/linux-kernel.ts';
+import { run, TOOL_ENV } from '../../kernel/io/run.ts';
+import {
+  type EncryptedWay,
+  type EncryptedWayPlan,
+  type KeyPair,
+  type KnownKeys,
+  unmetPeers,
+  wireguardConfig,
+} from '../../model/encryption.ts';
+import { MIN_IPV6_MTU } from '../../model/facts.ts';
+import { ENCRYPTED_NAMESPACE } from '../../model/names.ts';
+
+const DEVICE = 'wg-shoal';
+/** The control socket of wireguard-go, which exists while it runs. */
+const SOCKET = `/var/run/wireguard/${DEVICE}.sock`;
+const NETNS = `/run/netns/${ENCRYPTED_NAMESPACE}`;
+/** Key rotation interval, which is the same as Docker's. */
+const ROTATE_MS = 12 * 3_600_000;
+/** Timeout for reading the key. The call is synchronous and blocks the daemon. */
+const KEY_ANSWER_MS = 5_000;
+
+/**
+ * Encrypts traffic between hosts with the WireGuard kernel module, or with `wireguard-go` as a fallback. Keys are never
+ * written to disk.
+ */
+export class WireGuard implements EncryptedWay {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #listeners = new Set<() => void>();
+  #key: KeyPair;
+  /** The next key. It is announced, but not used until the managers have distributed it. */
+  #next: KeyPair | undefined;
+  /** The applied plan. If undefined, the device may be partially configured. */
+  #plan: EncryptedWayPlan | undefined;
+  #config = '';
+  /** The keys in `#config`. */
+  #keys: KnownKeys | undefined;
+  #rotation: Timer | undefined;
+
+  constructor({ clock, log }: Readonly<{ clock: Clock; log: Log }>) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#key = keyInUse() ?? newKey();
+  }
+
+  /** The public key to announce to the other hosts. */
+  get announced(): string {
+    return (this.#next ?? this.#key).publicKey;
+  }
+
+  onKey(listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  /**
+   * Announces a new key, unless one is already pending. The current key stays in use until the new one is distributed.
+   */
+  rotate(): void {
+    this.#next ??= newKey();
+    for (const listener of this.#listeners) listener();
+  }
+
+  async bring(plan: EncryptedWayPlan, look: boolean): Promise<void> {
+    const { address, mtu } = plan;
+    const isOther = this.#plan?.address !== address || this.#plan.mtu !== mtu;
+    if (look || isOther) {
+      const isThere = !isOther && (await inside('wg', ['show', DEVICE, 'public-key'])).status === 0;
+      if (!isThere) await this.#make(plan);
+    }
+    if (this.#next !== undefined && plan.announcedKey === this.#next.publicKey) {
+      this.#key = this.#next;
+      this.#next = undefined;
+    }
+    const config = wireguardConfig(this.#key.privateKey, plan);
+    if (config !== this.#config) {
+      const keys = { own: this.#key.publicKey, peers: new Set(plan.peers.values()) };
+      const unmet = unmetPeers(this.#keys, keys);
+      if (unmet.size > 0) {
+        await this.#configure(wireguardConfig(this.#key.privateKey, plan, unmet));
+      }
+      await this.#configure(config);
+      this.#config = config;
+      this.#keys = keys;
+    }
+    this.#plan = plan;
+    this.#rotation ??= this.#clock.after(ROTATE_MS, () => {
+      this.#rotation = undefined;
+      this.rotate();
+    });
+  }
+
+  async remove(): Promise<void> {
+    this.close();
+    this.#forget();
+    if (!existsSync(NETNS)) return;
+    await inside('ip', ['link', 'del', DEVICE]);
+    await this.#removeUnmoved();
+    await run('ip', ['netns', 'del', ENCRYPTED_NAMESPACE]);
+    // wireguard-go now exits on its own. Wait for that, or it would delete the device of a new instance with the same
+    // name.
+    for (let looks = 0; looks < 40 && existsSync(SOCKET); looks++) await sleep(this.#clock, 50);
+  }
+
+  /** Stops key rotation. The WireGuard device keeps working. */
+  close(): void {
+    this.#rotation?.cancel();
+    this.#rotation = undefined;
+  }
+
+  #forget(): void {
+    this.#plan = undefined;
+    this.#config = '';
+    this.#keys = undefined;
+  }
+
+  async #make({ address, mtu }: EncryptedWayPlan): Promise<void> {
+    this.#forget();
+    // A crash can leave a stale name without a namespace.
+    if (existsSync(NETNS) && !(await isNamespace(ENCRYPTED_NAMESPACE))) await rm(NETNS);
+    if (!existsSync(NETNS)) await must('ip', ['netns', 'add', ENCRYPTED_NAMESPACE]);
+    if ((await inside('ip', ['link', 'show', DEVICE])).status !== 0) await this.#makeDevice();
+    // The device's UDP socket stays in the host's namespace, where the device was created.
+    const lines = [
+      'link set lo up',
+      // A link without IPv6 rejects `addrgenmode`.
+      `link set ${DEVICE} mtu ${mtu}${mtu < MIN_IPV6_MTU ? '' : ' addrgenmode none'}`,
+      `addr replace ${address}/32 dev ${DEVICE}`,
+      `link set ${DEVICE} up`,
+      `route replace default dev ${DEVICE}`,
+    ];
+    await must('nsenter', [`--net=${NETNS}`, 'ip', '-batch', '-'], `${lines.join('\n')}\n`);
+  }
+
+  async #makeDevice(): Promise<void> {
+    await this.#removeUnmoved();
+    const byKernel = await run('ip', ['link', 'add', DEVICE, 'type', 'wireguard']);
+    if (byKernel.status !== 0) {
+      const started = await run('wireguard-go', [DEVICE]).catch(() => undefined);
+      if (started?.status !== 0) {
+        const why = 'install wireguard-tools, and wireguard-go where the kernel has no WireGuard';
+        throw new ShoalError('failed-precondition', `this host cannot encrypt networks: ${why}`);
+      }
+      // wireguard-go daemonizes, and it exits if its device is moved before it has initialized. Wait until it responds.
+      await must('wg', ['show', DEVICE, 'public-key']);
+      this.#log.info('networks are encrypted by wireguard-go: the kernel has no WireGuard');
+    }
+    await must('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
+  }
+
+  /** Removes a device that a crash left in the host's namespace before it could be moved. */
+  async #removeUnmoved(): Promise<void> {
+    await run('ip', ['link', 'del', DEVICE]);
+  }
+
+  async #configure(config: string): Promise<void> {
+    // Pipe through `cat`, because Node provides stdin as a socket, which cannot be opened as /dev/stdin.
+    const { status } = await inside('sh', ['-c', `cat | wg syncconf ${DEVICE} /dev/stdin`], config);
+    // Do not include the tool's output, which may contain a key.
+    if (status !== 0) throw new ShoalError('internal', `wg syncconf failed with status ${status}`);
+  }
+}
+
+function inside(command: string, args: readonly string[], input?: string) {
+  return run('nsenter', [`--net=${NETNS}`, command, ...args], input);
+}
+
+async function must(command: string, args: readonly string[], input?: string): Promise<void> {
+  const { status, stderr } = await run(command, [...args], input);
+  if (status === 0) return;
+  throw new ShoalError('internal', `${command} ${args.join(' ')} failed: ${stderr.trim()}`);
+}
+
+function newKey(): KeyPair {
+  const { privateKey, publicKey } = generateKeyPairSync('x25519');
+  const text = (part: string | undefined) =>
+    Buffer.from(part ?? '', 'base64url').toString('base64');
+  return {
+    privateKey: text(privateKey.export({ format: 'jwk' }).d),
+    publicKey: text(publicKey.export({ format: 'jwk' }).x),
+  };
+}
+
+/** Returns the key of a device left by the previous shoald process, because the other hosts already have that key. */
+function keyInUse(): KeyPair | undefined {
+  if (!existsSync(NETNS)) return undefined;
+  const ask = (what: string) =>
+    execFileSync('nsenter', [`--net=${NETNS}`, 'wg', 'show', DEVICE, what], {
+      encoding: 'utf8',
+      env: TOOL_ENV,
+      stdio: ['ignore', 'pipe', 'ignore'],
+      timeout: KEY_ANSWER_MS,
+    }).trim();
+  try {
+    const [privateKey, publicKey] = [ask('private-key'), ask('public-key')];
+    return privateKey === '(none)' ? undefined : { privateKey, publicKey };
+  } catch {
+    return undefined; // The device no longer exists and will be recreated with a new key.
+  }
+}

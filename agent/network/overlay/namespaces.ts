@@ -1,0 +1,491 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { diff, isEmpty, missingLinks, withoutLinks } from '../kernel/diff.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
+import { withEndingServices } from '../kernel/policies.ts';
+import { makeGateway, makeVxlan, tableTransactions } from '../kernel/render.ts';
+import { EMPTY_NAMESPACE, type LinkState, type NamespaceState } from '../kernel/state.ts';
+import type { TableShape } from '../kernel/tables.ts';
+import {
+  type EgressLink,
+  type HostPort,
+  hasIpv6,
+  isEncryptedNetwork,
+  type LocalLink,
+} from '../model/facts.ts';
+import { IPV6 } from '../model/family.ts';
+import {
+  ENCRYPTED_NAMESPACE,
+  GATEWAY_LINK,
+  HOST_TABLE,
+  networkLink,
+  networkNamespace,
+  VXLAN_LINK,
+} from '../model/names.ts';
+import type { NetworkView } from '../model/types.ts';
+import { type NetworkSlice, sameHosts, sameItems, sameSlice, sliceView } from '../model/view.ts';
+import type { ContainerPlan } from './local.ts';
+import { assignNatIndexes } from './nat-addresses.ts';
+import {
+  type HostSettings,
+  hostTableOf,
+  type NetworkInputs,
+  networkDevices,
+  networkHostLink,
+  networkTableOf,
+  planHost,
+  planNetwork,
+  portsOn,
+  type SlotMemo,
+} from './plan.ts';
+import { keepUnseen } from './unseen.ts';
+
+const PARALLEL_NAMESPACES = 4;
+
+/** A managed namespace, with its cached kernel state and the inputs of its last applied plan. */
+type Space = {
+  /** Undefined if the state must be read from the kernel. */
+  state: NamespaceState | undefined;
+  madeFrom: readonly unknown[] | undefined;
+};
+
+type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean; readonly memo: SlotMemo };
+
+/** The links and ports that the local tasks need in the namespaces. */
+export type LocalFacts = Readonly<{
+  links: (networkId: string) => readonly LocalLink[];
+  egressLinks: readonly EgressLink[];
+  hostPorts: readonly HostPort[];
+  egressPool: string;
+  /** Direct host links of containers that cannot be planned until their other networks are known. */
+  unplannedLinks: ReadonlySet<string>;
+}>;
+
+/**
+ * Manages the host's namespace and the namespace of each network. It caches their state and reconciles them with the
+ * view and the local tasks. Methods that change state must not run concurrently.
+ */
+export class Namespaces {
+  readonly #kernel: Kernel;
+  readonly #log: Log;
+  readonly #networks = new Map<string, NetworkSpace>();
+  readonly #host: Space = { state: undefined, madeFrom: undefined };
+  #hosts: NetworkView['hosts'] = new Map();
+  #lastError = 'a namespace could not be read';
+
+  constructor(kernel: Kernel, log: Log) {
+    this.#kernel = kernel;
+    this.#log = log;
+  }
+
+  /** The reason for the most recent failure of `apply`. */
+  get lastError(): string {
+    return this.#lastError;
+  }
+
+  /** Returns the networks that are set up on this host. */
+  slices(): NetworkSlice[] {
+    return [...this.#networks.values()].map(({ slice }) => slice);
+  }
+
+  /** Whether any network on this host is encrypted. */
+  get needsEncryption(): boolean {
+    return this.slices().some(({ network }) => isEncryptedNetwork(network));
+  }
+
+  has(networkId: string): boolean {
+    return this.#networks.has(networkId);
+  }
+
+  names(): string[] {
+    return [...this.#networks.keys()].map(networkNamespace);
+  }
+
+  get hostState(): NamespaceState | undefined {
+    return this.#host.state;
+  }
+
+  /** Returns the entries of the map `ports` in all namespaces. */
+  boundPorts(): (readonly [string, string])[] {
+    return [this.#host, ...this.#networks.values()].flatMap(({ state }) => [
+      ...(state?.table?.sets.get('ports') ?? []),
+    ]);
+  }
+
+  /** Returns the outer end of a container's veth pair, or undefined if it does not exist or its state is unknown. */
+  peerLink(link: ContainerPlan['interfaces'][number]): LinkState | undefined {
+    return this.#spaceOf(link)?.state?.links.get(link.peer);
+  }
+
+  /** Records that the outer ends of a container's veth pairs now exist. They are down until the next `apply`. */
+  noteLinks(plan: ContainerPlan): void {
+    for (const link of plan.interfaces) {
+      const space = this.#spaceOf(link);
+      if (space?.state === undefined) continue;
+      const links = new Map(space.state.links).set(link.peer, { kind: 'veth', up: false });
+      space.state = { ...space.state, links };
+      space.madeFrom = undefined;
+    }
+  }
+
+  /** Discards the cached state, so that every namespace is read again before it is changed. */
+  distrust(): void {
+    this.#host.state = undefined;
+    for (const space of this.#networks.values()) space.state = undefined;
+  }
+
+  forget(): void {
+    this.#networks.clear();
+    this.distrust();
+  }
+
+  /**
+   * Adopts the networks in the view. Networks in `used` are kept even if they left the view. Returns the namespaces to
+   * remove.
+   */
+  choose(view: NetworkView, used: ReadonlySet<string>): string[] {
+    const slices = sliceView(view);
+    for (const [id, slice] of slices) {
+      const known = this.#networks.get(id);
+      if (known !== undefined) {
+        const whole = withEndingServices(known.slice, slice);
+        if (!sameSlice(known.slice, whole)) known.slice = whole;
+        continue;
+      }
+      const fresh = { state: undefined, madeFrom: undefined, memo: new Map(), tuned: false };
+      this.#networks.set(id, { ...fresh, slice });
+    }
+    const gone = [...this.#networks.keys()].filter((id) => !slices.has(id) && !used.has(id));
+    for (const id of gone) this.#networks.delete(id);
+    return gone.map(networkNamespace);
+  }
+
+  /** Creates missing namespaces and devices, and reads any state that is not cached. */
+  async prepare(
+    settings: HostSettings,
+    existing: ReadonlySet<string> | undefined,
+    canEncrypt: boolean,
+  ): Promise<void> {
+    if (this.#host.state === undefined) {
+      this.#host.state = await this.#kernel.dump(
+        undefined,
+        hostTableOf(settings),
+        hostTableOf(settings, IPV6),
+      );
+      this.#host.madeFrom = undefined;
+    }
+    const unknown = [...this.#networks].filter(([, { state }]) => state === undefined);
+    if (unknown.length > 0) {
+      const found = existing ?? new Set(await this.#kernel.namespaces());
+      await this.#read(unknown, found);
+    }
+    await this.#makeDevices(settings, canEncrypt);
+    await this.#tune();
+  }
+
+  /** Reconciles all namespaces. Networks come before the host, which routes to them. Returns true on success. */
+  async apply(
+    settings: HostSettings,
+    view: NetworkView | undefined,
+    local: LocalFacts,
+  ): Promise<boolean> {
+    if (view !== undefined && !sameHosts(this.#hosts, view.hosts)) this.#hosts = view.hosts;
+    const host = this.#host.state;
+    if (host === undefined) return false;
+    // The table of an earlier version keeps working, and cannot be converted without a view.
+    if (view === undefined && hasLegacyTable(host)) return true;
+    const networks = this.slices().map(({ network }) => network);
+    const natIndexes = assignNatIndexes(networks, host.routes);
+    const applyNetworks = async (deferred: ReadonlySet<string>) => {
+      let good = true;
+      await inParallel([...this.#networks], async ([id, space]) => {
+        const inputs = {
+          locals: local.links(id),
+          hostPorts: portsOn(local.hostPorts, id),
+          natIndex: natIndexes.get(id) ?? 0,
+          isNatDeferred: deferred.has(id),
+        };
+        good = (await this.#applyNetwork(settings, id, space, inputs, view?.revision ?? 0)) && good;
+      });
+      return good;
+    };
+    // A conversion loses no packet in this order: networks accept their NAT address, the host uses it, networks send from it.
+    const converting = new Set(
+      networks.filter((network) => isRoutedIn('main', host, network)).map(({ id }) => id),
+    );
+    const good = await applyNetworks(converting);
+    if (!(await this.#applyHost(settings, view, local, natIndexes))) return false;
+    return converting.size === 0 ? good : applyNetworks(new Set());
+  }
+
+  /**
+   * Removes network namespaces. Their devices are deleted first, because the kernel destroys a namespace
+   * asynchronously.
+   */
+  async remove(names: readonly string[]): Promise<void> {
+    await inParallel(names, async (name) => {
+      await this.#kernel.removeLinks(name, [VXLAN_LINK, GATEWAY_LINK]).catch((error: unknown) => {
+        this.#log.warn('cannot remove the devices of a network', {
+          name,
+          error: messageOf(error),
+        });
+      });
+    });
+    if (names.length > 0) await this.#kernel.removeNamespaces(names);
+  }
+
+  async removeHost(): Promise<void> {
+    await this.#kernel.removeHost(HOST_TABLE);
+  }
+
+  #spaceOf({ networkId, peerNamespace }: ContainerPlan['interfaces'][number]): Space | undefined {
+    return peerNamespace === undefined ? this.#host : this.#networks.get(networkId);
+  }
+
+  async #read(
+    unknown: readonly [string, NetworkSpace][],
+    found: ReadonlySet<string>,
+  ): Promise<void> {
+    // A new namespace is known to be empty. An existing one must be read.
+    const fresh = unknown.filter(([id]) => !found.has(networkNamespace(id)));
+    await this.#kernel.makeNamespaces(fresh.map(([id]) => networkNamespace(id)));
+    for (const [, space] of fresh) space.state = EMPTY_NAMESPACE;
+    await inParallel(unknown, async ([id, space]) => {
+      space.madeFrom = undefined;
+      space.tuned = false;
+      space.state ??= await this.#readOrRemake(networkNamespace(id), networkShapes(space.slice));
+    });
+  }
+
+  /**
+   * Reads a namespace, or recreates it if its name is stale. Returns undefined if it exists but cannot be read. It is
+   * then left unchanged, because containers may depend on it.
+   */
+  async #readOrRemake(name: string, shapes: Shapes): Promise<NamespaceState | undefined> {
+    try {
+      return await this.#kernel.dump(name, ...shapes);
+    } catch (error) {
+      const fields = { name, error: messageOf(error) };
+      if (await this.#kernel.isNamespace(name)) {
+        this.#log.warn('a namespace cannot be read; it is tried again', fields);
+        return undefined;
+      }
+      this.#log.warn('remaking a namespace that has nothing behind its name', fields);
+      await this.#kernel.removeNamespaces([name]);
+      await this.#kernel.makeNamespaces([name]);
+      return EMPTY_NAMESPACE;
+    }
+  }
+
+  /** Creates the VXLAN devices and the links between the host and each network. */
+  async #makeDevices(settings: HostSettings, canEncrypt: boolean): Promise<void> {
+    const lines: string[] = [];
+    const encrypted: string[] = [];
+    for (const [id, space] of this.#networks) {
+      const { state } = space;
+      if (state === undefined) continue;
+      const host = this.#host.state ?? EMPTY_NAMESPACE;
+      const wanted = networkDevices(settings, space.slice.network);
+      const missing = new Set(missingLinks(state, wanted));
+      // Both ends of a veth pair are created and deleted together, so an end without its peer is stale.
+      if (!host.links.has(networkLink(id))) missing.add(GATEWAY_LINK);
+      // `apply` then reports the missing device as a failure of this network only.
+      if (isEncryptedNetwork(space.slice.network) && !canEncrypt) missing.delete(VXLAN_LINK);
+      if (missing.size === 0) continue;
+      const stale = [...missing].filter((name) => state.links.has(name));
+      await this.#kernel.removeLinks(networkNamespace(id), stale);
+      space.state = withNewLinks(
+        state,
+        [...missing].flatMap((name) => {
+          const link = wanted.get(name);
+          return link === undefined ? [] : [[name, link] as const];
+        }),
+      );
+      space.madeFrom = undefined;
+      space.tuned = false;
+      const [vxlan, gateway] = [wanted.get(VXLAN_LINK), wanted.get(GATEWAY_LINK)];
+      if (vxlan !== undefined && missing.has(VXLAN_LINK)) {
+        const line = makeVxlan(VXLAN_LINK, networkNamespace(id), vxlan);
+        // A VXLAN device sends through the namespace that it was created in, even after it is moved.
+        (isEncryptedNetwork(space.slice.network) ? encrypted : lines).push(line);
+      }
+      if (gateway !== undefined && missing.has(GATEWAY_LINK)) {
+        lines.push(await this.#gatewayLine(settings, id, space.slice, gateway));
+      }
+    }
+    await this.#kernel.makeLinks(lines);
+    if (encrypted.length > 0) await this.#kernel.makeLinks(encrypted, ENCRYPTED_NAMESPACE);
+  }
+
+  async #gatewayLine(
+    settings: HostSettings,
+    id: string,
+    { network }: NetworkSlice,
+    gateway: LinkState,
+  ): Promise<string> {
+    const host = this.#host.state ?? EMPTY_NAMESPACE;
+    const name = networkLink(id);
+    if (host.links.has(name)) await this.#kernel.removeLinks(undefined, [name]);
+    const link = networkHostLink(settings, network);
+    this.#host.state = withNewLinks(host, [[name, link]]);
+    this.#host.madeFrom = undefined;
+    const namespace = networkNamespace(id);
+    return makeGateway({ name, link }, { name: GATEWAY_LINK, namespace, link: gateway });
+  }
+
+  async #tune(): Promise<void> {
+    const untuned = [...this.#networks].filter(([, { tuned }]) => !tuned);
+    if (untuned.length === 0) return;
+    await inParallel(untuned, async ([id, space]) => {
+      await this.#kernel.tune(networkNamespace(id), [], hasIpv6(space.slice.network));
+      space.tuned = true;
+    });
+    for (const ipv6 of [false, true]) {
+      const links = untuned
+        .filter(([, { slice }]) => hasIpv6(slice.network) === ipv6)
+        .map(([id]) => networkLink(id));
+      if (links.length > 0) await this.#kernel.tune(undefined, links, ipv6);
+    }
+  }
+
+  async #applyNetwork(
+    settings: HostSettings,
+    id: string,
+    space: NetworkSpace,
+    local: Omit<NetworkInputs, 'slice' | 'hosts'>,
+    revision: number,
+  ): Promise<boolean> {
+    const { slice, state } = space;
+    if (state === undefined) return false;
+    const keys = local.locals.map(
+      ({ taskId, address, address6 = '', counted }) =>
+        `${taskId} ${address} ${address6} ${counted}`,
+    );
+    const from = [
+      slice,
+      this.#hosts,
+      settings.mtu,
+      settings.dataPathPort,
+      local.natIndex,
+      local.isNatDeferred,
+      ...keys,
+      ...local.hostPorts.map((port) => JSON.stringify(port)),
+    ];
+    if (space.madeFrom !== undefined && sameItems(space.madeFrom, from)) return true;
+    const inputs = { slice, hosts: this.#hosts, ...local };
+    const desired = planNetwork(settings, inputs, space.memo);
+    const shapes = networkShapes(slice);
+    const name = networkNamespace(id);
+    return this.#bring(space, name, shapes, state, desired, from, revision);
+  }
+
+  async #applyHost(
+    settings: HostSettings,
+    view: NetworkView | undefined,
+    { egressLinks, hostPorts, egressPool, unplannedLinks }: LocalFacts,
+    natIndexes: ReadonlyMap<string, number>,
+  ): Promise<boolean> {
+    const { state } = this.#host;
+    if (state === undefined) return false;
+    const slices = this.slices();
+    const networks = slices.map(({ network }) => network);
+    const ingress = slices.find(({ network }) => network.spec?.ingress === true);
+    const from = [
+      this.#hosts,
+      settings.mtu,
+      settings.dataPathPort,
+      view === undefined,
+      ingress,
+      ...networks,
+      ...egressLinks.map(({ taskId, address, counted }) => `${taskId} ${address} ${counted}`),
+      ...hostPorts.map((port) => JSON.stringify(port)),
+    ];
+    if (this.#host.madeFrom !== undefined && sameItems(this.#host.madeFrom, from)) return true;
+    const hosts = this.#hosts;
+    const legacy = networks.filter(
+      (network) => isRoutedIn('main', state, network) || isRoutedIn(LEGACY_TABLE, state, network),
+    );
+    const inputs = {
+      networks,
+      hosts,
+      ingress,
+      natIndexes,
+      legacy: new Set(legacy.map(({ id }) => id)),
+      egressLinks,
+      egressPool,
+      hostPorts,
+      hasTable6: state.table6 !== undefined,
+    };
+    const planned = planHost(settings, inputs);
+    const desired =
+      view === undefined ? keepUnseen(state, planned, egressPool, unplannedLinks) : planned;
+    const revision = view?.revision ?? 0;
+    const shapes: Shapes = [hostTableOf(settings), hostTableOf(settings, IPV6)];
+    return this.#bring(this.#host, undefined, shapes, state, desired, from, revision);
+  }
+
+  /** Applies the changes from `actual` to `desired`. After a failure, the cached state is discarded. */
+  async #bring(
+    space: Space,
+    name: string | undefined,
+    [shape, shape6]: Shapes,
+    actual: NamespaceState,
+    desired: NamespaceState,
+    from: readonly unknown[],
+    revision: number,
+  ): Promise<boolean> {
+    try {
+      const changes = diff(actual, desired, VXLAN_LINK);
+      const [missing] = changes.makeLinks.keys();
+      if (missing !== undefined) throw new ShoalError('internal', `link ${missing} is not there`);
+      if (!isEmpty(changes) && desired.table !== undefined) {
+        const transactions = tableTransactions(shape, desired.table, changes.table, revision);
+        if (shape6 !== undefined && desired.table6 !== undefined && changes.table6 !== undefined) {
+          const { table6 } = changes;
+          transactions.push(...tableTransactions(shape6, desired.table6, table6, revision));
+        }
+        await this.#kernel.apply(name, changes, transactions);
+      }
+      space.state = desired;
+      space.madeFrom = from;
+      return true;
+    } catch (error) {
+      space.state = undefined;
+      this.#lastError = messageOf(error);
+      this.#log.warn('cannot bring a namespace up to date; it will be read again', {
+        name: name ?? "the host's own",
+        error: messageOf(error),
+      });
+      return false;
+    }
+  }
+}
+
+/** The IPv4 table of a namespace, and its IPv6 table if IPv6 is managed there. */
+type Shapes = readonly [TableShape, TableShape?];
+
+function networkShapes(slice: NetworkSlice): Shapes {
+  const shape = networkTableOf(slice);
+  return hasIpv6(slice.network) ? [shape, networkTableOf(slice, IPV6)] : [shape];
+}
+
+/** Returns the state after links were created or recreated. They are down and have no addresses or routes. */
+function withNewLinks(
+  state: NamespaceState,
+  made: readonly (readonly [string, LinkState])[],
+): NamespaceState {
+  const cleared = withoutLinks(state, new Set(made.map(([name]) => name)), VXLAN_LINK);
+  const links = new Map(cleared.links);
+  for (const [name, link] of made) links.set(name, { ...link, up: false });
+  return { ...cleared, links };
+}
+
+/** Processes at most PARALLEL_NAMESPACES items at a time. More would only queue on the kernel's routing lock. */
+async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  const queue = items.values();
+  const worker = async () => {
+    for (const item of queue) await work(item);
+  };
+  await Promise.all(Array.from({ length: Math.min(PARALLEL_NAMESPACES, items.length) }, worker));
+}

@@ -1,0 +1,285 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { HeldPort, PortHolder } from '../kernel/ports.ts';
+import type { NamespaceState } from '../kernel/state.ts';
+import type { AttachedTask, EgressLink, HostPort, LocalLink } from '../model/facts.ts';
+import { egressLink } from '../model/names.ts';
+import type { LocalTask, Wiring } from '../model/types.ts';
+import type { NetworkSlice } from '../model/view.ts';
+import {
+  type ContainerPlan,
+  freeEgressAddress,
+  planContainer,
+  portAddresses,
+  wiringOf,
+} from './local.ts';
+
+export type Waiter = { resolve: (wiring: Wiring) => void; reject: (error: unknown) => void };
+
+export type Entry = {
+  task: LocalTask;
+  /** `making` until the task is first attached. `broken` if its attachment could not be repaired. */
+  state: 'making' | 'wired' | 'broken';
+  waiters: Set<Waiter>;
+  failures: number;
+  plan?: ContainerPlan;
+  wiring?: Wiring;
+  egressAddress?: string;
+  held: HeldPort[];
+  /** Host-mode ports with dynamic port numbers filled in. Undefined until the ports are reserved. */
+  hostPorts: readonly PortConfig[] | undefined;
+};
+
+/** The external state that a task's network attachment depends on. */
+export type Surroundings = Readonly<{
+  slices: readonly NetworkSlice[];
+  mtu: number;
+  /** The host's kernel state, which shows the addresses that a previous shoald process assigned. */
+  host: NamespaceState | undefined;
+  /** Returns the entries of the map `ports` in all namespaces. */
+  boundPorts: () => Iterable<readonly [string, string]>;
+}>;
+
+export type TaskTableDeps = Readonly<{
+  ports: PortHolder;
+  log: Log;
+  egressPool: string;
+  netnsDir: string;
+}>;
+
+/** Tracks this host's tasks with their interfaces, egress addresses and reserved ports. */
+export class TaskTable {
+  readonly #deps: TaskTableDeps;
+  readonly #entries = new Map<string, Entry>();
+  /** Tasks whose requests and connections are counted. */
+  counted: ReadonlySet<string> = new Set();
+
+  constructor(deps: TaskTableDeps) {
+    this.#deps = deps;
+  }
+
+  get(taskId: string): Entry | undefined {
+    return this.#entries.get(taskId);
+  }
+
+  has(taskId: string): boolean {
+    return this.#entries.has(taskId);
+  }
+
+  ids(): string[] {
+    return [...this.#entries.keys()];
+  }
+
+  all(): Entry[] {
+    return [...this.#entries.values()];
+  }
+
+  add(task: LocalTask, state: 'making' | 'wired'): Entry {
+    const entry: Entry = {
+      task,
+      state,
+      waiters: new Set(),
+      failures: 0,
+      held: [],
+      hostPorts: undefined,
+    };
+    this.#entries.set(task.taskId, entry);
+    return entry;
+  }
+
+  delete(taskId: string): void {
+    this.#entries.delete(taskId);
+  }
+
+  /** Returns the IDs of the networks that have a local task. */
+  usedNetworks(): Set<string> {
+    return new Set(
+      this.all().flatMap(({ task }) => task.attachments.map(({ networkId }) => networkId)),
+    );
+  }
+
+  /**
+   * Plans a task's interfaces and reserves its ports. Throws `failed-precondition` if a port is in use or a network
+   * cannot be attached, and `resource-exhausted` if no egress address is free.
+   */
+  async plan(entry: Entry, around: Surroundings): Promise<void> {
+    const { task } = entry;
+    if (task.attachments.length === 0 || task.isBridged) {
+      entry.egressAddress ??= this.#egressAddress(task.taskId, around.host);
+    }
+    const networks = new Map<string, Network>();
+    for (const { network } of around.slices) networks.set(network.id, network);
+    const plan = planContainer(task, networks, around.mtu, entry.egressAddress);
+    const hostPorts = entry.hostPorts ?? (await this.#holdPorts(entry, plan, around));
+    entry.hostPorts = hostPorts;
+    entry.plan = plan;
+    entry.wiring = wiringOf(plan, `${this.#deps.netnsDir}/${plan.namespace}`, hostPorts);
+  }
+
+  /** Returns the task links that exist in a network's namespace. */
+  localLinks(networkId: string, exists: (link: ContainerPlan['interfaces'][number]) => boolean) {
+    const links: LocalLink[] = [];
+    for (const { task, plan, state } of this.#entries.values()) {
+      const link = plan?.interfaces.find((candidate) => candidate.networkId === networkId);
+      if (link?.peerNamespace === undefined || state === 'broken' || !exists(link)) continue;
+      const { taskId, serviceId } = task;
+      const counted = this.counted.has(taskId);
+      const { address, address6, peer } = link;
+      const others = plan?.interfaces.filter((other) => other !== link) ?? [];
+      links.push({ taskId, serviceId, address, address6, link: peer, counted, others });
+    }
+    return links;
+  }
+
+  egressLinks(exists: (link: ContainerPlan['interfaces'][number]) => boolean): EgressLink[] {
+    const links: EgressLink[] = [];
+    for (const { task, plan, state } of this.#entries.values()) {
+      const link = plan?.interfaces.find(({ peerNamespace }) => peerNamespace === undefined);
+      if (link === undefined) continue;
+      if (state === 'broken' || !exists(link)) continue;
+      const { taskId } = task;
+      links.push({ taskId, address: link.address, counted: this.counted.has(taskId) });
+    }
+    return links;
+  }
+
+  unplannedLinks(): Set<string> {
+    const waiting = this.all().filter(({ task, plan }) => task.isBridged && plan === undefined);
+    return new Set(waiting.map(({ task }) => egressLink(task.taskId)));
+  }
+
+  hostPorts(): HostPort[] {
+    const ports: HostPort[] = [];
+    for (const { plan, hostPorts } of this.#entries.values()) {
+      if (plan === undefined || plan.interfaces.length === 0) continue;
+      const wanted = portAddresses(plan);
+      // The addresses of the two families can be on different networks.
+      for (const { networkId, ...link } of plan.interfaces) {
+        const address = link.address === wanted.address ? link.address : '';
+        const address6 = link.address6 === wanted.address6 ? link.address6 : undefined;
+        if (address === '' && address6 === undefined) continue;
+        for (const { protocol, publishedPort: published, targetPort: target } of hostPorts ?? []) {
+          ports.push({ networkId, protocol, published, address, address6, target });
+        }
+      }
+    }
+    return ports;
+  }
+
+  attached(): AttachedTask[] {
+    return this.all().flatMap(({ task, plan }) => {
+      if (plan === undefined) return [];
+      const addresses = plan.interfaces.map(({ networkId, address, address6 }) => ({
+        networkId,
+        address,
+        address6,
+      }));
+      return [{ task, addresses }];
+    });
+  }
+
+  /**
+   * Returns a container's egress address. An existing route to its link determines the address. Otherwise, a free one
+   * is allocated.
+   */
+  #egressAddress(taskId: string, host: NamespaceState | undefined): string {
+    const { egressPool } = this.#deps;
+    const taken = new Set<string>();
+    for (const [key, value] of host?.routes ?? []) {
+      const address = key.slice('main '.length);
+      if (value === `dev ${egressLink(taskId)} scope link`) return address;
+      taken.add(address);
+    }
+    for (const { egressAddress } of this.#entries.values()) {
+      if (egressAddress !== undefined) taken.add(egressAddress);
+    }
+    const address = freeEgressAddress(egressPool, taken);
+    if (address !== undefined) return address;
+    throw new ShoalError(
+      'resource-exhausted',
+      `all addresses of ${egressPool} are in use on this host: give it a larger pool`,
+    );
+  }
+
+  async #holdPorts(
+    entry: Entry,
+    plan: ContainerPlan,
+    around: Surroundings,
+  ): Promise<readonly PortConfig[]> {
+    const { ports, log } = this.#deps;
+    const { address } = portAddresses(plan);
+    const held: PortConfig[] = [];
+    // Several published ports can have the same target port, so each existing binding must be matched only once.
+    const spoken = new Set(entry.task.hostPorts.map(({ publishedPort }) => publishedPort));
+    try {
+      for (const port of entry.task.hostPorts) {
+        const protocol = port.protocol || 'tcp';
+        const target = `${address} . ${port.targetPort}`;
+        const known = boundPort(around.boundPorts(), protocol, target, spoken);
+        const wanted = port.publishedPort || known || 0;
+        const taken = `port ${wanted}/${protocol} is already in use on this host`;
+        if (wanted !== 0 && this.#isPublished(protocol, wanted, entry, around.slices)) {
+          throw new ShoalError('failed-precondition', taken);
+        }
+        const hold = await ports.hold(protocol, wanted);
+        if (hold !== undefined) entry.held.push(hold);
+        else if (entry.state === 'making') throw new ShoalError('failed-precondition', taken);
+        else log.warn('the port of a running task is held by another process', { port: wanted });
+        spoken.add(hold?.port ?? wanted);
+        held.push({ ...port, protocol, publishedPort: hold?.port ?? wanted });
+      }
+    } catch (error) {
+      await release(entry);
+      throw error;
+    }
+    return held;
+  }
+
+  /** Reports whether another task or an ingress-mode service publishes the port. */
+  #isPublished(
+    protocol: string,
+    port: number,
+    except: Entry,
+    slices: readonly NetworkSlice[],
+  ): boolean {
+    const same = (other: PortConfig) =>
+      other.publishedPort === port && (other.protocol || 'tcp') === protocol;
+    for (const entry of this.#entries.values()) {
+      if (entry !== except && entry.hostPorts?.some(same)) return true;
+    }
+    return slices.some(
+      ({ network, vips }) =>
+        network.spec?.ingress === true &&
+        vips.some(({ ports }) =>
+          ports.some((other) => other.publishMode !== 'host' && same(other)),
+        ),
+    );
+  }
+}
+
+export function rejectAll(entry: Entry, error: unknown): void {
+  for (const waiter of entry.waiters) waiter.reject(error);
+  entry.waiters.clear();
+}
+
+export async function release(entry: Entry): Promise<void> {
+  const held = entry.held.splice(0);
+  await Promise.all(held.map((port) => port.release()));
+}
+
+/** Returns a published port that the kernel already forwards to `target`, excluding the ports in `spoken`. */
+function boundPort(
+  bound: Iterable<readonly [string, string]>,
+  protocol: string,
+  target: string,
+  spoken: ReadonlySet<number>,
+): number | undefined {
+  const prefix = `${protocol} . `;
+  for (const [key, value] of bound) {
+    if (value !== target || !key.startsWith(prefix)) continue;
+    const port = Number(key.slice(prefix.length));
+    if (!spoken.has(port)) return port;
+  }
+  return undefined;
+}

@@ -1,0 +1,135 @@
+import type { Counters, Kernel, Namespace } from '../kernel/kernel.ts';
+import { COUNTED, KNOCKS } from '../kernel/traffic-rules.ts';
+import type { AttachedTask } from '../model/facts.ts';
+import { addressIn, type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
+import { EGRESS_NETWORK, HOST_TABLE, NETWORK_TABLE, networkNamespace } from '../model/names.ts';
+import type { Knocking, TaskTraffic } from '../model/types.ts';
+import type { NetworkSlice } from '../model/view.ts';
+import { type Held, heldAddresses, heldPorts } from './held.ts';
+
+/** The namespace and table that contain a set of counters. */
+type Place = Readonly<{ namespace: Namespace; table: string }>;
+
+/** Reads the counters of `traffic-rules.ts`, with one call per namespace and table. */
+export class TrafficReader {
+  readonly #kernel: Pick<Kernel, 'counters'>;
+
+  constructor(kernel: Pick<Kernel, 'counters'>) {
+    this.#kernel = kernel;
+  }
+
+  /**
+   * Returns each task's totals over all of its networks. A task is omitted if any of its networks cannot be read,
+   * because a partial total would look like a counter reset.
+   */
+  async ofTasks(tasks: readonly AttachedTask[]): Promise<Map<string, TaskTraffic>> {
+    const places = new Map<string, Place>();
+    for (const { addresses } of tasks) {
+      for (const { place } of countedPlaces(addresses)) places.set(placeKey(place), place);
+    }
+    const read = new Map<string, ReadonlyMap<string, Counters> | undefined>();
+    await Promise.all(
+      [...places].map(async ([key, place]) => read.set(key, await this.#read(place, COUNTED))),
+    );
+    const totals = new Map<string, TaskTraffic>();
+    for (const { task, addresses } of tasks) {
+      const total = { requests: 0, replies: 0, connections: 0 };
+      const whole = countedPlaces(addresses).every(({ place, address }) => {
+        const counters = read.get(placeKey(place));
+        return COUNTED.every((name) => {
+          const count = counters?.get(name)?.get(address);
+          total[name] += count ?? 0;
+          return count !== undefined;
+        });
+      });
+      if (whole && addresses.length > 0) totals.set(task.taskId, total);
+    }
+    return totals;
+  }
+
+  /** Reports whether connections are being held on any network. */
+  isHolding(slices: readonly NetworkSlice[]): boolean {
+    return slices.some((slice) => heldAddresses(slice).size > 0 || heldPorts(slice).size > 0);
+  }
+
+  /** Returns the number of held connection attempts for each set element, with the service that it belongs to. */
+  async knocks(
+    slices: readonly NetworkSlice[],
+    used: ReadonlySet<string>,
+  ): Promise<readonly Knocking[]> {
+    const found = await Promise.all(
+      heldPlaces(slices, used).map(async ({ place, held }) => {
+        const counters = (await this.#read(place, [KNOCKS]))?.get(KNOCKS);
+        return [...held].flatMap(([element, serviceId]) => {
+          const total = counters?.get(element);
+          const key = `${placeKey(place)} ${element}`;
+          return total === undefined ? [] : [{ key, serviceId, total }];
+        });
+      }),
+    );
+    return found.flat();
+  }
+
+  async #read(
+    { namespace, table }: Place,
+    sets: readonly string[],
+  ): Promise<ReadonlyMap<string, Counters> | undefined> {
+    try {
+      return await this.#kernel.counters(namespace, table, sets);
+    } catch {
+      // The namespace is being created or removed. The counters are cumulative, so the next read catches up.
+      return undefined;
+    }
+  }
+}
+
+/**
+ * Returns the tables in which held connections are counted. Published ports can be reached on every host. VIPs can be
+ * reached only from tasks on their network, and `used` lists the networks with local tasks.
+ */
+function heldPlaces(
+  slices: readonly NetworkSlice[],
+  used: ReadonlySet<string>,
+): { place: Place; held: Held }[] {
+  const places: { place: Place; held: Held }[] = [];
+  for (const slice of slices) {
+    const { network } = slice;
+    for (const family of familiesOf(network)) {
+      if (network.spec?.ingress === true) {
+        const held = heldPorts(slice);
+        if (held.size > 0) places.push({ place: hostPlace(family), held });
+      }
+      if (!used.has(network.id)) continue;
+      const held = heldAddresses(slice, family);
+      if (held.size > 0) places.push({ place: networkPlace(network.id, family), held });
+    }
+  }
+  return places;
+}
+
+/** Returns the table in which each of a task's addresses is counted. */
+function countedPlaces(addresses: AttachedTask['addresses']): { place: Place; address: string }[] {
+  return addresses.flatMap((each) =>
+    [IPV4, IPV6].flatMap((family) => {
+      const address = addressIn(family, each);
+      if (address === '') return [];
+      const place =
+        each.networkId === EGRESS_NETWORK
+          ? hostPlace(family)
+          : networkPlace(each.networkId, family);
+      return [{ place, address }];
+    }),
+  );
+}
+
+function hostPlace({ ip }: Family): Place {
+  return { namespace: undefined, table: `${ip} ${HOST_TABLE}` };
+}
+
+function networkPlace(networkId: string, { ip }: Family): Place {
+  return { namespace: networkNamespace(networkId), table: `${ip} ${NETWORK_TABLE}` };
+}
+
+function placeKey({ namespace = '', table }: Place): string {
+  return `${namespace} ${table}`;
+}

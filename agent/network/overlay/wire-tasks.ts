@@ -1,0 +1,148 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { type ContainerPlan, containerCommands } from './local.ts';
+import type { Namespaces } from './namespaces.ts';
+import type { HostSettings } from './plan.ts';
+import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
+
+/** Number of failed rounds after which `attach` rejects. */
+const ATTACH_ROUNDS = 3;
+
+export type TaskWirerDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
+
+/** Callbacks for tasks that could not be attached. */
+export type WirerEnds = Readonly<{
+  /** Requests another round to retry a failed task. */
+  again(): void;
+  /** Abandons a task and removes everything that was created for it. */
+  giveUp(entry: Entry): void;
+}>;
+
+/** Sets up the container side of links and resolves pending `attach` calls. Only one round can use it at a time. */
+export class TaskWirer {
+  readonly #deps: TaskWirerDeps;
+  readonly #tasks: TaskTable;
+  readonly #namespaces: Namespaces;
+  readonly #ends: WirerEnds;
+
+  constructor(deps: TaskWirerDeps, tasks: TaskTable, namespaces: Namespaces, ends: WirerEnds) {
+    this.#deps = deps;
+    this.#tasks = tasks;
+    this.#namespaces = namespaces;
+    this.#ends = ends;
+  }
+
+  /** Creates the links of new tasks and recreates links that have disappeared. */
+  async wire(settings: HostSettings, verifying: boolean): Promise<void> {
+    const { kernel, hostNamespace } = this.#deps;
+    const todo: { entry: Entry; plan: ContainerPlan }[] = [];
+    for (const entry of this.#tasks.all()) {
+      const plan = await this.#planOf(entry, settings, verifying);
+      if (plan === undefined) continue;
+      const whole = plan.interfaces.every((link) => this.#namespaces.peerLink(link) !== undefined);
+      if (entry.state === 'making' || !whole) todo.push({ entry, plan });
+    }
+    if (todo.length === 0) return;
+    // This includes tasks under repair. A new namespace does not help a running container, but it is harmless.
+    await kernel.makeNamespaces(todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])));
+    const problems = await kernel.wire(
+      todo.map(({ plan }) => ({
+        namespace: plan.namespace,
+        lines: containerCommands(plan, hostNamespace),
+      })),
+    );
+    const direct: string[] = [];
+    for (const [index, { entry, plan }] of todo.entries()) {
+      const problem = problems[index];
+      if (problem !== undefined) {
+        await this.#notWired(entry, plan, problem);
+        continue;
+      }
+      if (entry.state === 'broken') entry.state = 'wired';
+      this.#namespaces.noteLinks(plan);
+      for (const { peer, peerNamespace } of plan.interfaces) {
+        if (peerNamespace === undefined) direct.push(peer);
+      }
+    }
+    if (direct.length > 0) await kernel.tune(undefined, direct);
+  }
+
+  /** Resolves the `attach` calls of tasks that are now attached, and rejects those of tasks that keep failing. */
+  answer(good: boolean, fault: string): void {
+    for (const entry of this.#tasks.all()) {
+      const { plan } = entry;
+      if (plan === undefined || entry.waiters.size === 0) continue;
+      const up = plan.interfaces.every((link) => this.#namespaces.peerLink(link)?.up === true);
+      // Without the host's rules, there is no DNS, egress or port publishing.
+      if (entry.state === 'making' && up && this.#namespaces.hostState !== undefined) {
+        entry.state = 'wired';
+      }
+      if (entry.state === 'wired' && entry.wiring !== undefined) {
+        for (const waiter of entry.waiters) waiter.resolve(entry.wiring);
+        entry.waiters.clear();
+      } else if (!good) {
+        this.#failOnce(entry, `its networks could not be brought up to date: ${fault}`);
+      }
+    }
+  }
+
+  /** Returns a task's plan, or undefined if its networks are not set up yet or it should be skipped in this round. */
+  async #planOf(
+    entry: Entry,
+    settings: HostSettings,
+    verifying: boolean,
+  ): Promise<ContainerPlan | undefined> {
+    const known = entry.task.attachments.every(({ networkId }) => this.#namespaces.has(networkId));
+    if (!known || (entry.state === 'broken' && !verifying)) return undefined;
+    if (entry.plan !== undefined && entry.state !== 'making') return entry.plan;
+    try {
+      await this.#tasks.plan(entry, {
+        slices: this.#namespaces.slices(),
+        mtu: settings.mtu,
+        host: this.#namespaces.hostState,
+        boundPorts: () => this.#namespaces.boundPorts(),
+      });
+      return entry.plan;
+    } catch (error) {
+      this.#refuse(entry, error);
+      return undefined;
+    }
+  }
+
+  async #notWired(entry: Entry, plan: ContainerPlan, problem: string): Promise<void> {
+    const { kernel, log } = this.#deps;
+    log.warn('cannot wire a container', { task: entry.task.taskId, problem });
+    if (entry.state !== 'making') {
+      entry.state = 'broken';
+      return;
+    }
+    // Start over, because an earlier attempt may have left partial state or the namespace name may be stale.
+    if (!plan.isGuest) await kernel.removeNamespaces([plan.namespace]);
+    this.#failOnce(entry, problem);
+  }
+
+  #failOnce(entry: Entry, problem: string): void {
+    entry.failures += 1;
+    this.#ends.again();
+    if (entry.failures < ATTACH_ROUNDS) return;
+    const { taskId } = entry.task;
+    this.#refuse(entry, new ShoalError('unavailable', `cannot wire task ${taskId}: ${problem}`));
+  }
+
+  /** Handles a task that cannot be attached. A new task is removed completely. A running task is left as it is. */
+  #refuse(entry: Entry, error: unknown): void {
+    const { taskId } = entry.task;
+    if (entry.state === 'making') {
+      this.#tasks.delete(taskId);
+      this.#ends.giveUp(entry);
+    } else {
+      entry.state = 'broken';
+      this.#deps.log.warn('cannot keep the wiring of a task', {
+        task: taskId,
+        error: messageOf(error),
+      });
+    }
+    rejectAll(entry, error);
+  }
+}

@@ -1,5 +1,0 @@
-import { ShoalError } from '../../shared/errors.ts';
-
-export function templateError(problem: string): ShoalError {
-  return new ShoalError('invalid-argument', `template: ${problem}`);
-}

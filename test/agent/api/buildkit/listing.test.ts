@@ -1,0 +1,75 @@
+import test from 'ava';
+import { comparePaths, ListingCheck } from '../../../../agent/api/buildkit/listing.ts';
+import type { Stat } from '../../../../agent/api/buildkit/packets.ts';
+import fc from '../../../support/properties.ts';
+
+const FOLDER = 2 ** 31 + 0o755;
+const LINK = 2 ** 27 + 0o777;
+
+function check(...entries: readonly [path: string, mode?: number][]): void {
+  const listing = new ListingCheck();
+  for (const [path, mode = 0o644] of entries) {
+    listing.add({ path, mode, uid: 0, gid: 0, size: 0, modTimeNs: 0, linkname: '' } as Stat);
+  }
+}
+
+test('a list in the order of a walk is accepted', (t) => {
+  t.notThrows(() =>
+    check(['.x'], ['a', FOLDER], ['a/b', FOLDER], ['a/b/c'], ['a/d'], ['a-b'], ['a.txt'], ['b']),
+  );
+});
+
+for (const path of [
+  '',
+  '.',
+  '..',
+  '../a',
+  '/a',
+  'a/',
+  'a//b',
+  './a',
+  'a/../b',
+  'a\0b',
+  'é'.repeat(200),
+]) {
+  test(`the path ${JSON.stringify(path.slice(0, 20))} is refused`, (t) => {
+    t.throws(() => check(['a', FOLDER], [path]), { code: 'invalid-argument' });
+  });
+}
+
+test('what lies below a link, a file or nothing is refused', (t) => {
+  t.throws(() => check(['a', LINK], ['a/passwd']), { message: /is not a folder/ });
+  t.throws(() => check(['a'], ['a/b']), { message: /is not a folder/ });
+  t.throws(() => check(['a/b']), { message: /is not a folder/ });
+  t.throws(() => check(['a', FOLDER], ['b', FOLDER], ['a/b']), { message: /out of order/ });
+});
+
+test('a path that comes twice is refused: the second could replace a folder by a link', (t) => {
+  t.throws(() => check(['a', FOLDER], ['a', LINK]), { message: /comes twice/ });
+});
+
+test('paths are ordered name by name, by the bytes of UTF-8', (t) => {
+  const name = fc
+    .string({ unit: 'binary', minLength: 1, maxLength: 4 })
+    .map((text) => text.replaceAll(/[/\0]/g, '_'));
+  const path = fc.array(name, { minLength: 1, maxLength: 3 });
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(path, path, (a, b) => {
+        const order = Math.sign(comparePaths(a.join('/'), b.join('/')));
+        return order === compareNames(a, b);
+      }),
+      { seed: 4, numRuns: 1_000 },
+    ),
+  );
+});
+
+function compareNames(a: readonly string[], b: readonly string[]): number {
+  for (const [i, name] of a.entries()) {
+    const other = b[i];
+    if (other === undefined) return 1;
+    const order = Buffer.compare(Buffer.from(name), Buffer.from(other));
+    if (order !== 0) return order;
+  }
+  return a.length === b.length ? 0 : -1;
+}

@@ -1,0 +1,107 @@
+import test from 'ava';
+import { findings } from '../../../../agent/api/doctor/findings.ts';
+import type { ClusterNode, Finding, HostCheck } from '../../../../agent/api/doctor/types.ts';
+
+const WELL: HostCheck = {
+  kernelVersion: '6.1.0-42-amd64',
+  disk: { path: '/var/lib/shoal', freeBytes: 50e9, totalBytes: 100e9, freeFilesRatio: 0.9 },
+  isClockSynchronized: true,
+  warnings: [],
+  cluster: undefined,
+};
+const node = (hostname: string, fields: Partial<ClusterNode> = {}): ClusterNode => ({
+  hostname,
+  isManager: true,
+  isReachable: true,
+  version: '0.2.0',
+  overlayMtu: 1450,
+  ...fields,
+});
+const cluster = (fields: Partial<NonNullable<HostCheck['cluster']>>): Partial<HostCheck> => ({
+  cluster: { isLocked: false, managers: [], overlay: [], nodes: undefined, ...fields },
+});
+
+test('a host on which all is well has no remedy to give', (t) => {
+  const found = findings({
+    ...WELL,
+    ...cluster({
+      managers: [{ address: 'a:2377', clockAheadMs: 20, errorMs: 5 }],
+      overlay: [{ host: '10.0.0.2', isOpen: true }],
+      nodes: [node('h1'), node('h2'), node('h3')],
+    }),
+  });
+  t.deepEqual([...new Set(found.map(({ level }) => level))], ['ok']);
+  t.true(found.every(({ remedy }) => remedy === ''));
+});
+
+const CASES: readonly [
+  what: Partial<HostCheck>,
+  level: Finding['level'],
+  text: RegExp,
+  remedy: RegExp,
+][] = [
+  [{ kernelVersion: '4.9.0-1' }, 'problem', /Linux 4.9.0-1 is older than 4.18/, /upgrade/],
+  [{ disk: { ...WELL.disk, freeBytes: 5e8 } }, 'problem', /only 0.5 GiB free/, /prune/],
+  [{ disk: { ...WELL.disk, freeBytes: 5e9 } }, 'warning', /only 4.7 GiB free/, /prune/],
+  [{ disk: { ...WELL.disk, freeFilesRatio: 0.01 } }, 'warning', /inodes/, /prune/],
+  [{ isClockSynchronized: false }, 'warning', /not synchronized/, /chrony/],
+  [{ warnings: ['a rule drops packets'] }, 'warning', /a rule drops packets/, /./],
+  [cluster({ isLocked: true }), 'problem', /locked/, /docker swarm unlock/],
+  [
+    cluster({ managers: [{ address: 'b:2377', error: 'ECONNREFUSED' }] }),
+    'problem',
+    /b:2377 does not answer: ECONNREFUSED/,
+    /open its port/,
+  ],
+  [
+    cluster({ managers: [{ address: 'b:2377', clockAheadMs: -90_000, errorMs: 10 }] }),
+    'problem',
+    /this host and b:2377 differ by 90.0 s/,
+    /chrony/,
+  ],
+  [
+    cluster({ overlay: [{ host: '10.0.0.3', isOpen: false }] }),
+    'problem',
+    /do not reach those on 10.0.0.3/,
+    /UDP port 4789/,
+  ],
+  [cluster({ nodes: [node('h1'), node('h2')] }), 'warning', /none may fail/, /promote/],
+  [
+    cluster({ nodes: [node('h1'), node('h2'), node('h3', { isReachable: false })] }),
+    'warning',
+    /h3 cannot be reached: none may fail/,
+    /bring it back/,
+  ],
+  [
+    cluster({ nodes: ['w1', 'w2', 'w3'].map((name) => node(name, { isManager: name === 'w1' })) }),
+    'warning',
+    /one manager/,
+    /promote two more/,
+  ],
+  [
+    cluster({ nodes: [node('h1'), node('h2', { version: '0.1.0' }), node('h3')] }),
+    'warning',
+    /0.2.0 on h1, h3; 0.1.0 on h2/,
+    /upgrade the others/,
+  ],
+  [
+    cluster({ nodes: [node('h1'), node('h2', { overlayMtu: 1150 }), node('h3')] }),
+    'warning',
+    /1450 on h1, h3; 1150 on h2/,
+    /same MTU/,
+  ],
+];
+for (const [what, level, text, remedy] of CASES) {
+  test(`${text} is a ${level} with its remedy, and stands first`, (t) => {
+    const [first] = findings({ ...WELL, ...what });
+    t.is(first?.level, level);
+    t.regex(first?.text ?? '', text);
+    t.regex(first?.remedy ?? '', remedy);
+  });
+}
+
+test('a clock that only a slow answer makes look wrong is not blamed', (t) => {
+  const managers = [{ address: 'a:2377', clockAheadMs: 1_500, errorMs: 900 }];
+  const found = findings({ ...WELL, ...cluster({ managers }) });
+  t.is(found.find(({ check }) => check === 'clock')?.level, 'ok');
+});

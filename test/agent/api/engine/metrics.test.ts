@@ -1,0 +1,123 @@
+// Tests a host's metrics over its real socket, and checks that a real Prometheus can scrape and query them.
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import anyTest, { type TestFn } from 'ava';
+import { parse } from 'yaml';
+import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts';
+import { managerMetrics } from '../../../../manager/control/metrics.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { containerConfig } from '../../../support/container-config.ts';
+import { EngineHost } from '../../../support/engine-host.ts';
+import { http } from '../../../support/engine-http.ts';
+import { freePort } from '../../../support/ports.ts';
+
+const MONITORING = resolve('deploy/monitoring');
+const TOOLS = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'prometheus/usr/bin');
+
+const test = anyTest as TestFn<{ host: EngineHost; port: number }>;
+let prometheus: ChildProcess | undefined;
+let stopServing: (() => Promise<void>) | undefined;
+
+test.before(async (t) => {
+  const port = await freePort();
+  const host = await EngineHost.start();
+  stopServing = await serveMetrics(host.dispatch, { address: '127.0.0.1', port }, silentLog);
+  t.context = { host, port };
+  host.managerMetrics = () =>
+    managerMetrics(host.store, host.consensus.status(), { wallMs: Date.now(), monotonicMs: 0 });
+  const labels = { 'com.docker.swarm.service.name': 'web', 'my"label': 'not shown' };
+  host.runtime.add(containerConfig('', { name: 'web.1.abc', labels }));
+});
+test.after.always(async (t) => {
+  if (prometheus?.exitCode === null) {
+    const ended = new Promise((resolve) => prometheus?.once('exit', resolve));
+    prometheus.kill('SIGKILL');
+    await ended;
+  }
+  await stopServing?.();
+  await t.context.host?.close();
+});
+
+test('a host tells of itself, its containers and its manager', async (t) => {
+  const { body, headers } = await http(t.context.host.socketPath, 'GET', '/metrics');
+  t.regex(String(headers['content-type']), /^text\/plain; version=0.0.4/);
+  t.regex(body, /^engine_daemon_container_states_containers\{state="running"\} 1$/m);
+  t.regex(body, /^swarm_node_manager 1$/m);
+  t.regex(body, /^swarm_manager_nodes\{state="ready"\} \d$/m);
+  t.regex(
+    body,
+    /^container_memory_usage_bytes\{id="\/docker\/[0-9a-f]+",name="web.1.abc",image="[^"]+",container_label_com_docker_swarm_service_name="web"\} \d+$/m,
+  );
+  t.notRegex(body, /not shown/);
+  const { stderr } = spawnSync(`${TOOLS}/promtool`, ['check', 'metrics'], {
+    input: body,
+    encoding: 'utf8',
+  });
+  // Ignore lint warnings about Docker's metric names, which existing dashboards depend on.
+  const complaints = stderr
+    .split('\n')
+    .filter((line) => !/^(swarm_manager_\w+_total .*)?$/.test(line));
+  t.deepEqual(complaints, []);
+});
+
+test('a second program cannot serve metrics at the same address, and is told so', async (t) => {
+  const { host, port } = t.context;
+  await t.throwsAsync(serveMetrics(host.dispatch, { address: '127.0.0.1', port }, silentLog), {
+    message: /cannot serve metrics on 127.0.0.1, port \d+: .*EADDRINUSE/,
+  });
+});
+
+test('a host is healthy, and ready once its manager has a leader', async (t) => {
+  const { socketPath } = t.context.host;
+  t.is((await http(socketPath, 'GET', '/healthz')).body, 'ok\n');
+  t.is((await http(socketPath, 'GET', '/readyz')).status, 200);
+});
+
+test('Prometheus reads them, and each query of the dashboard and the alerts has an answer', async (t) => {
+  const folder = join(t.context.host.folder, 'prometheus');
+  mkdirSync(folder);
+  const config = readFileSync(join(MONITORING, 'prometheus.yml'), 'utf8')
+    .replace('127.0.0.1:9323', `127.0.0.1:${t.context.port}`)
+    .replace('alerts.yml', join(MONITORING, 'alerts.yml'))
+    .replace('15s', '500ms');
+  writeFileSync(join(folder, 'prometheus.yml'), config);
+  const port = await freePort();
+  prometheus = spawn(
+    `${TOOLS}/prometheus`,
+    [
+      `--config.file=${folder}/prometheus.yml`,
+      `--storage.tsdb.path=${folder}/data`,
+      `--web.listen-address=127.0.0.1:${port}`,
+    ],
+    { stdio: 'ignore' },
+  );
+  const ask = async (expression: string) => {
+    const query = new URLSearchParams({ query: expression });
+    const answer = await fetch(`http://127.0.0.1:${port}/api/v1/query?${query}`);
+    return (await answer.json()) as { status: string; error?: string; data: { result: unknown[] } };
+  };
+  const twice = 'count_over_time(swarm_node_manager[1m]) > 1';
+  while ((await ask(twice).catch(() => undefined))?.data?.result.length !== 1) await delay(100);
+  const dashboard = JSON.parse(
+    readFileSync(join(MONITORING, 'grafana-dashboard.json'), 'utf8'),
+  ) as { panels: { title: string; targets?: { expr: string }[] }[] };
+  const queries = dashboard.panels.flatMap(({ title, targets = [] }) =>
+    targets.map(({ expr }) => ({ title, expr: expr.replaceAll('$__rate_interval', '1m') })),
+  );
+  t.true(queries.length > 15);
+  // These panels can be empty, because this cluster has no missing tasks and no autoscaled services.
+  const mayBeEmpty = /missing|follow their load|against target/;
+  for (const { title, expr } of queries) {
+    const { status, error, data } = await ask(expr);
+    t.is(status, 'success', `${title}: ${error}`);
+    if (!mayBeEmpty.test(title)) t.not(data.result.length, 0, title);
+  }
+  const rules = parse(readFileSync(join(MONITORING, 'alerts.yml'), 'utf8')) as {
+    groups: { rules: { alert: string; expr: string }[] }[];
+  };
+  for (const { alert, expr } of rules.groups.flatMap((group) => group.rules)) {
+    t.is((await ask(expr)).status, 'success', alert);
+  }
+});

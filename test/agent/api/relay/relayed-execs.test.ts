@@ -1,0 +1,16 @@
+import test from 'ava';
+import { RelayedExecs } from '../../../../agent/api/relay/relayed-execs.ts';
+
+test('execs are forgotten oldest first, but none that somebody is at', (t) => {
+  const execs = new RelayedExecs();
+  const place = { containerId: 'c', nodeId: 'n', nodeName: 'h', address: '' };
+  execs.add('held', place);
+  const release = execs.hold('held');
+  for (let i = 0; i < 1_100; i += 1) execs.add(`e${i}`, place);
+  t.is(execs.placeOf('held'), place);
+  t.is(execs.placeOf('e0'), undefined);
+  t.is(execs.placeOf('e1099'), place);
+  release();
+  execs.add('next', place);
+  t.is(execs.placeOf('held'), undefined);
+});

@@ -1,0 +1,43 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import test from 'ava';
+import { cpuDemandMs } from '../../../../agent/cluster/node/io/cpu-demand.ts';
+import { StartLimit } from '../../../../agent/cluster/node/start-limit.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test('a process that works is waited for, for ten minutes', async (t) => {
+  const clock = new ManualClock();
+  const limit = new StartLimit(clock, () => clock.monotonicMs() / 4);
+  await clock.advance(599_000);
+  t.false(limit.signal.aborted);
+  await clock.advance(1_000);
+  t.is(limit.signal.reason.message, 'not up after 600 s');
+  t.is(clock.timers, 0);
+});
+
+test('one that wants no CPU for 30 s is given up', async (t) => {
+  const clock = new ManualClock();
+  const limit = new StartLimit(clock, () => Math.min(clock.monotonicMs(), 50_000));
+  await clock.advance(79_000);
+  t.false(limit.signal.aborted);
+  await clock.advance(1_000);
+  t.is(limit.signal.reason.message, 'not up after 80 s');
+});
+
+test('nothing is counted after the end', async (t) => {
+  const clock = new ManualClock();
+  const limit = new StartLimit(clock, () => 0);
+  limit.end();
+  await clock.advance(60_000);
+  t.false(limit.signal.aborted);
+});
+
+test('a process that computes wants CPU time, one that sleeps does not', async (t) => {
+  const computes = spawn('sh', ['-c', 'while :; do :; done']);
+  const sleeps = spawn('sleep', ['60']);
+  t.teardown(() => [computes, sleeps].map((child) => child.kill()));
+  await Promise.all([once(computes, 'spawn'), once(sleeps, 'spawn')]);
+  while (cpuDemandMs(computes.pid ?? 0) < 300) await new Promise((done) => setTimeout(done, 20));
+  t.true(cpuDemandMs(sleeps.pid ?? 0) < 300);
+  t.is(cpuDemandMs(2 ** 30), 0);
+});

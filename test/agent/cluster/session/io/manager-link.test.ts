@@ -1,0 +1,95 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { managerLink } from '../../../../../agent/cluster/session/io/manager-link.ts';
+import { isShoalError, ShoalError } from '../../../../../shared/errors.ts';
+import {
+  type AgentMessage,
+  AttachNetworkRequest,
+  AttachNetworkResponse,
+  DispatcherService,
+  ManagerMessage,
+} from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { silentLog } from '../../../../../shared/log.ts';
+import { IdentityHolder } from '../../../../../shared/pki/identity.ts';
+import { createRootCa } from '../../../../../shared/pki/io/x509.ts';
+import { LinkServer } from '../../../../../shared/rpc/io/link-server.ts';
+import { linkPathOf, listenAt } from '../../../../../shared/rpc/io/link-socket.ts';
+import { handleBidi, handleUnary, RpcServer } from '../../../../../shared/rpc/io/server.ts';
+import { issueIdentity } from '../../../../support/identity.ts';
+
+/** Starts a local manager that acknowledges each heartbeat. */
+async function start(t: ExecutionContext) {
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-session-'));
+  const identity = new IdentityHolder(
+    issueIdentity(createRootCa(), 'n'.repeat(25), 'manager', 'c'.repeat(25)),
+  );
+  const server = new RpcServer({ identity });
+  server.serve(DispatcherService, {
+    session: handleBidi(async function* (requests: AsyncIterable<AgentMessage>) {
+      for await (const { message } of requests) {
+        const sequence = message?.$case === 'heartbeat' ? message.value.appliedRevision : 0;
+        yield ManagerMessage.create({ message: { $case: 'ack', value: { sequence } } });
+      }
+    }),
+    checkInbound: handleUnary(() => ({ reachable: true })),
+    getDriverSecret: handleUnary(() => ({ value: Buffer.alloc(0), doNotReuse: false })),
+    locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '' })),
+    publishLogs: handleBidi(async function* () {
+      yield {};
+    }) as never,
+    attachNetwork: handleUnary(async ({ containerName }) => {
+      if (containerName === 'lost') throw new ShoalError('not-found', 'network gone not found');
+      return AttachNetworkResponse.fromPartial({ addresses: ['10.0.1.2/24'] });
+    }),
+    detachNetwork: handleUnary(async () => ({})),
+  });
+  const path = join(folder, 'manager.sock');
+  await server.listenLocal(path);
+  const link = managerLink(identity);
+  t.teardown(async () => {
+    link.close();
+    await server.close(0);
+    await rm(folder, { recursive: true });
+  });
+  const beat = async () => {
+    const stream = link.open(`unix://${path}`);
+    try {
+      const answers = stream.messages[Symbol.asyncIterator]();
+      const value = { appliedRevision: 7 };
+      await stream.send({ message: { $case: 'heartbeat', value } });
+      return (await answers.next()).value;
+    } finally {
+      stream.cancel();
+    }
+  };
+  return { path, beat, link };
+}
+
+const ACK = { message: { $case: 'ack', value: { sequence: 7 } } };
+
+test("a session with this host's manager carries messages both ways", async (t) => {
+  const { beat } = await start(t);
+  t.like(await beat(), ACK);
+});
+
+test('a manager of an older version, which has no sessions on links, is reached by gRPC', async (t) => {
+  const { path, beat } = await start(t);
+  const old = new LinkServer(silentLog);
+  const caller = { nodeId: 'me', role: 'manager', clusterId: 'c', local: true } as const;
+  const listener = await listenAt(linkPathOf(path), (socket) => old.accept(socket, () => caller));
+  t.teardown(() => listener.close());
+  t.true(isShoalError(await t.throwsAsync(beat()), 'unimplemented'));
+  t.like(await beat(), ACK);
+});
+
+test('networks are asked for by calls of their own; refusals keep their code', async (t) => {
+  const { path, link } = await start(t);
+  const target = `unix://${path}`;
+  const request = (containerName: string) => AttachNetworkRequest.fromPartial({ containerName });
+  t.deepEqual((await link.attachNetwork(target, request('web'))).addresses, ['10.0.1.2/24']);
+  await link.detachNetwork(target, { ids: ['x'] });
+  const refusal = { code: 'not-found', message: 'network gone not found' };
+  await t.throwsAsync(link.attachNetwork(target, request('lost')), refusal);
+});

@@ -1,0 +1,51 @@
+import test from 'ava';
+import { interfaceNames, interfaceSysctls } from '../../../../agent/cluster/task/interfaces.ts';
+import type { Wiring } from '../../../../agent/network/model/types.ts';
+import { taskFixture, taskSpecFixture } from '../../../support/objects.ts';
+
+const NAME = 'com.docker.network.endpoint.ifname';
+const SYSCTLS = 'com.docker.network.endpoint.sysctls';
+
+/** `lan` is node-local, and the task publishes a port. */
+const taskOn = (options: Record<string, Record<string, string>>) =>
+  taskFixture({
+    spec: taskSpecFixture({
+      networks: Object.entries(options).map(([target, driverOptions]) => ({
+        target,
+        driverOptions,
+      })),
+    }),
+    networks: ['ingress', ...Object.keys(options)]
+      .filter((networkId) => networkId !== 'bridge')
+      .map((networkId) => ({ networkId, addresses: networkId === 'lan' ? [] : ['10.0.0.2/24'] })),
+  });
+
+test('interfaces without a name take the free ones, in the order of wiring', (t) => {
+  t.is(interfaceNames(taskOn({ app: {}, db: {} })), undefined);
+  t.deepEqual(interfaceNames(taskOn({ lan: {}, bridge: {}, app: {}, db: { [NAME]: 'eth0' } })), {
+    db: 'eth0',
+    ingress: 'eth1',
+    app: 'eth2',
+    bridge: 'eth3',
+    lan: 'eth4',
+  });
+  t.deepEqual(interfaceNames(taskOn({ lan: { [NAME]: 'wire' } })), {
+    ingress: 'eth0',
+    lan: 'wire',
+  });
+});
+
+test('sysctls of a network are set on its interface', (t) => {
+  const task = taskOn({
+    app: {},
+    db: { [SYSCTLS]: 'net.ipv4.conf.ifname.log_martians=1,net.ipv4.conf.IFNAME.forwarding=0' },
+  });
+  const interfaces = [
+    { networkId: 'app', name: 'eth0' },
+    { networkId: 'db', name: 'eth1' },
+  ];
+  t.deepEqual(interfaceSysctls(task, { interfaces } as unknown as Wiring), {
+    'net.ipv4.conf.eth1.log_martians': '1',
+    'net.ipv4.conf.eth1.forwarding': '0',
+  });
+});

@@ -1,0 +1,188 @@
+import { spawn } from 'node:child_process';
+import { createServer } from 'node:net';
+import test, { type ExecutionContext } from 'ava';
+import { hasUnread, openPortsOf } from '../../../../agent/cluster/task/io/listening.ts';
+import {
+  expectedPorts,
+  openPorts,
+  patienceMs,
+  untilReady,
+} from '../../../../agent/cluster/task/listening.ts';
+import { ManualClock, settle } from '../../../support/manual-clock.ts';
+import { taskFixture } from '../../../support/objects.ts';
+
+const HEAD =
+  '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';
+const line = (local: string, state: string) =>
+  `   0: ${local} 00000000:0000 ${state} 00000000:00000000 00:00000000 00000000     0        0 1 1 0000 100 0 0 10 0\n`;
+
+// Ports are in hexadecimal, so 0050 is port 80.
+const TABLES: readonly [what: string, table: string, found: boolean][] = [
+  ['nothing', HEAD, false],
+  ['a process that is gone', '', false],
+  ['every address', HEAD + line('00000000:0050', '0A'), true],
+  ['one address', HEAD + line('0B01500A:0050', '0A'), true],
+  ['another port', HEAD + line('00000000:1F90', '0A'), false],
+  ['a connection of that port', HEAD + line('0B01500A:0050', '01'), false],
+  ['127.0.0.1 only', HEAD + line('0100007F:0050', '0A'), false],
+  ['127.0.0.11 only', HEAD + line('0B00007F:0050', '0A'), false],
+  ['127.0.0.1 and another', HEAD + line('0100007F:0050', '0A') + line('0B01500A:0050', '0A'), true],
+  ['every IPv6 address', HEAD + line(`${'0'.repeat(32)}:0050`, '0A'), true],
+  ['::1 only', HEAD + line(`${'0'.repeat(24)}01000000:0050`, '0A'), false],
+  ['::ffff:127.0.0.1 only', HEAD + line(`${'0'.repeat(16)}FFFF00000100007F:0050`, '0A'), false],
+  ['::ffff:10.80.1.11', HEAD + line(`${'0'.repeat(16)}FFFF00000B01500A:0050`, '0A'), true],
+];
+
+for (const [what, table, found] of TABLES) {
+  test(`who can be reached on port 80: ${what}`, (t) => {
+    t.is(openPorts(table, 'tcp').includes('80/tcp'), found);
+  });
+}
+
+test('a UDP socket is open unless it is connected', (t) => {
+  const table = HEAD + line('00000000:0035', '07') + line('0B01500A:8000', '01');
+  t.deepEqual(openPorts(table, 'udp'), ['53/udp']);
+});
+
+const PUBLISHED = [
+  { protocol: 'tcp', targetPort: 80 },
+  { protocol: 'udp', targetPort: 53 },
+  { protocol: '', targetPort: 443 },
+] as never;
+const NETWORKS = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }] as never;
+const HOST = { networks: [{ target: 'host' }] } as never;
+
+for (const [what, task, expected] of [
+  ['published ones go first', { ports: PUBLISHED, networks: NETWORKS }, '80/tcp 53/udp 443/tcp'],
+  ['exposed ones', { networks: NETWORKS }, '8080/tcp 90/udp'],
+  ['without a network only published ones', { ports: PUBLISHED }, '80/tcp 53/udp 443/tcp'],
+  ['without a network and published ones', {}, undefined],
+  ['in the network of the host', { ports: PUBLISHED, spec: HOST }, undefined],
+] as const) {
+  test(`ports that a task should open: ${what}`, (t) => {
+    const ports = expectedPorts(taskFixture(task), ['8080', '90/udp'])?.ports;
+    t.is(ports && [...ports].join(' '), expected);
+  });
+}
+
+// The last column is how many seconds a task with these open ports is kept out of load balancing.
+const WAITS: readonly [published: string, exposed: string, open: string, seconds: number][] = [
+  ['80/tcp', '', '', 30],
+  ['80/tcp', '', '9000/tcp', 30],
+  ['80/tcp', '', '80/tcp', 0],
+  ['80/tcp 443/tcp', '', '443/tcp', 0],
+  ['53/udp', '', '', 3],
+  ['53/udp', '', '53/udp', 0],
+  ['53/tcp 53/udp', '', '53/udp', 0],
+  ['', '80/tcp', '', 10],
+  ['', '80/tcp', '40000/udp', 10],
+  ['', '80/tcp', '9000/tcp', 5],
+  ['', '80/tcp', '80/tcp', 0],
+  ['', '53/udp', '', 3],
+  ['', '', '', 3],
+  ['', '', '40000/udp', 3],
+  ['', '', '9000/tcp', 0],
+];
+
+const set = (ports: string) => new Set(ports.split(' ').filter((port) => port !== ''));
+
+for (const [published, exposed, open, seconds] of WAITS) {
+  const named = `published "${published}", exposed "${exposed}", open "${open}"`;
+  test(`a task is waited for ${seconds} s: ${named}`, (t) => {
+    const expected = { ports: set(published || exposed), arePublished: published !== '' };
+    t.is(patienceMs(set(open), expected), seconds * 1_000);
+  });
+}
+
+function waiting(t: ExecutionContext, ranMs = 0) {
+  const clock = new ManualClock();
+  const stop = new AbortController();
+  const seen = { open: set(''), looks: 0, notYet: 0, over: '' };
+  const look = async () => {
+    seen.looks += 1;
+    return seen.open;
+  };
+  const notYet = () => {
+    seen.notYet += 1;
+  };
+  const options = { clock, signal: stop.signal, ranMs, notYet };
+  const expected = { ports: set('80/tcp'), arePublished: true };
+  void untilReady(look, expected, options).then((end) => {
+    seen.over = stop.signal.aborted ? 'stopped' : end;
+  });
+  t.teardown(() => stop.abort());
+  return { clock, stop, seen };
+}
+
+test('a process that listens soon is seen at once', async (t) => {
+  const { clock, seen } = waiting(t);
+  await clock.advance(50);
+  t.deepEqual([seen.over, seen.notYet], ['', 1]);
+  seen.open = set('80/tcp');
+  await clock.advance(100);
+  t.deepEqual([seen.over, seen.notYet], ['listening', 1]);
+});
+
+test('a process that never listens is looked at four times a second, and for a bounded time', async (t) => {
+  const { clock, seen } = waiting(t);
+  for (let second = 0; second < 29; second++) await clock.advance(1_000);
+  t.deepEqual([seen.over, seen.notYet], ['', 1]);
+  t.true(seen.looks > 100 && seen.looks < 130, String(seen.looks));
+  await clock.advance(2_000);
+  t.is(seen.over, 'silent');
+});
+
+test('a process that has run for long is ready at the first look', async (t) => {
+  const { seen } = waiting(t, 60_000);
+  await settle();
+  t.deepEqual([seen.over, seen.notYet, seen.looks], ['silent', 0, 1]);
+});
+
+test('the wait ends with its signal', async (t) => {
+  const { clock, seen, stop } = waiting(t);
+  await clock.advance(20);
+  stop.abort();
+  await settle();
+  t.is(seen.over, 'stopped');
+});
+
+test('of a real process', async (t) => {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, '0.0.0.0', resolve));
+  t.teardown(() => server.close());
+  const address = server.address();
+  const port = typeof address === 'object' && address !== null ? address.port : 0;
+  const open = await openPortsOf(process.pid);
+  t.true(open.has(`${port}/tcp`));
+  t.false(open.has('1/tcp'));
+  t.is((await openPortsOf(0x7fffffff)).size, 0);
+});
+
+test('a process has unread input as long as a connection is not accepted, or its data not read', async (t) => {
+  // A server in this process would accept connections automatically, so use a separate process that the test can stop.
+  const code = `const server = require('net').createServer((s) => s.on('data', () => s.end()));
+    server.listen(0, '127.0.0.1', () => process.stdout.write(String(server.address().port)));`;
+  const child = spawn('unshare', [
+    '--net',
+    'sh',
+    '-c',
+    `ip link set lo up; exec "${process.execPath}" -e "$0"`,
+    code,
+  ]);
+  t.teardown(() => child.kill('SIGKILL'));
+  const port = String(await new Promise((resolve) => child.stdout.once('data', resolve)));
+  const pid = child.pid ?? 0;
+  t.false(await hasUnread(pid));
+  child.kill('SIGSTOP');
+  const client = spawn('nsenter', [
+    ...['--target', String(pid), '--net', process.execPath, '-e'],
+    `const s = require('net').connect(${port}, '127.0.0.1', () => { s.write('x'); console.log('sent') }); s.resume();`,
+  ]);
+  t.teardown(() => client.kill('SIGKILL'));
+  await new Promise((resolve) => client.stdout.once('data', resolve));
+  t.true(await hasUnread(pid));
+  child.kill('SIGCONT');
+  await new Promise((resolve) => client.once('exit', resolve));
+  t.false(await hasUnread(pid));
+  t.false(await hasUnread(0x7fffffff));
+});

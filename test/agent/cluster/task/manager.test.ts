@@ -1,0 +1,186 @@
+import test from 'ava';
+import {
+  SERVICE_ID_LABEL,
+  TASK_ID_LABEL,
+} from '../../../../agent/cluster/task/container-config.ts';
+import { TaskManager } from '../../../../agent/cluster/task/manager.ts';
+import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
+import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
+import type { Images } from '../../../../agent/image/types.ts';
+import type { DataPlane, LocalTask } from '../../../../agent/network/model/types.ts';
+import { type AssignmentChange, Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
+import { ManualClock, settle } from '../../../support/manual-clock.ts';
+import { taskFixture } from '../../../support/objects.ts';
+import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
+
+function manager(
+  runtime: FakeRuntime,
+  deps: {
+    clock?: ManualClock;
+    save?: () => Promise<void>;
+    adopt?: (tasks: readonly LocalTask[]) => Promise<void>;
+    dataPlane?: FakeDataPlane;
+  } = {},
+): TaskManager {
+  const { clock = new ManualClock(), save = async () => undefined } = deps;
+  const { dataPlane = new FakeDataPlane() } = deps;
+  return new TaskManager({
+    hostNetworks: fakeHostNetworks(),
+    runtime: runtime as unknown as Runtime,
+    images: new FakeImages() as unknown as Images,
+    gate: { admit: async () => undefined },
+    dataPlane: Object.assign(dataPlane, {
+      setView: () => undefined,
+      adopt: deps.adopt ?? (async () => undefined),
+    }) as unknown as DataPlane,
+    volumes: {
+      ensure: async (name) => ({ name, mountpoint: name }),
+      removeAnonymous: async () => undefined,
+    },
+    volumeClaims: new VolumeClaims(),
+    openPorts: async () => new Set<string>(),
+    hasUnread: async () => false,
+    health: new HealthBook(),
+    hostNames: async () => ({ resolvConf: '', hosts: '' }),
+    host: {
+      nodeId: 'node',
+      hostname: 'h1',
+      architecture: 'x86_64',
+      os: 'linux',
+      address: '192.0.2.10',
+    },
+    file: { load: async () => undefined, save },
+    newContainerId: () => 'new',
+    registryAuth: () => undefined,
+    report: () => undefined,
+    clock,
+    log: silentLog,
+  });
+}
+
+test('a node that leaves before its managers said a word removes what its tasks left', async (t) => {
+  const runtime = new FakeRuntime();
+  const config = (id: string, labels: Record<string, string>) =>
+    ({ id, labels, mounts: [], network: { mode: 'none' } }) as unknown as Container['config'];
+  runtime.put({ config: config('task', { [TASK_ID_LABEL]: 't1' }), state: stateOf('running') });
+  runtime.put({ config: config('other', {}), state: stateOf('running') });
+  const tasks = manager(runtime);
+  await tasks.adopt();
+  t.is((await runtime.list()).length, 2, 'until somebody says that it is over');
+  await tasks.removeAll();
+  t.deepEqual([...runtime.lives.keys()], ['other']);
+});
+
+test('measured() names the tasks of services that are to be measured, and no others', async (t) => {
+  const tasks = manager(new FakeRuntime());
+  await tasks.adopt();
+  const task = (id: string, serviceId: string): AssignmentChange => ({
+    key: `task/${id}`,
+    item: { item: { $case: 'task', value: taskFixture({ id, serviceId }) } },
+  });
+  const assign = (complete: boolean, changes: AssignmentChange[]) =>
+    tasks.assignments(Assignments.fromPartial({ complete, revision: 1, changes }));
+  assign(true, [task('t1', 'web'), task('t2', 'web'), task('t3', 'db')]);
+  t.deepEqual(tasks.measured(), []);
+  const sampling = { serviceId: 'web', resources: true, requests: false };
+  assign(false, [{ key: 'sampling/web', item: { item: { $case: 'sampling', value: sampling } } }]);
+  t.deepEqual(
+    tasks.measured().map(({ containerId: _, ...rest }) => rest),
+    ['t1', 't2'].map((taskId) => ({ taskId, ...sampling })),
+  );
+  assign(false, [{ key: 'sampling/web' }]);
+  t.deepEqual(tasks.measured(), []);
+  await tasks.removeAll();
+});
+
+test('removeAll() is the last word: assignments are not saved after it', async (t) => {
+  const clock = new ManualClock();
+  const written = Promise.withResolvers<void>();
+  let saves = 0;
+  const save = () => {
+    saves++;
+    return written.promise;
+  };
+  const tasks = manager(new FakeRuntime(), { clock, save });
+  await tasks.adopt();
+  tasks.assignments(Assignments.fromPartial({ complete: true, revision: 1 }));
+  await clock.advance(600);
+  t.is(saves, 1);
+  tasks.assignments(Assignments.fromPartial({ appliesTo: 1, resultsIn: 2, revision: 2 }));
+  let isDone = false;
+  const done = tasks.removeAll().then(() => {
+    isDone = true;
+  });
+  await settle();
+  t.false(isDone, 'one is being written');
+  written.resolve();
+  await done;
+  await clock.advance(600);
+  t.is(saves, 1);
+});
+
+test('a container whose task the saved assignments lack keeps its wiring, and gets its ports later', async (t) => {
+  const runtime = new FakeRuntime();
+  const endpoint = (networkId: string, address: string) => ({ networkId, address });
+  const config = {
+    id: 'c1',
+    hostname: 'web',
+    labels: { [TASK_ID_LABEL]: 't1', [SERVICE_ID_LABEL]: 'web' },
+    mounts: [],
+    network: { mode: 'netns', path: '', endpoints: [endpoint('front', '10.0.1.9/24')] },
+  } as unknown as Container['config'];
+  runtime.put({ config, state: stateOf('running') });
+  const adopted: (readonly LocalTask[])[] = [];
+  const adopt = async (tasks: readonly LocalTask[]) => {
+    adopted.push(tasks);
+  };
+  const tasks = manager(runtime, { adopt });
+  await tasks.adopt();
+  const attachments = [endpoint('front', '10.0.1.9/24')];
+  const known = { taskId: 't1', serviceId: 'web', hostname: 'web', attachments, hostPorts: [] };
+  t.deepEqual(adopted, [[known]]);
+  const ports = [
+    { name: '', protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'host' },
+  ];
+  const value = taskFixture({ id: 't1', serviceId: 'web', ports });
+  const changes = [{ key: 'task/t1', item: { item: { $case: 'task' as const, value } } }];
+  tasks.assignments(Assignments.fromPartial({ complete: true, revision: 1, changes }));
+  t.deepEqual(
+    adopted[1]?.map(({ taskId, hostPorts }) => ({ taskId, hostPorts })),
+    [{ taskId: 't1', hostPorts: ports }],
+  );
+  await tasks.removeAll();
+});
+
+test('tasks of a host that was lost stop once its own tables lead to others, or do not in time', async (t) => {
+  for (const isShown of [true, false]) {
+    const runtime = new FakeRuntime();
+    const clock = new ManualClock();
+    const dataPlane = new FakeDataPlane();
+    const tasks = manager(runtime, { clock, dataPlane });
+    await tasks.adopt();
+    const assign = (revision: number, desiredState: TaskState) => {
+      const status = { state: TaskState.ASSIGNED };
+      const spec = { container: { image: 'web:1' } };
+      const value = taskFixture({ id: 't1', serviceId: 'web', spec, desiredState, status });
+      const changes = [{ key: 'task/t1', item: { item: { $case: 'task' as const, value } } }];
+      tasks.assignments(Assignments.fromPartial({ complete: true, revision, changes }));
+    };
+    assign(1, TaskState.RUNNING);
+    await settle();
+    t.is(runtime.log.at(-1), 'start');
+    dataPlane.appliedRevision = 1;
+    assign(7, TaskState.SHUTDOWN);
+    await clock.advance(5_000);
+    t.is(runtime.log.at(-1), 'start', 'clients are still led to it');
+    if (isShown) dataPlane.apply(7);
+    else await clock.advance(5_000);
+    await settle();
+    t.true(runtime.log.includes('kill 15'));
+    await tasks.removeAll();
+  }
+});

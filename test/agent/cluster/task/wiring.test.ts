@@ -1,0 +1,56 @@
+import test from 'ava';
+import {
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+} from '../../../../agent/cluster/task/container-config.ts';
+import {
+  isOnNodeLocalAlone,
+  nodeLocalAttachment,
+  wiredTask,
+} from '../../../../agent/cluster/task/wiring.ts';
+import type { ContainerConfig } from '../../../../agent/containers/runtime/types.ts';
+import { taskNamespace } from '../../../../agent/network/model/names.ts';
+
+const OVERLAY = { networkId: 'app', address: '10.0.1.5/24', address6: 'fd00::5/64' };
+const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };
+/** A node-local network that is defined in the cluster, so its id has the cluster's format. */
+const LAN_ID = 'lan'.padEnd(25, '0');
+const LAN = { networkId: LAN_ID, address: '10.8.0.16/24', endpointId: 'e1', aliases: ['www'] };
+
+const containerOn = (...endpoints: object[]) =>
+  ({
+    labels: { [TASK_ID_LABEL]: 'task', [SERVICE_NAME_LABEL]: 'web' },
+    network: { mode: 'netns', endpoints },
+    ports: [{ protocol: 'udp', target: 53, published: 5353 }],
+  }) as unknown as ContainerConfig;
+
+test('the data plane and the host each adopt their part of a container', (t) => {
+  const config = containerOn(OVERLAY, BRIDGE, LAN);
+  t.false(isOnNodeLocalAlone(config));
+  t.like(wiredTask('task', config), { attachments: [OVERLAY], isBridged: true });
+  t.like(nodeLocalAttachment(config), {
+    sharedNamespace: taskNamespace('task'),
+    endpoints: [
+      { network: LAN_ID, address: '10.8.0.16', aliases: ['web', 'www'], interfaceName: 'eth2' },
+    ],
+  });
+  t.deepEqual(nodeLocalAttachment(config)?.ports, []);
+  t.is(nodeLocalAttachment(containerOn(OVERLAY)), undefined);
+});
+
+test('on node-local networks alone the host has the namespace and the ports', (t) => {
+  t.true(isOnNodeLocalAlone(containerOn(LAN)));
+  t.like(nodeLocalAttachment(containerOn(LAN)), {
+    sharedNamespace: undefined,
+    ports: [{ protocol: 'udp', target: 53, first: 5353, last: 5353 }],
+  });
+});
+
+test('interfaces that the service has named keep their names when they are adopted', (t) => {
+  const config = containerOn(
+    { ...OVERLAY, interfaceName: 'app' },
+    { ...LAN, interfaceName: 'eth0' },
+  );
+  t.like(wiredTask('task', config), { interfaceNames: { app: 'app' } });
+  t.like(nodeLocalAttachment(config), { endpoints: [{ interfaceName: 'eth0' }] });
+});

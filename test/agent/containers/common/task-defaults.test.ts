@@ -1,0 +1,57 @@
+import test from 'ava';
+import {
+  NO_TASK_DEFAULTS,
+  withTaskDefaults,
+} from '../../../../agent/containers/common/task-defaults.ts';
+import { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+
+const DEFAULTS = {
+  nameservers: ['10.0.0.2'],
+  dnsSearch: ['corp.example'],
+  dnsOptions: [],
+  ulimits: [
+    { name: 'nofile', soft: 1, hard: 2 },
+    { name: 'core', soft: 0, hard: 0 },
+  ],
+  logDriver: 'json-file' as const,
+  logOptions: { 'max-size': '1m', 'max-file': '2' },
+  init: true,
+};
+
+test('the host’s settings count where the service has none', (t) => {
+  const task = Task.fromPartial({
+    spec: {
+      container: {
+        image: 'web:1',
+        dns: { nameservers: ['1.1.1.1'] },
+        ulimits: [{ name: 'nofile', soft: 5, hard: 6 }],
+      },
+      logDriver: { name: 'json-file', options: { 'max-file': '9' } },
+    },
+  });
+  const { spec } = withTaskDefaults(task, DEFAULTS);
+  t.deepEqual(spec?.container?.dns, {
+    nameservers: ['1.1.1.1'],
+    search: ['corp.example'],
+    options: [],
+  });
+  t.deepEqual(spec?.container?.ulimits, [
+    { name: 'nofile', soft: 5, hard: 6 },
+    { name: 'core', soft: 0, hard: 0 },
+  ]);
+  t.true(spec?.container?.init);
+  t.deepEqual(spec?.logDriver, {
+    name: 'json-file',
+    options: { 'max-size': '1m', 'max-file': '9' },
+  });
+  t.is(withTaskDefaults(task, NO_TASK_DEFAULTS), task);
+});
+
+test('the host’s log options are for its log driver only', (t) => {
+  const logDriver = (own: object) => {
+    const task = Task.fromPartial({ spec: { container: { image: 'web:1' }, ...own } });
+    return withTaskDefaults(task, { ...DEFAULTS, logDriver: 'local' }).spec?.logDriver;
+  };
+  t.deepEqual(logDriver({}), { name: 'local', options: DEFAULTS.logOptions });
+  t.deepEqual(logDriver({ logDriver: { name: 'none' } }), { name: 'none', options: {} });
+});

@@ -1,0 +1,18 @@
+import test from 'ava';
+import { cgroupPath, cgroupPlace } from '../../../../agent/containers/runtime/cgroup-place.ts';
+
+test('a container lies with all others, below a group of its own choice, or in a slice', (t) => {
+  const place = (cgroupParent?: string) =>
+    cgroupPlace({ id: 'c1', ...(cgroupParent && { cgroupParent }) }, '/shoal');
+  t.deepEqual(place(), { path: '/shoal/c1', specified: '/shoal/c1', isScope: false });
+  t.is(place('/mine').path, '/mine/c1');
+  t.is(place('/mine.slice').path, '/mine.slice/c1');
+  const slice = place('batch-night.slice');
+  t.deepEqual(slice, {
+    path: '/batch.slice/batch-night.slice/shoal-c1.scope',
+    specified: 'batch-night.slice:shoal:c1',
+    isScope: true,
+  });
+  t.is(cgroupPath(slice.specified), slice.path);
+  t.is(cgroupPath('/mine/c1'), '/mine/c1');
+});

@@ -1,0 +1,43 @@
+import test from 'ava';
+import { HeldOutput } from '../../../../agent/containers/runtime/held-output.ts';
+
+function held() {
+  const calls: string[] = [];
+  const output = new HeldOutput({
+    pause: () => calls.push('pause'),
+    resume: () => calls.push('resume'),
+  });
+  return { output, calls };
+}
+
+test('the source waits while too much is unread, and goes on when there is room', async (t) => {
+  const { output, calls } = held();
+  output.push(1, Buffer.alloc(200_000));
+  t.deepEqual(calls, []);
+  output.push(2, Buffer.alloc(100_000));
+  t.deepEqual(calls, ['pause']);
+  const reader = output.read();
+  const sizes = [await reader.next(), await reader.next()].map(({ value }) => value?.data.length);
+  t.deepEqual(sizes, [200_000, 100_000]);
+  t.is(calls[1], 'resume');
+  t.true(output.isEmpty);
+});
+
+test('a reader waits for what comes, and reads all that came before the end', async (t) => {
+  const { output } = held();
+  const reading = Array.fromAsync(output.read(), ({ stream, data }) => `${stream}${data}`);
+  await Promise.resolve();
+  output.push(1, Buffer.from('a'));
+  output.push(2, Buffer.from('b'));
+  output.finish();
+  t.deepEqual(await reading, ['1a', '2b']);
+});
+
+test('what nobody will read makes nothing wait', (t) => {
+  const { output, calls } = held();
+  output.push(1, Buffer.alloc(300_000));
+  output.discard();
+  output.push(1, Buffer.alloc(300_000));
+  t.deepEqual(calls, ['pause', 'resume']);
+  t.true(output.isEmpty);
+});

@@ -1,0 +1,23 @@
+import { tmpdir } from 'node:os';
+import test from 'ava';
+import { prepareBinds } from '../../../../../agent/containers/runtime/io/binds.ts';
+
+const bind = (submounts: 'read-only' | 'forced') =>
+  ({
+    type: 'bind',
+    source: tmpdir(),
+    target: '/m',
+    readOnly: true,
+    propagation: 'rprivate',
+    recursive: true,
+    submounts,
+  }) as const;
+
+test('before Linux 5.12 mounts below a read-only bind stay writable, unless that was ruled out', async (t) => {
+  const both = [bind('read-only'), bind('forced')];
+  t.deepEqual(await prepareBinds(both, undefined, '6.1.0-18-amd64'), both);
+  t.like(await prepareBinds([bind('read-only')], undefined, '5.10.0'), [{ submounts: 'writable' }]);
+  await t.throwsAsync(prepareBinds(both, undefined, '5.10.0'), {
+    message: /^bind-recursive=readonly of \/m needs Linux 5.12, and this host has 5.10.0/,
+  });
+});

@@ -1,0 +1,48 @@
+import test from 'ava';
+import {
+  containerContexts,
+  isOfSystem,
+  selinuxContexts,
+} from '../../../../agent/containers/runtime/selinux.ts';
+import fc from '../../../support/properties.ts';
+
+test('the contexts are those of the host policy, else those of container-selinux', (t) => {
+  const text = 'process = "system_u:system_r:my_t:s0"\ncontent = "x"\nfile = "u:r:my_file_t:s0"\n';
+  t.deepEqual(selinuxContexts(text), {
+    process: 'system_u:system_r:my_t:s0',
+    files: 'u:r:my_file_t:s0',
+  });
+  t.is(selinuxContexts('').process, 'system_u:system_r:container_t:s0');
+});
+
+test('each container has two categories of its own, in order', (t) => {
+  const id = fc.array(fc.constantFrom(...'0123456789abcdef'), { minLength: 64, maxLength: 64 });
+  fc.assert(
+    fc.property(id, (digits) => {
+      const contexts = containerContexts(selinuxContexts(''), { id: digits.join('') });
+      const { process, files } = contexts ?? { process: '', files: '' };
+      const [, low, high] = /:s0:c(\d+),c(\d+)$/.exec(process) ?? [];
+      t.true(Number(low) < Number(high) && Number(high) < 1024, process);
+      t.true(files.endsWith(`:c${low},c${high}`));
+    }),
+  );
+});
+
+test('parts of the contexts are chosen, or all confinement is left out', (t) => {
+  const id = 'c0ffee'.repeat(8);
+  const of = (labels: string[], more = {}) =>
+    containerContexts(selinuxContexts(''), { id, security: { labels }, ...more });
+  t.deepEqual(of(['type:my_t', 'level:s0:c1,c2', 'filetype:my_file_t']), {
+    process: 'system_u:system_r:my_t:s0:c1,c2',
+    files: 'system_u:object_r:my_file_t:s0:c1,c2',
+  });
+  t.is(of(['disable']), undefined);
+  t.is(of([], { security: { privileged: true } }), undefined);
+  t.is(of([], { namespaces: { pid: 'host' } }), undefined);
+  t.regex(of(['type:my_t'], { namespaces: { pid: 'host' } })?.process ?? '', /:my_t:/);
+});
+
+test('folders of the system keep their context, and what people put below them may change it', (t) => {
+  const paths = ['/', '/usr', '/home', '/home/ann', '/srv/web', '/var/lib/app'];
+  t.deepEqual(paths.filter(isOfSystem), ['/', '/usr', '/home']);
+});

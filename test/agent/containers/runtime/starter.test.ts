@@ -1,0 +1,40 @@
+import test from 'ava';
+import { Entry } from '../../../../agent/containers/runtime/entry.ts';
+import { NEW_LIFE } from '../../../../agent/containers/runtime/record.ts';
+import { Starter, type StarterParts } from '../../../../agent/containers/runtime/starter.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { containerConfig } from '../../../support/container-config.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test('what a start leaves while containerd is away is not forgotten', async (t) => {
+  let isAway = true;
+  const parts = {
+    table: { holds: () => true, saveLife: async () => undefined },
+    store: {
+      createTask: async () => 7,
+      startTask: () => Promise.reject(new ShoalError('internal', 'no answer to Start')),
+      killAndDeleteTask: async () => {
+        if (isAway) throw new ShoalError('unavailable', 'containerd is away');
+      },
+    },
+    streams: {
+      during: (_: unknown, create: (streams: object) => Promise<number>) => create({}),
+      connectWaiting: async () => undefined,
+    },
+    logSupervisor: { supervise: async () => undefined },
+    clock: new ManualClock(),
+    log: silentLog,
+  } as unknown as StarterParts;
+  const start = async () => {
+    const entry = new Entry(containerConfig('true'), NEW_LIFE, '');
+    entry.isSpecified = true;
+    entry.mounts = [];
+    const started = new Starter(parts).start(entry, new AbortController().signal);
+    await t.throwsAsync(started, { message: 'no answer to Start' });
+    return entry.taskLeft;
+  };
+  t.true(await start());
+  isAway = false;
+  t.false(await start());
+});

@@ -1,0 +1,56 @@
+import test from 'ava';
+import { parseDump } from '../../../../agent/network/kernel/conntrack.ts';
+import { isLegacyConnection } from '../../../../agent/network/kernel/legacy-flows.ts';
+import { attribute, message, NLA_NESTED } from '../../../../agent/network/kernel/netlink.ts';
+import { parseCidr } from '../../../../shared/model/cidr.ts';
+import fc from '../../../support/properties.ts';
+
+const [TCP, UDP] = [6, 17];
+const octets = (address: string) => address.split('.').map(Number);
+const tuple = (type: number, protocol: number, source: string, destination: string) =>
+  attribute(NLA_NESTED | type, [
+    ...attribute(NLA_NESTED | 1, [
+      ...attribute(1, octets(source)),
+      ...attribute(2, octets(destination)),
+    ]),
+    ...attribute(NLA_NESTED | 2, attribute(1, [protocol])),
+  ]);
+const entry = (protocol: number, source: string, destination: string, server = destination) =>
+  message(0x100, 0, [
+    2,
+    0,
+    0,
+    0,
+    ...tuple(1, protocol, source, destination),
+    ...tuple(2, protocol, server, source),
+  ]);
+
+test('connections from or to a task are legacy connections, but not UDP to a hidden server', (t) => {
+  const dump = [
+    ...entry(UDP, '10.0.0.5', '192.0.2.9'),
+    ...entry(UDP, '192.0.2.9', '192.0.2.1', '10.0.0.5'),
+    ...entry(TCP, '192.0.2.1', '10.0.0.5'),
+    ...entry(UDP, '192.0.2.1', '10.0.0.2'),
+    ...entry(TCP, '192.0.2.1', '192.0.2.9'),
+    ...message(3, 0, [0, 0, 0, 0]),
+  ];
+  const { connections, isDone } = parseDump(Uint8Array.from(dump));
+  const subnets = ['10.0.0.0/24'].flatMap((subnet) => parseCidr(subnet) ?? []);
+  t.true(isDone);
+  t.deepEqual(
+    connections.map((connection) => isLegacyConnection(connection, subnets)),
+    [true, true, true, false, false],
+  );
+});
+
+test('parseDump() terminates on a damaged message and returns at most its one entry', (t) => {
+  const whole = entry(TCP, '192.0.2.1', '10.0.0.5');
+  const damage = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { maxLength: 4 });
+  fc.assert(
+    fc.property(damage, fc.nat(whole.length), (changes, length) => {
+      const bytes = Uint8Array.from(whole);
+      for (const [at, value] of changes) bytes[at] = value;
+      t.true(parseDump(bytes.subarray(0, length)).connections.length <= 1);
+    }),
+  );
+});

@@ -1,0 +1,233 @@
+import test from 'ava';
+import {
+  type ForeignFilter,
+  foreignChains,
+  foreignWarnings,
+  legacyPassCommands,
+  legacyUnpassCommands,
+  linksInZones,
+  listCommand,
+  passCommands,
+  unpassCommands,
+  userChains,
+  zoneArguments,
+} from '../../../../agent/network/kernel/foreign.ts';
+
+const FORWARD: ForeignFilter = {
+  family: 'ip',
+  table: 'filter',
+  name: 'FORWARD',
+  hook: 'forward',
+  policy: 'accept',
+  text: '',
+};
+const INPUT: ForeignFilter = { ...FORWARD, name: 'INPUT', hook: 'input' };
+const chain = (policy: string, ...rules: string[]) =>
+  `table ip filter {\n\tchain FORWARD { # handle 1\n\t\ttype filter hook forward priority filter; policy ${policy};\n${rules
+    .map((rule) => `\t\t${rule}\n`)
+    .join('')}\t}\n}\n`;
+const OURS = [
+  'iifname "sw-*"  counter packets 3 bytes 180 accept # handle 7',
+  'oifname "sw-*" counter packets 0 bytes 0 accept # handle 8',
+];
+
+test('foreignChains() names the base filters that see forwarded and incoming packets, ours left out', (t) => {
+  const base = (fields: object) => ({
+    chain: { family: 'ip', table: 'filter', name: 'x', type: 'filter', prio: 0, ...fields },
+  });
+  const json = JSON.stringify({
+    nftables: [
+      { metainfo: { version: '1.0.6' } },
+      base({ name: 'FORWARD', hook: 'forward', policy: 'drop' }),
+      base({ family: 'inet', table: 'mine', name: 'in', hook: 'input', policy: 'accept' }),
+      base({ family: 'ip6', hook: 'forward', policy: 'drop' }),
+      base({ family: 'ip6', name: 'FORWARD', hook: 'forward', policy: 'drop' }),
+      base({ hook: 'output', policy: 'drop' }),
+      base({ type: 'nat', hook: 'input', policy: 'accept' }),
+      base({ table: 'swi', name: 'transit', hook: 'forward', policy: 'accept' }),
+      { chain: { family: 'ip', table: 'filter', name: 'DOCKER-USER' } },
+    ],
+  });
+  t.deepEqual(foreignChains(json), [
+    { family: 'ip', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
+    { family: 'inet', table: 'mine', name: 'in', hook: 'input', policy: 'accept' },
+    { family: 'ip6', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
+  ]);
+  t.deepEqual(foreignChains('{"nftables": [{"metainfo": {}}]}'), []);
+});
+
+test('only chains that can be in the way are listed', (t) => {
+  t.is(listCommand(FORWARD), 'list chain ip filter FORWARD');
+  const mine = { ...FORWARD, family: 'inet', table: 'mine', name: 'forwarding' };
+  t.is(listCommand(mine), undefined);
+  t.is(listCommand({ ...mine, policy: 'drop' }), 'list chain inet mine forwarding');
+  t.is(listCommand({ ...mine, table: 'firewalld' }), 'list table inet firewalld');
+});
+
+test('a policy of DROP gets our rules at its top, once', (t) => {
+  const drop = { ...FORWARD, policy: 'drop', text: chain('drop') };
+  t.deepEqual(passCommands([drop]), [
+    'insert rule ip filter FORWARD iifname "sw-*" counter accept',
+    'insert rule ip filter FORWARD oifname "sw-*" counter accept',
+  ]);
+  t.deepEqual(passCommands([{ ...drop, text: chain('drop', ...OURS) }]), []);
+  t.deepEqual(passCommands([{ ...drop, text: chain('drop', ...OURS.slice(1)) }]), [
+    'insert rule ip filter FORWARD iifname "sw-*" counter accept',
+  ]);
+});
+
+test('rules of the administrator for Docker come first', (t) => {
+  const text = chain(
+    'drop',
+    'counter packets 0 bytes 0 jump DOCKER-USER # handle 3',
+    'counter packets 0 bytes 0 jump DOCKER-FORWARD # handle 4',
+  );
+  t.deepEqual(passCommands([{ ...FORWARD, policy: 'drop', text }]), [
+    'add rule ip filter FORWARD handle 3 iifname "sw-*" counter accept',
+    'add rule ip filter FORWARD handle 3 oifname "sw-*" counter accept',
+  ]);
+});
+
+const JUMPS = [
+  'iifname "sw-*" counter packets 0 bytes 0 jump DOCKER-USER # handle 5',
+  'oifname "sw-*" counter packets 0 bytes 0 jump DOCKER-USER # handle 6',
+];
+const GENERAL = 'counter packets 0 bytes 0 jump DOCKER-USER # handle 9';
+const ADD_JUMPS = ['iifname', 'oifname'].map(
+  (link) => `insert rule ip filter FORWARD ${link} "sw-*" counter jump DOCKER-USER`,
+);
+const ADD_ACCEPTS = ['iifname', 'oifname'].map(
+  (link) => `insert rule ip filter FORWARD ${link} "sw-*" counter accept`,
+);
+
+for (const [what, policy, rules, commands] of [
+  ['nobody evaluates it', 'accept', [], ADD_JUMPS],
+  ['nobody does, and FORWARD drops', 'drop', [], [...ADD_ACCEPTS, ...ADD_JUMPS]],
+  ['Docker does', 'accept', [GENERAL], []],
+  ['Docker does, but after our own rules', 'drop', [...OURS, GENERAL], ADD_JUMPS],
+  ['we do', 'drop', [...JUMPS, ...OURS], []],
+  [
+    'we do, and FORWARD drops since',
+    'drop',
+    JUMPS,
+    ADD_ACCEPTS.map((rule) => rule.replace('insert', 'add').replace('FORWARD', 'FORWARD handle 6')),
+  ],
+] as const) {
+  test(`the chain DOCKER-USER comes before our rules: ${what}`, (t) => {
+    const filter = { ...FORWARD, policy, text: chain(policy, ...rules) };
+    t.deepEqual(passCommands([filter], ['ip']), commands);
+    t.is(unpassCommands([filter]).length, rules.filter((rule) => rule.includes('sw-')).length);
+  });
+}
+
+test('the chain DOCKER-USER is found, also where iptables has no FORWARD yet', (t) => {
+  const json = (name: string, table = 'filter') =>
+    JSON.stringify({ nftables: [{ chain: { family: 'ip', table, name } }] });
+  t.deepEqual(userChains(json('DOCKER-USER')), ['ip']);
+  t.deepEqual(userChains(json('DOCKER-USER', 'mine')), []);
+  t.deepEqual(userChains(json('DOCKER')), []);
+  const commands = passCommands([INPUT], ['ip']);
+  t.regex(commands[0] ?? '', /^add chain ip filter FORWARD \{ type filter hook forward/);
+  t.is(commands.length, 3);
+});
+
+test('a chain that accepts is left alone, one that ends in a rejection is not', (t) => {
+  const lets = chain('accept', 'iifname "lo" counter packets 0 bytes 0 accept # handle 3');
+  t.deepEqual(passCommands([{ ...FORWARD, text: lets }]), []);
+  for (const end of ['reject with icmp host-prohibited', 'drop', 'xt target "REJECT"']) {
+    const text = chain('accept', `counter packets 0 bytes 0 ${end} # handle 3`);
+    t.is(passCommands([{ ...FORWARD, text }]).length, 2, end);
+  }
+});
+
+test('input chains need no rules, and those of earlier versions are removed', (t) => {
+  const text = chain('drop', 'iifname "sw-*" ip daddr 169.254.64.1 accept # handle 4');
+  t.deepEqual(passCommands([{ ...INPUT, policy: 'drop' }]), []);
+  t.deepEqual(foreignWarnings([{ ...INPUT, family: 'inet', policy: 'drop' }]), []);
+  t.deepEqual(unpassCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
+});
+
+test('ip6tables gets rules of its own', (t) => {
+  const six = { ...FORWARD, family: 'ip6', policy: 'drop' };
+  t.deepEqual(passCommands([six, { ...six, name: 'INPUT', hook: 'input' }]), [
+    'insert rule ip6 filter FORWARD iifname "sw-*" counter accept',
+    'insert rule ip6 filter FORWARD oifname "sw-*" counter accept',
+  ]);
+  t.deepEqual(unpassCommands([{ ...six, text: chain('drop', ...OURS) }]), [
+    'delete rule ip6 filter FORWARD handle 7',
+    'delete rule ip6 filter FORWARD handle 8',
+  ]);
+  const listing = '-P INPUT DROP\n-P FORWARD DROP\n';
+  t.is(legacyPassCommands(listing, undefined, 'ip6').length, 2);
+  t.is(legacyPassCommands(listing).length, 2);
+});
+
+test('unpassCommands() takes away our rules and no others', (t) => {
+  const text = chain('drop', 'iifname "sw-x" accept # handle 3', ...OURS);
+  t.deepEqual(unpassCommands([{ ...FORWARD, policy: 'drop', text }]), [
+    'delete rule ip filter FORWARD handle 7',
+    'delete rule ip filter FORWARD handle 8',
+  ]);
+  t.deepEqual(unpassCommands([{ ...FORWARD, family: 'inet', text }]), []);
+});
+
+test('native nftables is the administrator’s: what to do is said, until it is done', (t) => {
+  const fwd = {
+    ...FORWARD,
+    family: 'inet',
+    table: 'fw',
+    name: 'forwarding',
+    policy: 'drop',
+    text: '',
+  };
+  t.deepEqual(passCommands([fwd]), []);
+  t.deepEqual(foreignWarnings([fwd, { ...FORWARD, policy: 'drop' }]), [
+    'chain forwarding of table inet fw drops traffic of services (published ports and the way out of containers do not work); run this, and add the rules to the file that makes the table: nft insert rule inet fw forwarding iifname "sw-*" accept; nft insert rule inet fw forwarding oifname "sw-*" accept',
+  ]);
+  t.deepEqual(foreignWarnings([{ ...fwd, text: 'iifname "sw-*" accept' }]), []);
+});
+
+test('firewalld gets links that it has in no zone', (t) => {
+  const firewalld = { ...FORWARD, family: 'inet', table: 'firewalld' };
+  const own = {
+    patterns: ['shoal*', 'br-own'],
+    legacyDnsAddress: '169.254.65.1',
+    of: 'containers',
+  };
+  t.deepEqual(linksInZones([firewalld], own), { zoned: [], zoneless: ['shoal+', 'br-own'] });
+  const text = 'iifname "shoal*" goto filter_IN_trusted';
+  const half = { zoned: ['shoal+'], zoneless: ['br-own'] };
+  t.deepEqual(linksInZones([{ ...firewalld, text }], own), half);
+  t.deepEqual(linksInZones([FORWARD], own), { zoned: [], zoneless: [] });
+  t.deepEqual(foreignWarnings([firewalld], own), []);
+  t.deepEqual(zoneArguments('add', ['shoal+', 'br-own']), [
+    '--zone=trusted',
+    '--add-interface=shoal+',
+    '--add-interface=br-own',
+  ]);
+});
+
+test('iptables-legacy gets the same rules', (t) => {
+  const bare = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n';
+  t.deepEqual(legacyPassCommands(bare), [
+    ['-I', 'FORWARD', '1', '-i', 'sw-+', '-j', 'ACCEPT'],
+    ['-I', 'FORWARD', '1', '-o', 'sw-+', '-j', 'ACCEPT'],
+  ]);
+  const docker = `${bare}-A FORWARD -j DOCKER-USER\n`;
+  t.deepEqual(legacyPassCommands(docker)[0]?.slice(0, 3), ['-I', 'FORWARD', '2']);
+  const user = `${bare}-N DOCKER-USER\n`;
+  t.deepEqual(legacyPassCommands(user).slice(2), [
+    ['-I', 'FORWARD', '1', '-i', 'sw-+', '-j', 'DOCKER-USER'],
+    ['-I', 'FORWARD', '1', '-o', 'sw-+', '-j', 'DOCKER-USER'],
+  ]);
+  const jumps = `${user}-A FORWARD -o sw-+ -j DOCKER-USER\n-A FORWARD -i sw-+ -j DOCKER-USER\n`;
+  t.deepEqual(legacyPassCommands(jumps)[0], ['-I', 'FORWARD', '3', '-i', 'sw-+', '-j', 'ACCEPT']);
+  t.is(legacyUnpassCommands(jumps).length, 2);
+  const done = `${docker}-A FORWARD -o sw-+ -j ACCEPT\n-A FORWARD -i sw-+ -j ACCEPT\n`;
+  t.deepEqual(legacyPassCommands(done), []);
+  t.deepEqual(legacyUnpassCommands(done), [
+    ['-D', 'FORWARD', '-i', 'sw-+', '-j', 'ACCEPT'],
+    ['-D', 'FORWARD', '-o', 'sw-+', '-j', 'ACCEPT'],
+  ]);
+  t.deepEqual(legacyPassCommands('-P INPUT DROP\n-P FORWARD ACCEPT\n'), []);
+});

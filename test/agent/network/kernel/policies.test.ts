@@ -1,0 +1,52 @@
+import test from 'ava';
+import { isGuarded, policyElements } from '../../../../agent/network/kernel/policies.ts';
+import { IPV4, IPV6 } from '../../../../agent/network/model/family.ts';
+import { sliceView } from '../../../../agent/network/model/view.ts';
+import { decodeView } from '../support/views.ts';
+
+const slice = (allowFrom?: string[]) => {
+  const view = decodeView(
+    {
+      revision: 1,
+      networks: [
+        { id: 'app', name: 'app', vni: 4097, subnet: '10.0.1.0/24', subnet6: 'fd01::/64' },
+      ],
+      hosts: [],
+      services: ['db', 'web', 'other'].map((name, i) => ({
+        id: name,
+        name,
+        network: 'app',
+        ...(name === 'db' && allowFrom && { allowFrom }),
+        tasks: [
+          { id: `${name}1`, node: 'a', address: `10.0.1.1${i}`, address6: `fd01::1${i}` },
+          { id: `${name}2`, node: 'b', address: `10.0.1.2${i}`, ready: false },
+        ],
+      })),
+    },
+    'a',
+  );
+  const found = sliceView(view).get('app');
+  if (found === undefined) throw new Error('no slice');
+  return found;
+};
+
+test('a task lets in the tasks of the named services and of its own, ready or not', (t) => {
+  t.false(isGuarded(slice()));
+  const guarded = slice(['web', 'gone']);
+  t.true(isGuarded(guarded));
+  const locals = [
+    { address: '10.0.1.10', serviceId: 'db' },
+    { address: '10.0.1.12', serviceId: 'other' },
+  ];
+  const found = policyElements(guarded, IPV4, locals);
+  const [[address, mark] = []] = found.guarded;
+  t.is(found.guarded.size, 1);
+  t.is(address, '10.0.1.10');
+  t.deepEqual(
+    [...found.allowed.keys()].sort(),
+    ['10.0.1.10', '10.0.1.11', '10.0.1.20', '10.0.1.21'].map((one) => `${mark} . ${one}`),
+  );
+  t.is(found.peers.size, 6);
+  t.is(policyElements(guarded, IPV6, [{ address: 'fd01::10', serviceId: 'db' }]).allowed.size, 2);
+  t.is(policyElements(guarded, IPV4, locals.slice(1)).allowed.size, 0, 'none of its tasks is here');
+});

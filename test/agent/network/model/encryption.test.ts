@@ -1,0 +1,70 @@
+import test from 'ava';
+import {
+  planEncryptedWay,
+  unmetPeers,
+  wireguardConfig,
+} from '../../../../agent/network/model/encryption.ts';
+import { decodeView } from '../support/views.ts';
+
+const SETTINGS = { nodeId: 'a', hostAddress: '192.0.2.1', dataPathPort: 4789, mtu: 1450 };
+const [KEY_A, KEY_B, KEY_C] = [key('A'), key('B'), key('C')] as const;
+const { hosts } = decodeView(
+  {
+    revision: 1,
+    networks: [],
+    services: [],
+    hosts: [
+      { id: 'a', address: '192.0.2.1', key: KEY_A },
+      { id: 'c', address: '192.0.2.3', key: KEY_C },
+      { id: 'b', address: '192.0.2.2', key: KEY_B },
+      { id: 'old', address: '192.0.2.4' },
+      { id: 'odd', address: '192.0.2.5', key: `${KEY_B}\n[Peer]` },
+      { id: 'a-before', address: '192.0.2.1', key: KEY_B },
+    ],
+  },
+  'a',
+);
+
+test('planEncryptedWay() knows the keys of other hosts, and leaves out those without a good one', (t) => {
+  t.deepEqual(planEncryptedWay(SETTINGS, hosts), {
+    address: '192.0.2.1',
+    port: 4790,
+    mtu: 1440,
+    peers: new Map([
+      ['192.0.2.3', KEY_C],
+      ['192.0.2.2', KEY_B],
+    ]),
+    announcedKey: KEY_A,
+  });
+});
+
+test('wireguardConfig() is the same for the same peers, and begins with those that are new', (t) => {
+  const plan = planEncryptedWay(SETTINGS, hosts);
+  const turned = { ...plan, peers: new Map([...plan.peers].reverse()) };
+  const config = wireguardConfig('OWN', plan);
+  t.is(config, wireguardConfig('OWN', turned));
+  t.deepEqual(config.match(/^(PublicKey|AllowedIPs|Endpoint) = .*/gm), [
+    `PublicKey = ${KEY_B}`,
+    'Endpoint = 192.0.2.2:4790',
+    'AllowedIPs = 192.0.2.2/32',
+    `PublicKey = ${KEY_C}`,
+    'Endpoint = 192.0.2.3:4790',
+    'AllowedIPs = 192.0.2.3/32',
+  ]);
+  const first = wireguardConfig('OWN', plan, new Set([KEY_C]));
+  t.deepEqual(first.match(/^PersistentKeepalive = .*/gm), [
+    'PersistentKeepalive = 0',
+    'PersistentKeepalive = 25',
+  ]);
+});
+
+test('a host begins with peers that it has not met, and with all when its own key is new', (t) => {
+  const before = { own: 'A', peers: new Set(['B']) };
+  t.deepEqual([...unmetPeers(before, { own: 'A', peers: new Set(['B', 'C']) })], ['C']);
+  t.deepEqual([...unmetPeers(before, { own: 'D', peers: new Set(['B', 'C']) })], ['B', 'C']);
+  t.deepEqual([...unmetPeers(undefined, before)], ['B']);
+});
+
+function key(letter: string): string {
+  return `${letter.repeat(42)}A=`;
+}

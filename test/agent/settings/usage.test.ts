@@ -1,0 +1,40 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import test from 'ava';
+import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
+import { agentFlags } from '../../../agent/settings/flags.ts';
+import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from '../../../agent/settings/usage.ts';
+
+const MAIN = fileURLToPath(new URL('../../../agent/main.ts', import.meta.url));
+
+test('the help lists every flag, and each arrives in what shoald reads', (t) => {
+  for (const name of FLAG_NAMES) t.regex(USAGE, new RegExp(`^  --${name} `, 'm'));
+  const args = ['--label', 'a=1', '--label=b=2', '--insecure-registry', 'r:5000', '--socket', '/s'];
+  const { values } = parseArgs({ args, options: FLAG_OPTIONS });
+  const defaults = {
+    hostname: 'h',
+    loggerPath: '/l',
+    proxies: NO_PROXIES,
+    certificatesDir: '/c',
+  };
+  t.like(agentFlags(values, defaults), {
+    labels: { a: '1', b: '2' },
+    insecureRegistries: ['r:5000'],
+    socket: '/s',
+    hostname: 'h',
+  });
+});
+
+test('help and mistakes need no root and no containerd, and have no stack', (t) => {
+  const run = (...args: string[]) => {
+    const options = { encoding: 'utf8', env: { PATH: '' } } as const;
+    return spawnSync(process.execPath, [MAIN, ...args], options);
+  };
+  t.like(run('--help'), { status: 0, stdout: USAGE, stderr: '' });
+  t.like(run('--socet=/x'), {
+    status: 1,
+    stderr: 'shoald: unknown flag --socet: did you mean --socket? (see shoald --help)\n',
+  });
+  t.regex(run('--socket=/no/shoal.sock').stderr, /^shoald: (must run as root|cannot find).*\n$/);
+});
