@@ -9,7 +9,6 @@ import { container } from 'tsyringe';
 import { aborted } from '../shared/abort.ts';
 import { type Caller, SOCKET_CALLER } from '../shared/access/caller.ts';
 import { messageOf, ShoalError } from '../shared/errors.ts';
-import { flagErrorText } from '../shared/flag-error.ts';
 import { lockFolder } from '../shared/io/folder-lock.ts';
 import { trimWhenIdle } from '../shared/io/idle-trim.ts';
 import { LIB_FOLDER } from '../shared/io/lib-folder.ts';
@@ -108,6 +107,7 @@ import {
   VOLUME_CLAIMS,
   VOLUMES,
 } from './parts.ts';
+import { flagErrorText } from './settings/flag-error.ts';
 import { type AgentFlags, agentFlags } from './settings/flags.ts';
 import type { HostConfig } from './settings/host-config.ts';
 import { readHostConfig } from './settings/io/host-config-file.ts';

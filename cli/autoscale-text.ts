@@ -1,4 +1,4 @@
-import { byteText } from '../shared/model/byte-text.ts';
+import { byteText } from '../shared/docker/byte-text.ts';
 import { table } from './table.ts';
 import type { AutoscalingJson, ReadingJson, RecordJson } from './types.ts';
 

@@ -1,6 +1,6 @@
 import type { FileBody } from '../shared/compose/plan.ts';
+import { FIRST_NAME_LABEL } from '../shared/model/container/named-files.ts';
 import { sameValue } from '../shared/model/equal.ts';
-import { FIRST_NAME_LABEL } from '../shared/model/named-files.ts';
 import { contentVersion } from './io/content-version.ts';
 import { type Engine, EngineError } from './io/engine.ts';
 

@@ -1,4 +1,4 @@
-import { parseDuration } from '../shared/model/duration.ts';
+import { parseDuration } from '../shared/docker/duration.ts';
 import { UsageError } from './arguments.ts';
 import { ageText, table } from './table.ts';
 

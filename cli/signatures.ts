@@ -1,4 +1,4 @@
-import { signingPayload } from '../shared/model/simple-signing.ts';
+import { signingPayload } from '../shared/model/image/simple-signing.ts';
 import type { Engine } from './io/engine.ts';
 import { isSealed, signatureOf, signingKey } from './io/signing-key.ts';
 

@@ -9,10 +9,10 @@ import { IMAGE_LABEL, type ServiceSpec, STACK_LABEL } from '../shared/compose/sp
 import { type Need, readStack, type Stack, type StackFile } from '../shared/compose/stack.ts';
 import { writeStack } from '../shared/compose/write-stack.ts';
 import { messageOf } from '../shared/errors.ts';
-import { parseAutoscaleLabels } from '../shared/model/autoscale-labels.ts';
-import { parseCronLabels } from '../shared/model/cron-labels.ts';
-import { isSameImageName } from '../shared/model/image-digest.ts';
-import { labelWarnings } from '../shared/model/service-labels.ts';
+import { parseAutoscaleLabels } from '../shared/model/autoscale/labels.ts';
+import { isSameImageName } from '../shared/model/image/image-digest.ts';
+import { parseCronLabels } from '../shared/model/jobs/cron-labels.ts';
+import { labelWarnings } from '../shared/model/service/service-labels.ts';
 import { buildsOfCompose } from './compose-file.ts';
 import {
   earlierVersions,

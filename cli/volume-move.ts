@@ -1,4 +1,4 @@
-import { byteText } from '../shared/model/byte-text.ts';
+import { byteText } from '../shared/docker/byte-text.ts';
 import type { NodeJson, ServiceJson, TaskJson } from './types.ts';
 
 /** The response of `GET /nodes/NODE/volumes/NAME/state`. */

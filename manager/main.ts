@@ -23,7 +23,7 @@ import { sealBackup } from '../shared/io/sealed-backup.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import type { Log } from '../shared/log.ts';
 import type { ManagerStart } from '../shared/manager-start.ts';
-import { FEATURES } from '../shared/model/features.ts';
+import { FEATURES } from '../shared/model/cluster/features.ts';
 import { IdentityHolder } from '../shared/pki/identity.ts';
 import {
   IDENTITY_FILE,
@@ -325,7 +325,7 @@ async function main(): Promise<void> {
     external,
     callPlugin: async (...call) => {
       const { DOCKERS_FOLDERS, PluginClient } = await import(
-        '../shared/plugins/io/plugin-client.ts'
+        '../agent/containers/volume/io/plugin-client.ts'
       );
       return new PluginClient(DOCKERS_FOLDERS, { isSecret: true }).call(...call);
     },

@@ -2,7 +2,7 @@ import type { Clock } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
-import { digestOfName } from '../../shared/model/image-digest.ts';
+import { digestOfName } from '../../shared/model/image/image-digest.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { bodyOf, HttpClient } from '../host/http/io/http.ts';
 import { NO_PROXIES } from '../host/http/proxy.ts';

@@ -1,7 +1,6 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
-import { parseGenericResources } from '../../shared/model/generic-resources.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings } from '../containers/disk/pressure.ts';
 import type { ProxySettings } from '../host/http/proxy.ts';
@@ -10,6 +9,7 @@ import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';
 import { type NetworkSettings, NO_NETWORK_SETTINGS } from '../network/bridge/definitions.ts';
 import type { ForwardingSettings } from '../network/kernel/forwarding.ts';
+import { parseGenericResources } from './generic-resources.ts';
 import { type HostConfig, NO_HOST_CONFIG } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
 import { parseTcpAddress, parseTcpHost, type TcpAddress, type TcpHost } from './tcp-host.ts';

@@ -1,13 +1,12 @@
+import { parseDuration } from '../../shared/docker/duration.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { quoteRegExp } from '../../shared/io/linear-regexp.ts';
-import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/cidr.ts';
-import { parseDuration } from '../../shared/model/duration.ts';
-import { parseGenericResources } from '../../shared/model/generic-resources.ts';
-import { isImagePattern } from '../../shared/model/image-pattern.ts';
-import { isLogDriver } from '../../shared/model/log-driver.ts';
-import { logNumber } from '../../shared/model/log-number.ts';
-import { isForwardingOption } from '../../shared/model/log-options.ts';
+import { isImagePattern } from '../../shared/model/image/image-pattern.ts';
+import { isLogDriver } from '../../shared/model/logging/log-driver.ts';
+import { logNumber } from '../../shared/model/logging/log-number.ts';
+import { isForwardingOption } from '../../shared/model/logging/log-options.ts';
+import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings, Threshold } from '../containers/disk/pressure.ts';
@@ -17,6 +16,7 @@ import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';
 import type { PoolRange } from '../network/bridge/addresses.ts';
 import type { NetworkSettings } from '../network/bridge/definitions.ts';
+import { parseGenericResources } from './generic-resources.ts';
 import type { RawFlags } from './raw-flags.ts';
 import type { TlsFiles } from './tcp-host.ts';
 

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { cidrContains, parseCidr, parseIp } from '../../shared/model/cidr.ts';
+import { cidrContains, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
 
 /** Paths of PEM files. */
 export type TlsFiles = Readonly<{

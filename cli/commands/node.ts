@@ -1,4 +1,4 @@
-import { parseDuration } from '../../shared/model/duration.ts';
+import { parseDuration } from '../../shared/docker/duration.ts';
 import { one, UsageError } from '../arguments.ts';
 import { command, type Group, STALE } from '../command.ts';
 import { drained } from '../io/drained.ts';

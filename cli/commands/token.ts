@@ -1,4 +1,4 @@
-import { parseDuration } from '../../shared/model/duration.ts';
+import { parseDuration } from '../../shared/docker/duration.ts';
 import { one, some, UsageError } from '../arguments.ts';
 import { command, type Group } from '../command.ts';
 import { printLine, show } from '../io/output.ts';

@@ -1,5 +1,5 @@
-import { type Cidr, cidrContains, parseCidr } from '../../shared/model/cidr.ts';
-import { optionEffect } from '../../shared/model/network-options.ts';
+import { type Cidr, cidrContains, parseCidr } from '../../shared/model/network/cidr.ts';
+import { optionEffect } from '../../shared/model/network/network-options.ts';
 import type { Network } from './docker-types.ts';
 
 export type AddressPools = Readonly<{ pools: readonly string[]; subnetSize: number }>;

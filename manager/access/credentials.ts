@@ -4,7 +4,7 @@ import type { CreateCredentialRequest, NewCredential } from '../../shared/gen/sh
 import { Credential, type User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isId, newId } from '../../shared/ids.ts';
-import { USERS_FEATURE } from '../../shared/model/features.ts';
+import { USERS_FEATURE } from '../../shared/model/cluster/features.ts';
 import { newJoinSecret, sameSecret } from '../../shared/pki/join-token.ts';
 import { invalid, notFound, precondition } from '../model/refuse.ts';
 import { createAction, removeAction, requireAction } from '../store/tables.ts';

@@ -1,9 +1,9 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { ProviderAccount, User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { PROVIDER_ACCOUNTS_FEATURE } from '../../shared/model/cluster/features.ts';
+import { outdatedManager } from '../../shared/model/cluster/outdated-manager.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { PROVIDER_ACCOUNTS_FEATURE } from '../../shared/model/features.ts';
-import { outdatedManager } from '../../shared/model/outdated-manager.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 

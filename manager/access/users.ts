@@ -3,7 +3,7 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { CreateUserRequest, UpdateUserRequest } from '../../shared/gen/shoal/v1/access.ts';
 import { type AccessLimit, type User, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { USERS_FEATURE } from '../../shared/model/features.ts';
+import { USERS_FEATURE } from '../../shared/model/cluster/features.ts';
 import { requireManagers } from '../model/features.ts';
 import { invalid, notFound, precondition } from '../model/refuse.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';

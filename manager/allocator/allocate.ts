@@ -9,7 +9,16 @@ import {
   TaskState,
   type VirtualIp,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { ADDRESS_OPTION, ADDRESS6_OPTION, isAttachment } from '../../shared/model/attachment.ts';
+import {
+  DEFAULT_ADDRESS_POOLS,
+  DEFAULT_SUBNET_SIZE,
+} from '../../shared/model/cluster/cluster-spec.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import {
+  ADDRESS_OPTION,
+  ADDRESS6_OPTION,
+  isAttachment,
+} from '../../shared/model/network/attachment.ts';
 import {
   type Cidr,
   cidrContains,
@@ -19,11 +28,9 @@ import {
   type IpAddress,
   parseCidr,
   parseIp,
-} from '../../shared/model/cidr.ts';
-import { DEFAULT_ADDRESS_POOLS, DEFAULT_SUBNET_SIZE } from '../../shared/model/cluster-spec.ts';
-import { sameValue } from '../../shared/model/equal.ts';
-import { askedVxlan } from '../../shared/model/network-options.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
+} from '../../shared/model/network/cidr.ts';
+import { askedVxlan } from '../../shared/model/network/network-options.ts';
+import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { chooseSubnet, defaultGateway } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
 import { FIRST_DYNAMIC_PORT, isIngress, LAST_DYNAMIC_PORT } from './ports.ts';

@@ -1,4 +1,9 @@
-import { bitsOf, type Cidr, cidrContains, type IpAddress } from '../../shared/model/cidr.ts';
+import {
+  bitsOf,
+  type Cidr,
+  cidrContains,
+  type IpAddress,
+} from '../../shared/model/network/cidr.ts';
 
 /** Maximum number of addresses that are used from one pool. No practical network needs more. */
 const MAX_ADDRESSES = 2 ** 20;

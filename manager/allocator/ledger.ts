@@ -1,7 +1,7 @@
 import type { Network, PortConfig, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type Cidr, parseCidr, parseIp } from '../../shared/model/cidr.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import { type Cidr, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
+import { isNodeLocal } from '../../shared/model/network/node-local.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import type { Change, ReadView } from '../store/types.ts';
 import { AddressPool } from './ipam.ts';
 import { PortRegistry } from './ports.ts';

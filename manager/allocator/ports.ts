@@ -1,5 +1,5 @@
 import type { PortConfig } from '../../shared/gen/shoal/v1/objects.ts';
-import { portKey } from '../../shared/model/port-key.ts';
+import { portKey } from '../../shared/model/network/port-key.ts';
 
 /** Range for ingress ports that specify no published port. It is the same as in Swarm. */
 export const FIRST_DYNAMIC_PORT = 30_000;

@@ -5,9 +5,9 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { type IpAddress, parseIp } from '../../shared/model/cidr.ts';
-import { destinationsOf } from '../../shared/model/host-routes.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { type IpAddress, parseIp } from '../../shared/model/network/cidr.ts';
+import { destinationsOf } from '../../shared/model/network/host-routes.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
   type LoopBody,

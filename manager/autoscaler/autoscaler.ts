@@ -8,7 +8,7 @@ import type {
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { find } from '../model/find.ts';
 import { type LeaderDeps, runLeaderLoop } from '../model/loop.ts';
 import { AutoscaleLoop } from './loop.ts';

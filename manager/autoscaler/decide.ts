@@ -3,7 +3,7 @@ import {
   BY_HAND_HOLD_MS,
   type FilledAutoscaleSpec,
   withAutoscaleDefaults,
-} from '../../shared/model/autoscale.ts';
+} from '../../shared/model/autoscale/autoscale.ts';
 import { clock, tasks } from './figures.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';

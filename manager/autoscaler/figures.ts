@@ -1,4 +1,4 @@
-import { byteText } from '../../shared/model/byte-text.ts';
+import { byteText } from '../../shared/docker/byte-text.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 
 /** The unit in which a metric is displayed. */

@@ -1,6 +1,6 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { AutoscaleSchedule } from '../../shared/gen/shoal/v1/autoscale.ts';
-import type { FilledAutoscaleSpec } from '../../shared/model/autoscale.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
 import { inForceSince } from '../model/schedule.ts';
 
 export type Limits = Readonly<{

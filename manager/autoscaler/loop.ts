@@ -3,8 +3,8 @@ import type { ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autosca
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { DECISION_INTERVAL_MS } from '../../shared/model/autoscale.ts';
-import { withReplicas } from '../../shared/model/replicas.ts';
+import { DECISION_INTERVAL_MS } from '../../shared/model/autoscale/autoscale.ts';
+import { withReplicas } from '../../shared/model/service/replicas.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/scaling.ts';
 import { removeAction, scaleDecisionAction, updateAction } from '../store/tables.ts';

@@ -1,10 +1,10 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type {
   Recommendation,
   ScaleEvent,
   ScaleMemory,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
-import type { FilledAutoscaleSpec } from '../../shared/model/autoscale.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
 
 /** After this long without a recommendation, the recommendation history is treated as incomplete. */
 export const GAP_MS = 5_000;

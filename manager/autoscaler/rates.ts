@@ -1,5 +1,5 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { ScaleEvent, ScalingPolicy } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { nsToMs } from '../../shared/model/units.ts';
 import { ceil, floor } from './ratio.ts';
 
 /** The rate policies for one direction. `select` is max, min or disabled. */

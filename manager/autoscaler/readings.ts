@@ -1,6 +1,6 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { AutoscaleMetric, MetricReading } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { type FilledAutoscaleSpec, metricName } from '../../shared/model/autoscale.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import { type FilledAutoscaleSpec, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { tasks, type Unit } from './figures.ts';
 import {
   floor,

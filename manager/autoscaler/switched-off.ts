@@ -1,6 +1,6 @@
 import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { scaleDecisionAction } from '../store/tables.ts';
 import { EMPTY_MEMORY } from './memory.ts';
 import { plainRecord } from './records.ts';

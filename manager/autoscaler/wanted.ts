@@ -1,6 +1,9 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { type FilledAutoscaleSpec, METRIC_WINDOW_MS } from '../../shared/model/autoscale.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import {
+  type FilledAutoscaleSpec,
+  METRIC_WINDOW_MS,
+} from '../../shared/model/autoscale/autoscale.ts';
 import { clock, dayAndClock, percent, tasks } from './figures.ts';
 import type { Limits } from './limits.ts';
 import { loadPhrase, loadSentence } from './messages.ts';

@@ -1,3 +1,4 @@
+import { NANO_CPUS_PER_CPU, nsToMs } from '../../shared/docker/units.ts';
 import type {
   AutoscaleSpec,
   ScaleMemory,
@@ -9,10 +10,9 @@ import {
   METRIC_WINDOW_MS,
   metricName,
   withAutoscaleDefaults,
-} from '../../shared/model/autoscale.ts';
+} from '../../shared/model/autoscale/autoscale.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { NANO_CPUS_PER_CPU, nsToMs } from '../../shared/model/units.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
 import type { Signal } from '../model/scaling.ts';
 import { isActive, signalOf } from '../model/scaling.ts';
 import { resumeMemory } from './memory.ts';

@@ -1,6 +1,6 @@
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Signal } from '../model/scaling.ts';
 import { SampleRing, type Windows } from './signals.ts';
 import type { MetricInput, TaskView, Windowed } from './types.ts';

@@ -1,5 +1,5 @@
 import type { BackupSchedule, BackupStatus } from '../../shared/gen/shoal/v1/objects.ts';
-import { lastTime, nextTime, parseCron } from '../../shared/model/cron.ts';
+import { lastTime, nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 
 /** A due backup. `forMs` is its scheduled or requested time. Both values are stored in the status after it succeeds. */
 export type Due = Readonly<{ forMs: number; requests: number }>;

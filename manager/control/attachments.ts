@@ -5,14 +5,14 @@ import type {
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../shared/ids.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import {
   ADDRESS_OPTION,
   ADDRESS6_OPTION,
   ATTACHMENT_RUNTIME,
   isAttachment,
-} from '../../shared/model/attachment.ts';
-import { sameValue } from '../../shared/model/equal.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
+} from '../../shared/model/network/attachment.ts';
+import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { find } from '../model/find.ts';
 import { missingFeature, networkNeeds } from '../model/network-needs.ts';
 import { invalid, precondition } from '../model/refuse.ts';

@@ -4,9 +4,9 @@ import {
   type Cluster,
   type ClusterSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { nextTime, parseCron } from '../../shared/model/cron.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { isTimeZone } from '../../shared/model/time-zone.ts';
+import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
+import { isTimeZone } from '../../shared/model/jobs/time-zone.ts';
 import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
 import { invalid, notFound } from '../model/refuse.ts';
 import { checkS3Keys } from '../model/s3-keys.ts';

@@ -10,7 +10,7 @@ import {
   checkClusterSpec,
   completeClusterSpec,
   DEFAULT_CLUSTER_SPEC,
-} from '../../shared/model/cluster-spec.ts';
+} from '../../shared/model/cluster/cluster-spec.ts';
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';

@@ -6,11 +6,11 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { PARTITION_LABEL } from '../../shared/model/partition.ts';
-import { REBALANCE_LABEL, rebalancePolicyOf } from '../../shared/model/rebalance-labels.ts';
-import { slotName } from '../../shared/model/task-name.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { PARTITION_LABEL } from '../../shared/model/service/partition.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { displayName, find } from '../model/find.ts';
+import { REBALANCE_LABEL, rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { judge, type RebalanceView } from '../rebalancer/judge.ts';

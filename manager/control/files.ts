@@ -1,10 +1,10 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { Config, ConfigSpec, Secret, SecretSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
+import { SECRET_DRIVERS_FEATURE } from '../../shared/model/cluster/features.ts';
+import { MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { SECRET_DRIVERS_FEATURE } from '../../shared/model/features.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
-import { MAX_DATA_BYTES } from '../../shared/model/named-files.ts';
 import { PLUGIN_NAME } from '../../shared/plugins/plugin-file.ts';
 import { PROVIDER_LABEL, parseProvider } from '../access/provider.ts';
 import { parseSink, SINK_LABEL } from '../events/settings.ts';

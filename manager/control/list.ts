@@ -5,13 +5,13 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { isAttachment } from '../../shared/model/attachment.ts';
-import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { isUpToDate } from '../../shared/model/spec-change.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs/jobs.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { displayName, type Kind } from '../model/find.ts';
 import { invalid } from '../model/refuse.ts';
+import { isUpToDate } from '../model/spec-change.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 
 const MODE_WORDS: Readonly<Record<string, string>> = {

@@ -1,8 +1,8 @@
 import type { Metric, ServiceAutoscaling } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeRole, NodeState, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { counter, gauge } from '../../shared/metrics.ts';
-import { POOL_HOST_STATES } from '../../shared/model/host-pool.ts';
-import { isWanted, taskStateName } from '../../shared/model/task-state.ts';
+import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
+import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import type { ReadView, TableName } from '../store/types.ts';
 import { countTasks, modeWord } from './list.ts';

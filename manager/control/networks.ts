@@ -1,9 +1,9 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { type Network, type NetworkSpec, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { isAttachment } from '../../shared/model/attachment.ts';
-import { cidrsOverlap, formatCidr } from '../../shared/model/cidr.ts';
-import { askedVxlan } from '../../shared/model/network-options.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
+import { askedVxlan } from '../../shared/model/network/network-options.ts';
 import { featuresOf, requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { precondition } from '../model/refuse.ts';

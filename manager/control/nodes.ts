@@ -10,7 +10,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { find } from '../model/find.ts';
 import { invalid, outOfSequence, precondition } from '../model/refuse.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';

@@ -12,9 +12,9 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { slotName } from '../../shared/model/task-name.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { displayName } from '../model/find.ts';
 import { invalid } from '../model/refuse.ts';
 import type { ClusterContext, Life } from '../orchestrator/context.ts';

@@ -1,4 +1,4 @@
-import { clusterEvents } from '../../shared/model/swarm-events.ts';
+import { clusterEvents } from '../../shared/model/cluster/swarm-events.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import type { Change, WatchableStore } from '../store/types.ts';
 

@@ -5,9 +5,9 @@ import {
   type ServiceSpec,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { meetsConstraints, parseConstraints } from '../../shared/model/constraint.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
 import { precondition } from '../model/refuse.ts';
 import type { ReadView } from '../store/types.ts';
 

@@ -1,7 +1,7 @@
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { withAutoscaleDefaults } from '../../shared/model/autoscale.ts';
-import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale-labels.ts';
-import { replicasOf, withReplicas } from '../../shared/model/replicas.ts';
+import { withAutoscaleDefaults } from '../../shared/model/autoscale/autoscale.ts';
+import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale/labels.ts';
+import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 
 /** A spec with the effective replica count, and the count that the operator last declared. */
 export type Counted = Readonly<{ spec: ServiceSpec; declaredReplicas: number | undefined }>;

@@ -6,10 +6,10 @@ import {
   TaskState,
   type VolumeMove,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { localVolumes } from '../../shared/model/local-volume.ts';
-import { placementOf } from '../../shared/model/placement-labels.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { find } from '../model/find.ts';
+import { localVolumes } from '../model/local-volume.ts';
+import { placementOf } from '../model/placement-labels.ts';
 import { invalid, precondition } from '../model/refuse.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';

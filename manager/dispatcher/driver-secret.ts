@@ -2,9 +2,9 @@ import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type JsonFields, textOf } from '../../shared/json-fields.ts';
-import { FIRST_NAME_LABEL, MAX_DATA_BYTES } from '../../shared/model/named-files.ts';
-import { taskName } from '../../shared/model/task-name.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { FIRST_NAME_LABEL, MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
+import { taskName } from '../../shared/model/service/task-name.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isHeld } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 

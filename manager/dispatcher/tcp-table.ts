@@ -1,4 +1,4 @@
-import { parseIp } from '../../shared/model/cidr.ts';
+import { parseIp } from '../../shared/model/network/cidr.ts';
 
 /** The code for the ESTABLISHED state in /proc/net/tcp. */
 const ESTABLISHED = '01';

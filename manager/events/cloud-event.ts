@@ -1,4 +1,4 @@
-import { type SwarmEvent, swarmEvents } from '../../shared/model/swarm-events.ts';
+import { type SwarmEvent, swarmEvents } from '../../shared/model/cluster/swarm-events.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';

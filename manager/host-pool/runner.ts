@@ -1,3 +1,4 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import { messageOf } from '../../shared/errors.ts';
 import {
   type Cluster,
@@ -9,9 +10,8 @@ import {
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { POOL_HOST_LABEL } from '../../shared/model/host-pool.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import { POOL_HOST_LABEL } from '../../shared/model/cluster/host-pool.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { newJoinSecret } from '../../shared/pki/join-token.ts';
 import {
   type LeaderDeps,

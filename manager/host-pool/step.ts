@@ -1,6 +1,6 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { HostPool, HostPoolSpec, Node, PoolHost } from '../../shared/gen/shoal/v1/objects.ts';
-import type { PoolHostState } from '../../shared/model/host-pool.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import type { PoolHostState } from '../../shared/model/cluster/host-pool.ts';
 
 /** The cluster node of a pool host. */
 export type PoolNode = Readonly<{

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { BackupSchedule } from '../../shared/gen/shoal/v1/objects.ts';
-import { usesS3Options } from '../../shared/model/s3-options.ts';
+import { usesS3Options } from '../../shared/model/cluster/s3-options.ts';
 import { decodeText } from '../../shared/text.ts';
 import { parseHttpUrl } from './address.ts';
 

@@ -1,6 +1,4 @@
 import type { ClusterSpec, NetworkSpec, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { ALLOW_FROM_LABEL } from '../../shared/model/allow-from.ts';
-import { isBridgedToo } from '../../shared/model/bridged.ts';
 import {
   BRIDGED_FEATURE,
   ENCRYPTION_FEATURE,
@@ -15,15 +13,17 @@ import {
   SECRET_DRIVERS_FEATURE,
   TASK_OPTIONS_FEATURE,
   USERS_FEATURE,
-} from '../../shared/model/features.ts';
-import { isEncrypted } from '../../shared/model/network-options.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
-import { outdatedManager } from '../../shared/model/outdated-manager.ts';
-import { partitionPolicyOf } from '../../shared/model/partition.ts';
-import { S3_OPTIONS, usesS3Options } from '../../shared/model/s3-options.ts';
-import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.ts';
+} from '../../shared/model/cluster/features.ts';
+import { outdatedManager } from '../../shared/model/cluster/outdated-manager.ts';
+import { S3_OPTIONS, usesS3Options } from '../../shared/model/cluster/s3-options.ts';
+import { isBridgedToo } from '../../shared/model/network/bridged.ts';
+import { isEncrypted } from '../../shared/model/network/network-options.ts';
+import { isNodeLocal } from '../../shared/model/network/node-local.ts';
+import { ALLOW_FROM_LABEL } from '../../shared/model/service/allow-from.ts';
+import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
+import { TASK_OPTIONS, usesTaskOptions } from './task-options.ts';
 
 /** The feature names in error messages, where they follow "knows no". */
 const NAMES: Readonly<Record<string, string>> = {

@@ -1,5 +1,5 @@
 import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
-import { taskName } from '../../shared/model/task-name.ts';
+import { taskName } from '../../shared/model/service/task-name.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 import { invalid, notFound } from './refuse.ts';
 

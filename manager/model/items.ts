@@ -13,12 +13,12 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { allowedServices } from '../../shared/model/allow-from.ts';
-import { isAttachment } from '../../shared/model/attachment.ts';
-import { withoutPrefix } from '../../shared/model/cidr.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { taskName } from '../../shared/model/task-name.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { withoutPrefix } from '../../shared/model/network/cidr.ts';
+import { allowedServices } from '../../shared/model/service/allow-from.ts';
+import { taskName } from '../../shared/model/service/task-name.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { holdsConnections } from './scaling.ts';
 
 /** Length of a short container ID. */

@@ -1,9 +1,12 @@
 import type { Node, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { allowedServices } from '../../shared/model/allow-from.ts';
-import { isBridgedToo } from '../../shared/model/bridged.ts';
-import { FEATURE_MISSING, type NetworkFeature } from '../../shared/model/network-features.ts';
-import { isEncrypted } from '../../shared/model/network-options.ts';
-import { isNodeLocal } from '../../shared/model/node-local.ts';
+import { isBridgedToo } from '../../shared/model/network/bridged.ts';
+import {
+  FEATURE_MISSING,
+  type NetworkFeature,
+} from '../../shared/model/network/network-features.ts';
+import { isEncrypted } from '../../shared/model/network/network-options.ts';
+import { isNodeLocal } from '../../shared/model/network/node-local.ts';
+import { allowedServices } from '../../shared/model/service/allow-from.ts';
 import type { ReadView } from '../store/types.ts';
 
 type Wired = Readonly<{

@@ -1,8 +1,8 @@
 import type { AutoscaleMetric, AutoscaleSpec } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Sampling } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { withAutoscaleDefaults } from '../../shared/model/autoscale.ts';
-import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
+import { withAutoscaleDefaults } from '../../shared/model/autoscale/autoscale.ts';
+import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 
 /** The per-task metrics that agents measure. */
 export type Signal = 'cpu' | 'memory' | 'network' | 'pids' | 'requests' | 'connections';

@@ -1,7 +1,7 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import type { AutoscaleSchedule } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { type Cron, matchesDay, parseCron } from '../../shared/model/cron.ts';
-import { isTimeZone, offsetMs } from '../../shared/model/time-zone.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import { type Cron, matchesDay, parseCron } from '../../shared/model/jobs/cron.ts';
+import { isTimeZone, offsetMs } from '../../shared/model/jobs/time-zone.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;

@@ -1,6 +1,6 @@
 import type { ClusterSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { FormerRoot, type RootCa } from '../../shared/gen/shoal/v1/objects.ts';
-import { certExpiryMs } from '../../shared/model/cluster-spec.ts';
+import { certExpiryMs } from '../../shared/model/cluster/cluster-spec.ts';
 
 /**
  * Time for which a dropped root is kept, so that a node that was offline can still rejoin with a certificate from that

@@ -1,8 +1,8 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import type { CronSettings } from '../../shared/model/cron-labels.ts';
-import { cronProgressOf } from '../../shared/model/cron-runs.ts';
-import { jobIterationOf } from '../../shared/model/jobs.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import type { CronSettings } from '../../shared/model/jobs/cron-labels.ts';
+import { cronProgressOf } from '../../shared/model/jobs/cron-runs.ts';
+import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import type { Unit } from '../model/loop.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';

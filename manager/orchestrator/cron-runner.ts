@@ -1,4 +1,4 @@
-import { cronOf } from '../../shared/model/cron-labels.ts';
+import { cronOf } from '../../shared/model/jobs/cron-labels.ts';
 import {
   type LeaderDeps,
   type LoopBody,

@@ -1,7 +1,7 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
-import { lastTime, nextTime } from '../../shared/model/cron.ts';
-import { cronOf } from '../../shared/model/cron-labels.ts';
-import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/cron-runs.ts';
+import { lastTime, nextTime } from '../../shared/model/jobs/cron.ts';
+import { cronOf } from '../../shared/model/jobs/cron-labels.ts';
+import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 
 export type CronDecision =
   /** Nothing is due. `atMs` is the next time to check, or undefined if there is none. */

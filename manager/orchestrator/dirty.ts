@@ -1,5 +1,5 @@
 import type { Node, Service, Task, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { sameTaskSpec, taskPortsKey } from '../../shared/model/spec-change.ts';
+import { sameTaskSpec, taskPortsKey } from '../model/spec-change.ts';
 import { meets } from './nodes.ts';
 
 /** How a task's spec differs from its service's. */

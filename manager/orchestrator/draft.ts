@@ -1,6 +1,6 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Unit } from '../model/loop.ts';
 import {
   createAction,

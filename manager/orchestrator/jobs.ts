@@ -1,6 +1,6 @@
 import { type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { jobIterationOf } from '../../shared/model/jobs.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';

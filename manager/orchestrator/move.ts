@@ -1,5 +1,5 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown, isDrained } from './nodes.ts';

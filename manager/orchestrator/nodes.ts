@@ -1,5 +1,5 @@
 import { type Node, NodeAvailability, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
-import { meetsConstraints, parseConstraints } from '../../shared/model/constraint.ts';
+import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 
 export function isDown(node: Node): boolean {
   return node.status?.state === NodeState.DOWN;

@@ -1,6 +1,6 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { drainDelayMs } from '../../shared/model/drain-delay.ts';
-import { partitionPolicyOf } from '../../shared/model/partition.ts';
+import { drainDelayMs } from '../../shared/model/service/drain-delay.ts';
+import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { isOnNode } from './draft.ts';
 import { isDown } from './nodes.ts';

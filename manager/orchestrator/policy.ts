@@ -1,9 +1,9 @@
+import { nsToMs } from '../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isJob } from '../../shared/model/jobs.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { rolloutOf } from '../../shared/model/rollout-labels.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
-import { nsToMs } from '../../shared/model/units.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 
 export type RestartPolicy = Readonly<{
   condition: 'none' | 'on-failure' | 'any';

@@ -1,5 +1,5 @@
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { cronOf } from '../../shared/model/cron-labels.ts';
+import { cronOf } from '../../shared/model/jobs/cron-labels.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
 import { DirtyCheck } from './dirty.ts';

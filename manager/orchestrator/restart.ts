@@ -1,5 +1,5 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';

@@ -6,9 +6,9 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { isAttachment } from '../../shared/model/attachment.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
   type LoopBody,

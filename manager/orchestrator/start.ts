@@ -1,5 +1,5 @@
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { observed, type ServiceDraft, type Slot } from './draft.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';

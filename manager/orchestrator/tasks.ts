@@ -4,8 +4,8 @@ import {
   type TaskSpec,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { jobIterationOf } from '../../shared/model/jobs.ts';
-import { hasLocalVolume } from '../../shared/model/local-volume.ts';
+import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
+import { hasLocalVolume } from '../model/local-volume.ts';
 import type { ClusterContext } from './context.ts';
 import type { Slot } from './draft.ts';
 

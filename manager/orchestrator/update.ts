@@ -4,8 +4,8 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { slotName } from '../../shared/model/task-name.ts';
-import { isTerminal } from '../../shared/model/task-state.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';

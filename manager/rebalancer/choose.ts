@@ -1,5 +1,5 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type Subject, subjectValue } from '../../shared/model/constraint.ts';
+import { type Subject, subjectValue } from '../../shared/model/service/constraint.ts';
 import type { Seen } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';

@@ -1,9 +1,9 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { hasLocalVolume } from '../../shared/model/local-volume.ts';
-import { placementOf } from '../../shared/model/placement-labels.ts';
-import type { RebalancePolicy } from '../../shared/model/rebalance-labels.ts';
-import { replicasOf } from '../../shared/model/replicas.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { hasLocalVolume } from '../model/local-volume.ts';
+import { placementOf } from '../model/placement-labels.ts';
+import type { RebalancePolicy } from '../model/rebalance-labels.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { isDown, takesNewTasks } from '../orchestrator/nodes.ts';
 import { updatePolicyOf } from '../orchestrator/policy.ts';

@@ -1,7 +1,6 @@
 import { type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { type RebalancePolicy, rebalancePolicyOf } from '../../shared/model/rebalance-labels.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -9,6 +8,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { type RebalancePolicy, rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';

@@ -1,7 +1,7 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { DISPLACED } from '../../shared/model/placement-labels.ts';
-import { slotName } from '../../shared/model/task-name.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { DISPLACED } from '../model/placement-labels.ts';
 import type { Filter } from './filter.ts';
 import { filtersOf } from './filters.ts';
 import { isOverbooked, reliefOn } from './lack.ts';

@@ -1,3 +1,4 @@
+import { MIB, NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import {
   NodeAvailability,
   NodeState,
@@ -5,21 +6,20 @@ import {
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import {
+  PARTITION_FEATURE,
+  SECRET_DRIVERS_FEATURE,
+  TASK_OPTIONS_FEATURE,
+} from '../../shared/model/cluster/features.ts';
+import type { NetworkFeature } from '../../shared/model/network/network-features.ts';
+import {
   type Constraint,
   meetsConstraint,
   meetsConstraints,
   parseConstraints,
-} from '../../shared/model/constraint.ts';
-import {
-  PARTITION_FEATURE,
-  SECRET_DRIVERS_FEATURE,
-  TASK_OPTIONS_FEATURE,
-} from '../../shared/model/features.ts';
-import type { NetworkFeature } from '../../shared/model/network-features.ts';
-import { PARTITION_LABEL, partitionPolicyOf } from '../../shared/model/partition.ts';
-import { TASK_OPTIONS, usesTaskOptions } from '../../shared/model/task-options.ts';
-import { MIB, NANO_CPUS_PER_CPU } from '../../shared/model/units.ts';
+} from '../../shared/model/service/constraint.ts';
+import { PARTITION_LABEL, partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import { missingFeature } from '../model/network-needs.ts';
+import { TASK_OPTIONS, usesTaskOptions } from '../model/task-options.ts';
 import type { Filter, Seen } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { type NeighbourRule, neighbourFilter } from './neighbours.ts';

@@ -1,5 +1,5 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
 import { networkNeeds } from '../model/network-needs.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Mirror } from './mirror.ts';

@@ -5,8 +5,8 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { type PlacementRules, placementOf } from '../../shared/model/placement-labels.ts';
-import { isWanted } from '../../shared/model/task-state.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { type PlacementRules, placementOf } from '../model/placement-labels.ts';
 import type { Change, ReadView } from '../store/types.ts';
 import { type ClusterView, FAILURE_WINDOW_MS, FAILURES_TO_AVOID, groupKey } from './plan.ts';
 import { claimOf, isOnNode, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';

@@ -1,6 +1,6 @@
 import { STACK_LABEL } from '../../shared/compose/spec.ts';
-import { type Subject, subjectValue } from '../../shared/model/constraint.ts';
-import type { PlacementRules } from '../../shared/model/placement-labels.ts';
+import { type Subject, subjectValue } from '../../shared/model/service/constraint.ts';
+import type { PlacementRules } from '../model/placement-labels.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Filter, Seen } from './filter.ts';
 

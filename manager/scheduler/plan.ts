@@ -1,6 +1,6 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
-import type { NetworkFeature } from '../../shared/model/network-features.ts';
-import type { PlacementRules } from '../../shared/model/placement-labels.ts';
+import type { NetworkFeature } from '../../shared/model/network/network-features.ts';
+import type { PlacementRules } from '../model/placement-labels.ts';
 import type { Filter, Seen } from './filter.ts';
 import { filtersOf } from './filters.ts';
 import { chooseGeneric } from './generic.ts';

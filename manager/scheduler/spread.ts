@@ -4,8 +4,8 @@ import {
   parseSpreadSubject,
   type Subject,
   subjectValue,
-} from '../../shared/model/constraint.ts';
-import type { PlacementRules } from '../../shared/model/placement-labels.ts';
+} from '../../shared/model/service/constraint.ts';
+import type { PlacementRules } from '../model/placement-labels.ts';
 import { Heap } from './heap.ts';
 
 /** A node that passed the filters for a group, with the values that determine its rank. */

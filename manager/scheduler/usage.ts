@@ -4,9 +4,9 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { isAttachment } from '../../shared/model/attachment.ts';
-import { portKey } from '../../shared/model/port-key.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { portKey } from '../../shared/model/network/port-key.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 
 /** The resources that are reserved by the tasks assigned to one node. */
 export type NodeUsage = Readonly<{

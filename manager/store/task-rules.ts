@@ -1,6 +1,6 @@
 import type { Task, TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { taskStateName } from '../../shared/model/task-state.ts';
+import { taskStateName } from '../../shared/model/service/task-state.ts';
 
 /**
  * Checks the task lifecycle rules that every replica enforces. The observed and desired states only advance, and a task

@@ -11,8 +11,8 @@ import type {
   StoreAction,
   StoreTransaction,
 } from '../../shared/gen/shoal/v1/store.ts';
+import { FEATURES } from '../../shared/model/cluster/features.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { FEATURES } from '../../shared/model/features.ts';
 import { withRecord } from './scale-log.ts';
 import { type AnyObject, isTableName, uniqueName } from './tables.ts';
 import { forbiddenTaskChange, statusMovesForward } from './task-rules.ts';

@@ -1,6 +1,6 @@
 import { messageOf } from '../errors.ts';
-import { PROPAGATIONS } from '../model/propagation.ts';
-import { tmpfsOptions } from '../model/tmpfs-options.ts';
+import { PROPAGATIONS } from '../model/volume/propagation.ts';
+import { tmpfsOptions } from '../model/volume/tmpfs-options.ts';
 import { Entry, filled, PlaceError, wrong } from './reader.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions, type MountSpec } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';

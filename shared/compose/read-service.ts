@@ -1,6 +1,6 @@
 import { messageOf } from '../errors.ts';
-import { INTERFACE_OPTION } from '../model/endpoint-options.ts';
-import { withTag } from '../model/image-digest.ts';
+import { withTag } from '../model/image/image-digest.ts';
+import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';

@@ -1,6 +1,6 @@
+import { parseDuration } from '../docker/duration.ts';
+import { msToNs } from '../docker/units.ts';
 import { ShoalError } from '../errors.ts';
-import { parseDuration } from '../model/duration.ts';
-import { msToNs } from '../model/units.ts';
 
 export type Tree = Readonly<Record<string, unknown>>;
 

@@ -1,4 +1,4 @@
-import { isSameImageName, withTag } from '../model/image-digest.ts';
+import { isSameImageName, withTag } from '../model/image/image-digest.ts';
 import { escaped } from './interpolate.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';

@@ -7,7 +7,7 @@ import anyTest, { type TestFn } from 'ava';
 import { composeAutoscale, serviceAutoscale, serviceExplain, top } from '../../cli/autoscale.ts';
 import { Engine } from '../../cli/io/engine.ts';
 import { ListRequest } from '../../shared/gen/shoal/v1/control.ts';
-import { effectiveAutoscale } from '../../shared/model/autoscale-labels.ts';
+import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
 const test = anyTest as TestFn<{ host: EngineHost; engine: Engine; folder: string }>;

@@ -10,7 +10,7 @@ import {
 import { screenText } from '../../cli/screen-text.ts';
 import type { AutoscalingJson, RecordJson } from '../../cli/types.ts';
 import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
-import { parseSettings } from '../../shared/model/autoscale-settings.ts';
+import { parseSettings } from '../../shared/model/autoscale/settings.ts';
 
 test('settingsChange() makes settings of flags', (t) => {
   t.is(settingsChange({}), undefined);

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { MIB } from '../../shared/model/units.ts';
+import { MIB } from '../../shared/docker/units.ts';
 import { IMAGE, TestCluster, until } from './support/cluster.ts';
 import { createDisk, stateDirectory } from './support/disks.ts';
 

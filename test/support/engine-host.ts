@@ -90,8 +90,8 @@ import {
 import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
-import { FEATURES } from '../../shared/model/features.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { FEATURES } from '../../shared/model/cluster/features.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { containerConfig } from './container-config.ts';
 import { HEALTHY_DISK } from './disk.ts';
 import { fakeHostNetworks } from './fake-bridge-kernel.ts';

@@ -3,6 +3,7 @@
 
 import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { LeaderDeps } from '../../manager/model/loop.ts';
+import { replacesTasks } from '../../manager/model/spec-change.ts';
 import { runCron } from '../../manager/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../manager/orchestrator/runner.ts';
 import { runScheduler } from '../../manager/scheduler/runner.ts';
@@ -19,10 +20,9 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { type Log, type LogFields, silentLog } from '../../shared/log.ts';
-import { FEATURES } from '../../shared/model/features.ts';
-import { isJob } from '../../shared/model/jobs.ts';
-import { replacesTasks } from '../../shared/model/spec-change.ts';
-import { isTerminal, isWanted } from '../../shared/model/task-state.ts';
+import { FEATURES } from '../../shared/model/cluster/features.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Random } from '../../shared/random.ts';
 import { settle } from './manual-clock.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';

@@ -1,4 +1,4 @@
-import type { Authenticator, PasswordChange } from '../../shared/access/authenticator.ts';
+import type { Authenticator, PasswordChange } from '../../agent/api/access/authenticator.ts';
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { ShoalError } from '../../shared/errors.ts';
 

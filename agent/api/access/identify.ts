@@ -1,9 +1,9 @@
-import type { Authenticator } from '../../../shared/access/authenticator.ts';
-import { bearerIn } from '../../../shared/access/browser.ts';
 import type { Caller } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Authenticator } from './authenticator.ts';
+import { bearerIn } from './browser.ts';
 import { callerWithCertificate } from './certificates.ts';
 
 /**

@@ -1,11 +1,3 @@
-import type { Authenticator, SignIn } from '../../../shared/access/authenticator.ts';
-import {
-  isFromOwnPage,
-  providerCookie,
-  providerStateIn,
-  sessionCookie,
-  sessionIn,
-} from '../../../shared/access/browser.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { struct, text } from '../../../shared/codec.ts';
@@ -13,6 +5,14 @@ import { PAGE_HEADERS } from '../../../shared/dashboard/headers.ts';
 import type { PageFile } from '../../../shared/dashboard/page-file.ts';
 import { routeOf } from '../../../shared/dashboard/route.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import type { Authenticator, SignIn } from '../access/authenticator.ts';
+import {
+  isFromOwnPage,
+  providerCookie,
+  providerStateIn,
+  sessionCookie,
+  sessionIn,
+} from '../access/browser.ts';
 import { revalidate } from '../access/revalidate.ts';
 import { type Dispatch, engineDispatch, type RawRequest } from '../engine/dispatch.ts';
 import { type Call, errorAnswer, HttpError, json, type Reply } from '../engine/http.ts';

@@ -1,4 +1,4 @@
-import type { NamedHostRoutes } from '../../../shared/model/host-routes.ts';
+import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 
 /** The result of contacting a manager from this host. */
 export type ReachedManager = Readonly<{

@@ -1,13 +1,13 @@
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale.ts';
+import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import {
   AUTOSCALE_PREFIX,
   effectiveAutoscale,
   followsLoad,
   parseAutoscaleLabels,
-} from '../../../shared/model/autoscale-labels.ts';
+} from '../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { replicasOf, saidReplicas } from '../../../shared/model/replicas.ts';
+import { replicasOf, saidReplicas } from '../../../shared/model/service/replicas.ts';
 
 const HELD_MINUTES = BY_HAND_HOLD_MS / 60_000;
 

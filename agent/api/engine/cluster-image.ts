@@ -2,7 +2,11 @@ import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { digestOfName, isSameImageName, withTag } from '../../../shared/model/image-digest.ts';
+import {
+  digestOfName,
+  isSameImageName,
+  withTag,
+} from '../../../shared/model/image/image-digest.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { RegistryAuth } from '../../image/types.ts';
 import type { EngineDeps } from './deps.ts';

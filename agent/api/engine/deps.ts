@@ -2,7 +2,7 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { NamedHostRoutes } from '../../../shared/model/host-routes.ts';
+import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { Contexts } from '../../builder/context/types.ts';
 import type { ImagePackages } from '../../builder/sbom/io/image-packages.ts';

@@ -1,7 +1,7 @@
 // Settings that Swarm accepts although they have no effect. Shoal accepts them too, so that the same stack files deploy, and
 // returns a warning for each.
 import type { ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { parseSpreadSubject } from '../../../shared/model/constraint.ts';
+import { parseSpreadSubject } from '../../../shared/model/service/constraint.ts';
 
 /** Returns a warning for each setting of the request that has no effect. */
 export function ignoredSettingWarnings({ task, rollback, endpoint }: ServiceSpec): string[] {

@@ -1,7 +1,7 @@
 // Terraform's Docker provider compares a service's image with the string that it sent, and plans an update if Shoal added a digest.
 // The provider identifies itself only by Go's default user agent, so all such clients read back the name that they sent.
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { withTag } from '../../../shared/model/image-digest.ts';
+import { withTag } from '../../../shared/model/image/image-digest.ts';
 import type { Call } from './http.ts';
 
 const LABEL = 'io.shoal.requested-image';

@@ -1,4 +1,4 @@
-import { signalNumber } from '../../../shared/model/signal.ts';
+import { signalNumber } from '../../../shared/model/container/signal.ts';
 import { type ExpandOptions, expand, expandWords, type Lookup } from './expand.ts';
 import { goDuration, plainList, quotedList } from './go-text.ts';
 import type { Command, InstructionOf, Pair } from './instructions.ts';

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../shared/model/duration.ts';
+import { parseDuration } from '../../../shared/docker/duration.ts';
 import { didYouMean, readFlags } from './flags.ts';
 import { type Heredoc, heredocWord } from './heredocs.ts';
 import type { Command, HealthTimes, Instruction, InstructionBody, Pair } from './instructions.ts';

@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
-import { joinHostPort } from '../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 
 export type InboundDeps = Readonly<{
   /** This node's advertised address and the port that every node listens on. Undefined if it does not listen. */

@@ -8,8 +8,8 @@ import {
   newAddressPools,
   newClusterSpec,
   newDataPathPort,
-} from '../../../shared/model/cluster-spec.ts';
-import { joinHostPort, splitHostPort } from '../../../shared/model/host-port.ts';
+} from '../../../shared/model/cluster/cluster-spec.ts';
+import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-port.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
 import { within } from '../../../shared/within.ts';

@@ -1,3 +1,4 @@
+import { nsToMs } from '../../../shared/docker/units.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
   type ContainerSpec,
@@ -5,16 +6,15 @@ import {
   type ResourceRequirements,
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isBridgedToo } from '../../../shared/model/bridged.ts';
 import {
   checkMergedLogOptions,
   isLogDriver,
   logKept,
   storedLogOptions,
-} from '../../../shared/model/log-driver.ts';
-import { taskName } from '../../../shared/model/task-name.ts';
-import { nsToMs } from '../../../shared/model/units.ts';
-import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
+} from '../../../shared/model/logging/log-driver.ts';
+import { isBridgedToo } from '../../../shared/model/network/bridged.ts';
+import { taskName } from '../../../shared/model/service/task-name.ts';
+import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
 import {
   type FileContent,

@@ -3,7 +3,7 @@ import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { drainDelayMs } from '../../../shared/model/drain-delay.ts';
+import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { within } from '../../../shared/within.ts';
 
 /** Maximum drain time. It exceeds the managers' own timeout, so it only applies if they cannot reach this agent. */

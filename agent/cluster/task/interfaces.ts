@@ -1,12 +1,12 @@
 // Derives interface names and sysctls from the `driver-opt` settings of a task's networks.
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isBridgedToo } from '../../../shared/model/bridged.ts';
+import { isBridgedToo } from '../../../shared/model/network/bridged.ts';
 import {
   type EndpointOptions,
   endpointSysctls,
   INTERFACE_OPTION,
   sysctlsOn,
-} from '../../../shared/model/endpoint-options.ts';
+} from '../../../shared/model/network/endpoint-options.ts';
 import { EGRESS_NETWORK } from '../../network/model/names.ts';
 import type { InterfaceNames, Wiring } from '../../network/model/types.ts';
 

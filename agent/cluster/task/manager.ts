@@ -3,9 +3,9 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { isAttachment } from '../../../shared/model/attachment.ts';
-import { portKey } from '../../../shared/model/port-key.ts';
-import { isTerminal } from '../../../shared/model/task-state.ts';
+import { isAttachment } from '../../../shared/model/network/attachment.ts';
+import { portKey } from '../../../shared/model/network/port-key.ts';
+import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { removeWithVolumes } from '../../containers/common/remove-container.ts';
 import {
   NO_TASK_DEFAULTS,

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { partitionPolicyOf } from '../../../shared/model/partition.ts';
-import { isWanted } from '../../../shared/model/task-state.ts';
+import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 
 /**
  * Stops tasks when this host has been out of contact with the managers for longer than their service allows, because

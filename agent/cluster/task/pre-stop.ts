@@ -1,8 +1,8 @@
 import type { Clock } from '../../../shared/clock.ts';
+import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { preStopOf } from '../../../shared/model/rollout-labels.ts';
-import { nsToMs } from '../../../shared/model/units.ts';
+import { preStopOf } from '../../../shared/model/service/rollout-labels.ts';
 import { runInside } from '../../containers/common/run-inside.ts';
 import type { Stop } from '../../containers/common/stop-container.ts';
 import type { Runtime } from '../../containers/runtime/types.ts';

@@ -9,7 +9,7 @@ import {
   type TaskStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { isTerminal, isWanted } from '../../../shared/model/task-state.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { within } from '../../../shared/within.ts';
 import { type Health, monitorHealth } from '../../containers/common/health.ts';
 import type { HealthBook } from '../../containers/common/health-book.ts';

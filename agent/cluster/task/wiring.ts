@@ -4,9 +4,9 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
-import { isLocalDriver } from '../../../shared/model/node-local.ts';
-import { taskName } from '../../../shared/model/task-name.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
+import { isLocalDriver } from '../../../shared/model/network/node-local.ts';
+import { taskName } from '../../../shared/model/service/task-name.ts';
 import type { HostFacts } from '../../containers/common/task-template.ts';
 import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtime/types.ts';
 import type {

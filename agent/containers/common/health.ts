@@ -1,6 +1,6 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
+import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
-import { nsToMs } from '../../../shared/model/units.ts';
 import type { Runtime } from '../runtime/types.ts';
 import type { HealthBook } from './health-book.ts';
 import { runInside } from './run-inside.ts';

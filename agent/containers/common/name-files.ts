@@ -1,5 +1,5 @@
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
-import { HOST_GATEWAY } from '../../../shared/model/host-gateway.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
+import { HOST_GATEWAY } from '../../../shared/model/network/host-gateway.ts';
 import { BRIDGE_ID } from '../../network/bridge/definitions.ts';
 import {
   formatResolvConf,

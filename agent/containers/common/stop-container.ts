@@ -1,7 +1,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/signal.ts';
+import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import { within } from '../../../shared/within.ts';
 import type { Runtime } from '../runtime/types.ts';
 

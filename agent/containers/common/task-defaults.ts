@@ -1,5 +1,5 @@
 import type { Task, Ulimit } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { LogDriverName } from '../../../shared/model/log-driver.ts';
+import type { LogDriverName } from '../../../shared/model/logging/log-driver.ts';
 import type { ContainerDefaults } from '../runtime/options.ts';
 
 /** The daemon's defaults for settings that a service does not specify. */

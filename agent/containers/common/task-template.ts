@@ -6,7 +6,7 @@ import {
   type ServiceSpec,
   Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { slotText, taskName } from '../../../shared/model/task-name.ts';
+import { slotText, taskName } from '../../../shared/model/service/task-name.ts';
 import { templateError } from '../../host/template/error.ts';
 import { expand } from '../../host/template/expand.ts';
 import { type Functions, textArgument } from '../../host/template/functions.ts';

@@ -1,4 +1,4 @@
-import { byteText } from '../../../shared/model/byte-text.ts';
+import { byteText } from '../../../shared/docker/byte-text.ts';
 
 /** Usage of the file system that holds `path`. */
 export type DiskUsage = Readonly<{

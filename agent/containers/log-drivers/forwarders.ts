@@ -2,7 +2,7 @@ import { backoffMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { isForwarding, logBufferBytes } from '../../../shared/model/log-driver.ts';
+import { isForwarding, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
 import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
 import type { ContainerConfig, LogLine } from '../runtime/types.ts';

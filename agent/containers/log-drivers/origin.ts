@@ -1,6 +1,6 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { isForwarding } from '../../../shared/model/log-driver.ts';
-import { keyPattern } from '../../../shared/model/log-patterns.ts';
+import { isForwarding } from '../../../shared/model/logging/log-driver.ts';
+import { keyPattern } from '../../../shared/model/logging/log-patterns.ts';
 import { expand } from '../../host/template/expand.ts';
 import { Fields, LenientMap } from '../../host/template/values.ts';
 import type { ContainerConfig } from '../runtime/types.ts';

@@ -1,4 +1,4 @@
-import { syslogFacility } from '../../../shared/model/log-options.ts';
+import { syslogFacility } from '../../../shared/model/logging/log-options.ts';
 import { bytesOf, type Encoder, joined, severityOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 

@@ -1,4 +1,4 @@
-import { tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
+import { tmpfsOptions } from '../../../shared/model/volume/tmpfs-options.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { MOUNTS } from './defaults.ts';
 import type { OciMount } from './oci.ts';

@@ -2,7 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
-import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/signal.ts';
+import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';

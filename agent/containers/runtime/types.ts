@@ -1,4 +1,4 @@
-import type { LogDriverName } from '../../../shared/model/log-driver.ts';
+import type { LogDriverName } from '../../../shared/model/logging/log-driver.ts';
 import type { Image } from '../../image/types.ts';
 import type { BlockCounter } from './cgroup.ts';
 import type {

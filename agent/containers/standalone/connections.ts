@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { isId } from '../../../shared/ids.ts';
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type {
   HostAttachment,
   HostEndpoint,

@@ -3,7 +3,7 @@ import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
-import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/signal.ts';
+import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import { within } from '../../../shared/within.ts';
 import { monitorHealth } from '../common/health.ts';
 import type { HealthBook } from '../common/health-book.ts';

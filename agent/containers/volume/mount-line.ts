@@ -1,5 +1,5 @@
-import { parseIp } from '../../../shared/model/cidr.ts';
-import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
+import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 
 /** The parameters for mounting a volume's device. */
 export type MountRequest = Readonly<{ type: string; device: string; options: string }>;

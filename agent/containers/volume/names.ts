@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isVolumeName } from '../../../shared/model/volume-name.ts';
+import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 
 /** Throws `invalid-argument` if the name is not a valid volume name. */
 export function checkVolumeName(name: string): void {

@@ -1,4 +1,4 @@
-import type { VolumeOptions } from '../../../shared/model/volume-options.ts';
+import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 
 /** A volume on this host. */
 export type Volume = Readonly<{

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { watchedFor } from '../../../shared/watched-source.ts';
+import { watchedFor } from '../../host/file-tool/watched-source.ts';
 
 export type Compression = 'none' | 'gzip' | 'zstd' | 'xz' | 'bzip2';
 

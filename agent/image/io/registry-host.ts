@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { cidrContains, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
+import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { HttpClient, type HttpOptions } from '../../host/http/io/http.ts';
 import type { ProxySettings } from '../../host/http/proxy.ts';
 import { isLoopback, registryName } from '../reference.ts';

@@ -1,6 +1,6 @@
 import { isObject } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { SIGNATURE_TYPE } from '../../../shared/model/simple-signing.ts';
+import { SIGNATURE_TYPE } from '../../../shared/model/image/simple-signing.ts';
 import {
   type Descriptor,
   isIndexDocument,

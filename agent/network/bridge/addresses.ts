@@ -8,7 +8,7 @@ import {
   type IpAddress,
   parseCidr,
   parseIp,
-} from '../../../shared/model/cidr.ts';
+} from '../../../shared/model/network/cidr.ts';
 import type { AddressPool } from './types.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { PortHolder } from '../kernel/ports.ts';
 import type { TableState } from '../kernel/state.ts';

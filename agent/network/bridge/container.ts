@@ -1,7 +1,12 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
-import { cidrContains, parseCidr, parseIp, withoutPrefix } from '../../../shared/model/cidr.ts';
-import { interfaceNameProblem, sysctlsOn } from '../../../shared/model/endpoint-options.ts';
+import {
+  cidrContains,
+  parseCidr,
+  parseIp,
+  withoutPrefix,
+} from '../../../shared/model/network/cidr.ts';
+import { interfaceNameProblem, sysctlsOn } from '../../../shared/model/network/endpoint-options.ts';
 import type { HeldPort } from '../kernel/ports.ts';
 import { CONTAINER_NAMESERVER } from '../model/names.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';

@@ -8,7 +8,7 @@ import {
   parseCidr,
   parseIp,
   withoutPrefix,
-} from '../../../shared/model/cidr.ts';
+} from '../../../shared/model/network/cidr.ts';
 import { DEFAULT_POOLS, firstAddress, freeSubnet, type PoolRange } from './addresses.ts';
 import { BRIDGE_PREFIX, DEFAULT_BRIDGE } from './names.ts';
 import { bridgeOptions, isOnParent, optionsWarning, parentOptions } from './options.ts';

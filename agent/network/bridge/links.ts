@@ -1,4 +1,4 @@
-import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/cidr.ts';
+import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type { TableState } from '../kernel/state.ts';
 import { gatewayMac } from '../model/names.ts';
 

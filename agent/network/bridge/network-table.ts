@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { cidrsOverlap, parseCidr } from '../../../shared/model/cidr.ts';
+import { cidrsOverlap, parseCidr } from '../../../shared/model/network/cidr.ts';
 import { EGRESS_POOL } from '../model/names.ts';
 import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
 import {

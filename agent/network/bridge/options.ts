@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { parseIp } from '../../../shared/model/cidr.ts';
-import { MTU_OPTION } from '../../../shared/model/network-options.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
+import { MTU_OPTION } from '../../../shared/model/network/network-options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
 /** Docker's default MTU, which does not depend on the host's links. */

@@ -1,5 +1,5 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { joinHostPort } from '../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import type { HeldPort, PortHolder, Relay } from '../kernel/ports.ts';
 import { ALL_ADDRESSES } from './table.ts';
 import type { PublishedPort, PublishRequest } from './types.ts';

@@ -1,4 +1,4 @@
-import { formatCidr, parseCidr } from '../../../shared/model/cidr.ts';
+import { formatCidr, parseCidr } from '../../../shared/model/network/cidr.ts';
 import type { CutFlow } from '../kernel/diff.ts';
 import type { TableState } from '../kernel/state.ts';
 import { shape } from '../kernel/tables.ts';

@@ -1,4 +1,4 @@
-import { cidrContains, formatIp, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
+import { cidrContains, formatIp, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { type AttachedTask, subnetsOf } from '../model/facts.ts';
 import { type Addressed, addressIn, IPV4, IPV6 } from '../model/family.ts';
 import type { LocalTask, NetworkView } from '../model/types.ts';

@@ -1,4 +1,4 @@
-import { parseIp } from '../../../shared/model/cidr.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
 
 export type ResolvConf = Readonly<{
   nameservers: readonly string[];

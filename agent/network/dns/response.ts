@@ -1,4 +1,4 @@
-import { parseIp } from '../../../shared/model/cidr.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
 import type { Answer } from './directory.ts';
 import { errorMessage, RCODE } from './wire.ts';

@@ -9,7 +9,7 @@ import type {
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
-import { withoutPrefix } from '../../../shared/model/cidr.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type { Random } from '../../../shared/random.ts';
 import { within } from '../../../shared/within.ts';
 import { containerNamespace } from '../bridge/names.ts';

@@ -1,4 +1,4 @@
-import { formatCidr } from '../../../shared/model/cidr.ts';
+import { formatCidr } from '../../../shared/model/network/cidr.ts';
 import { isOwnBridge } from '../bridge/names.ts';
 import { HOST_LINK_PREFIX } from '../model/names.ts';
 

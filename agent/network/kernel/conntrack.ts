@@ -1,6 +1,6 @@
 // Netlink messages that list and mark conntrack entries. `conntrack -U` cannot do this: version 1.4.7 fails after about 200 updates.
 // The numbers are from <linux/netlink.h> and <linux/netfilter/nfnetlink_conntrack.h>.
-import type { IpAddress } from '../../../shared/model/cidr.ts';
+import type { IpAddress } from '../../../shared/model/network/cidr.ts';
 import { attribute, HEADER_BYTES, integer, message, NLA_NESTED } from './netlink.ts';
 
 export type Connection = Readonly<{

@@ -1,5 +1,5 @@
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type Cidr, cidrContains } from '../../../shared/model/cidr.ts';
+import { type Cidr, cidrContains } from '../../../shared/model/network/cidr.ts';
 import { subnetsOf } from '../model/facts.ts';
 import { type Family, familiesOf } from '../model/family.ts';
 import { NETWORK_LINK_PREFIX } from '../model/names.ts';

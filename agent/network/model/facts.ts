@@ -1,7 +1,7 @@
 import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { cidrsOverlap, formatCidr, parseCidr } from '../../../shared/model/cidr.ts';
-import { isEncrypted, MTU_OPTION } from '../../../shared/model/network-options.ts';
+import { cidrsOverlap, formatCidr, parseCidr } from '../../../shared/model/network/cidr.ts';
+import { isEncrypted, MTU_OPTION } from '../../../shared/model/network/network-options.ts';
 import { WIREGUARD_OVERHEAD_BYTES } from './encryption.ts';
 import type { LocalTask } from './types.ts';
 

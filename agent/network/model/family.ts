@@ -1,5 +1,5 @@
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { formatIp, parseIp } from '../../../shared/model/cidr.ts';
+import { formatIp, parseIp } from '../../../shared/model/network/cidr.ts';
 import { hasIpv6 } from './facts.ts';
 import { HOST_INNER_ADDRESS, NETWORK_INNER_ADDRESS } from './names.ts';
 

@@ -1,4 +1,4 @@
-import { parseIp } from '../../../shared/model/cidr.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { hash32 } from './hash.ts';
 
 /** Name prefixes of Shoal's namespaces. Other namespaces under /run/netns are never touched. */

@@ -1,6 +1,6 @@
 import type { Endpoint, Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { parseCidr } from '../../../shared/model/cidr.ts';
+import { parseCidr } from '../../../shared/model/network/cidr.ts';
 import { hasIpv6, isWirable } from './facts.ts';
 import type { LocalTask, NetworkView } from './types.ts';
 

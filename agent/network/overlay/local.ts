@@ -6,7 +6,7 @@ import {
   parseCidr,
   parseIp,
   withoutPrefix,
-} from '../../../shared/model/cidr.ts';
+} from '../../../shared/model/network/cidr.ts';
 import { networkMtu, subnetsOf } from '../model/facts.ts';
 import type { Addressed } from '../model/family.ts';
 import {

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { formatIp } from '../../../shared/model/cidr.ts';
+import { formatIp } from '../../../shared/model/network/cidr.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { Family } from '../model/family.ts';
 import { ipv4Number, isIpv4, networkLink } from '../model/names.ts';

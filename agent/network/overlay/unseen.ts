@@ -1,4 +1,4 @@
-import { cidrContains, parseCidr, parseIp } from '../../../shared/model/cidr.ts';
+import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { withoutLinks } from '../kernel/diff.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import { EGRESS_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';

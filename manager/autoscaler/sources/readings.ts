@@ -1,4 +1,4 @@
-import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale.ts';
+import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import type { OutsideReading } from '../sources.ts';
 
 /** A reading is stale after this long, which is five polling intervals. */

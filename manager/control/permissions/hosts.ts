@@ -1,14 +1,14 @@
 // Rules for settings that are applied by a host's kernel or daemon.
 import type { LogDriver, Ulimit } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isLogOption } from '../../../shared/model/logging/log-driver.ts';
+import { isTuningOption } from '../../../shared/model/logging/log-options.ts';
 import {
   type Cidr,
   cidrContains,
   cidrsOverlap,
   parseCidr,
   parseIp,
-} from '../../../shared/model/cidr.ts';
-import { isLogOption } from '../../../shared/model/log-driver.ts';
-import { isTuningOption } from '../../../shared/model/log-options.ts';
+} from '../../../shared/model/network/cidr.ts';
 import { type Context, type Restriction, setting } from './rules.ts';
 
 type Strings = Readonly<Record<string, string>>;

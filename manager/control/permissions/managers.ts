@@ -3,7 +3,7 @@ import { STACK_LABEL } from '../../../shared/compose/spec.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { specInLabels } from '../../../shared/model/autoscale-labels.ts';
+import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import { PROVIDER_LABEL, parseProvider } from '../../access/provider.ts';
 import { resolveAddress, type ServiceLookup } from '../../autoscaler/sources/resolve.ts';
 import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';

@@ -1,7 +1,7 @@
 // Rules for names and labels that the scheduler or the stack commands relate to other objects.
 import { isInScope } from '../../../shared/access/scope.ts';
 import { STACK_LABEL } from '../../../shared/compose/spec.ts';
-import { placementOf } from '../../../shared/model/placement-labels.ts';
+import { placementOf } from '../../model/placement-labels.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
 /** A label scope permits any name, but another team's next deployment would adopt an object that has a name of its stack. */

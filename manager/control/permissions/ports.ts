@@ -6,7 +6,7 @@ import {
   IMAGE_PORT,
   RAFT_PORT,
 } from '../../../shared/manager-start.ts';
-import { portKey } from '../../../shared/model/port-key.ts';
+import { portKey } from '../../../shared/model/network/port-key.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
 /** SSH, the Engine API, the dashboard and the cluster's own ports. They stay reserved while their daemon is not running. */

@@ -20,25 +20,28 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { ALLOW_FROM_LABEL } from '../../../shared/model/allow-from.ts';
-import { specInLabels } from '../../../shared/model/autoscale-labels.ts';
-import { CRON_PREFIX, type CronLabel } from '../../../shared/model/cron-labels.ts';
-import { DRAIN_DELAY_LABEL } from '../../../shared/model/drain-delay.ts';
-import { INTERFACE_OPTION, SYSCTLS_OPTION } from '../../../shared/model/endpoint-options.ts';
-import { isJob } from '../../../shared/model/jobs.ts';
-import { FIRST_NAME_LABEL } from '../../../shared/model/named-files.ts';
+import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
+import { FIRST_NAME_LABEL } from '../../../shared/model/container/named-files.ts';
+import { CRON_PREFIX, type CronLabel } from '../../../shared/model/jobs/cron-labels.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import {
+  INTERFACE_OPTION,
+  SYSCTLS_OPTION,
+} from '../../../shared/model/network/endpoint-options.ts';
 import {
   ENCRYPTED_OPTION,
   MTU_OPTION,
   optionEffect,
   VXLAN_OPTION,
-} from '../../../shared/model/network-options.ts';
-import { PARTITION_LABEL } from '../../../shared/model/partition.ts';
-import type { PlacementRules } from '../../../shared/model/placement-labels.ts';
-import type { RebalanceLabel } from '../../../shared/model/rebalance-labels.ts';
-import { PRE_STOP_LABEL, type RolloutLabel } from '../../../shared/model/rollout-labels.ts';
+} from '../../../shared/model/network/network-options.ts';
+import { ALLOW_FROM_LABEL } from '../../../shared/model/service/allow-from.ts';
+import { DRAIN_DELAY_LABEL } from '../../../shared/model/service/drain-delay.ts';
+import { PARTITION_LABEL } from '../../../shared/model/service/partition.ts';
+import { PRE_STOP_LABEL, type RolloutLabel } from '../../../shared/model/service/rollout-labels.ts';
 import { PROVIDER_LABEL } from '../../access/provider.ts';
 import { SINK_LABEL } from '../../events/settings.ts';
+import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { RebalanceLabel } from '../../model/rebalance-labels.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
 import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';
 import { aliases, hostname, serviceName } from './network-names.ts';

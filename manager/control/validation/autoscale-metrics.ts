@@ -1,8 +1,8 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { AutoscaleMetric, AutoscaleSpec } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Resources, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale.ts';
-import { metricKey } from '../../../shared/model/autoscale-settings-of.ts';
+import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
+import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
 import type { Judged, Where } from './autoscale-judged.ts';

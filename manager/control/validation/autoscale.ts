@@ -1,14 +1,17 @@
+import { msToNs, NS_PER_SECOND } from '../../../shared/docker/units.ts';
 import type {
   AutoscaleSchedule,
   AutoscaleSpec,
   ScalingPolicy,
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { FAST_WINDOW_MAX_MS, SAMPLE_INTERVAL_MS } from '../../../shared/model/autoscale.ts';
-import { parseAutoscaleLabels } from '../../../shared/model/autoscale-labels.ts';
-import { parseCron } from '../../../shared/model/cron.ts';
-import { isTimeZone } from '../../../shared/model/time-zone.ts';
-import { msToNs, NS_PER_SECOND } from '../../../shared/model/units.ts';
+import {
+  FAST_WINDOW_MAX_MS,
+  SAMPLE_INTERVAL_MS,
+} from '../../../shared/model/autoscale/autoscale.ts';
+import { parseAutoscaleLabels } from '../../../shared/model/autoscale/labels.ts';
+import { parseCron } from '../../../shared/model/jobs/cron.ts';
+import { isTimeZone } from '../../../shared/model/jobs/time-zone.ts';
 import { invalid } from '../../model/refuse.ts';
 import { asPercent, asSeconds, Judged, type Where } from './autoscale-judged.ts';
 import { checkMetrics, isReadAtZero } from './autoscale-metrics.ts';

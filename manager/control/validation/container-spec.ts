@@ -3,13 +3,13 @@ import type {
   Healthcheck,
   Privileges,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { parseIp } from '../../../shared/model/cidr.ts';
-import { healthcheckProblem } from '../../../shared/model/healthcheck.ts';
-import { HOST_GATEWAY } from '../../../shared/model/host-gateway.ts';
+import { healthcheckProblem } from '../../../shared/model/container/healthcheck.ts';
+import { signalNumber } from '../../../shared/model/container/signal.ts';
+import { isSysctlName } from '../../../shared/model/container/sysctl.ts';
+import { ulimitProblem } from '../../../shared/model/container/ulimit.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
-import { signalNumber } from '../../../shared/model/signal.ts';
-import { isSysctlName } from '../../../shared/model/sysctl.ts';
-import { ulimitProblem } from '../../../shared/model/ulimit.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
+import { HOST_GATEWAY } from '../../../shared/model/network/host-gateway.ts';
 import { invalid } from '../../model/refuse.ts';
 import { checkImageReference } from './image-reference.ts';
 import { checkMounts, isTemplate } from './mounts.ts';

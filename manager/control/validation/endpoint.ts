@@ -1,5 +1,5 @@
 import type { EndpointSpec, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
-import { portKey } from '../../../shared/model/port-key.ts';
+import { portKey } from '../../../shared/model/network/port-key.ts';
 import { invalid } from '../../model/refuse.ts';
 
 const PROTOCOLS = ['tcp', 'udp', 'sctp'];

@@ -1,9 +1,9 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/shoal/v1/objects.ts';
-import { PROPAGATIONS } from '../../../shared/model/propagation.ts';
-import { isPropagation, tmpfsOptions } from '../../../shared/model/tmpfs-options.ts';
-import { isVolumeName } from '../../../shared/model/volume-name.ts';
-import { checkVolumeOptions } from '../../../shared/model/volume-options.ts';
+import { PROPAGATIONS } from '../../../shared/model/volume/propagation.ts';
+import { isPropagation, tmpfsOptions } from '../../../shared/model/volume/tmpfs-options.ts';
+import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import { checkVolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 
 const TYPES = ['bind', 'volume', 'tmpfs'];

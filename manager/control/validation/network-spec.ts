@@ -1,5 +1,5 @@
 import type { IpamConfig, NetworkSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { ALLOW_FROM_LABEL, checkAllowFrom } from '../../../shared/model/allow-from.ts';
+import { checkLabels } from '../../../shared/model/labels.ts';
 import {
   type Cidr,
   cidrContains,
@@ -7,8 +7,7 @@ import {
   formatCidr,
   parseCidr,
   parseIp,
-} from '../../../shared/model/cidr.ts';
-import { checkLabels } from '../../../shared/model/labels.ts';
+} from '../../../shared/model/network/cidr.ts';
 import {
   askedVxlan,
   isEncrypted,
@@ -16,8 +15,9 @@ import {
   MTU_OPTION,
   optionEffect,
   VXLAN_OPTION,
-} from '../../../shared/model/network-options.ts';
-import { isNodeLocal } from '../../../shared/model/node-local.ts';
+} from '../../../shared/model/network/network-options.ts';
+import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
+import { ALLOW_FROM_LABEL, checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkNetworkName } from './names.ts';
 

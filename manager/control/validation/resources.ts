@@ -1,5 +1,5 @@
+import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import type { ResourceRequirements, Resources } from '../../../shared/gen/shoal/v1/objects.ts';
-import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/model/units.ts';
 import { invalid } from '../../model/refuse.ts';
 
 // Swarm's minimums. Below them, the kernel's quota rounds to zero and the container does not start.

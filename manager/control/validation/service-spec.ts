@@ -5,27 +5,27 @@ import {
   type ServiceSpec,
   type TaskSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { checkAllowFrom } from '../../../shared/model/allow-from.ts';
-import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/constraint.ts';
-import { parseCronLabels } from '../../../shared/model/cron-labels.ts';
-import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/drain-delay.ts';
+import { parseCronLabels } from '../../../shared/model/jobs/cron-labels.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { checkLabels } from '../../../shared/model/labels.ts';
+import { checkLogDriver } from '../../../shared/model/logging/log-driver.ts';
 import {
   checkEndpointOptions,
   INTERFACE_OPTION,
   interfaceNameProblem,
-} from '../../../shared/model/endpoint-options.ts';
-import { isJob } from '../../../shared/model/jobs.ts';
-import { checkLabels } from '../../../shared/model/labels.ts';
-import { checkLogDriver } from '../../../shared/model/log-driver.ts';
+} from '../../../shared/model/network/endpoint-options.ts';
+import { checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
+import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import {
   PARTITION_LABEL,
   partitionError,
   partitionPolicyOf,
-} from '../../../shared/model/partition.ts';
-import { placementErrors } from '../../../shared/model/placement-labels.ts';
-import { REBALANCE_LABEL, rebalanceErrors } from '../../../shared/model/rebalance-labels.ts';
-import { rolloutErrors } from '../../../shared/model/rollout-labels.ts';
+} from '../../../shared/model/service/partition.ts';
+import { rolloutErrors } from '../../../shared/model/service/rollout-labels.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
+import { placementErrors } from '../../model/placement-labels.ts';
+import { REBALANCE_LABEL, rebalanceErrors } from '../../model/rebalance-labels.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkAutoscale } from './autoscale.ts';
 import { checkContainerSpec } from './container-spec.ts';

@@ -2,7 +2,7 @@ import { connect } from 'node:tls';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { parseIp } from '../../../shared/model/cidr.ts';
+import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { ownTime } from '../../../shared/own-time.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';

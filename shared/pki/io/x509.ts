@@ -10,7 +10,7 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { messageOf, ShoalError } from '../../errors.ts';
-import { type IpAddress, parseIp } from '../../model/cidr.ts';
+import { type IpAddress, parseIp } from '../../model/network/cidr.ts';
 import {
   BACKDATE_MS,
   type CertificateContent,

@@ -8,7 +8,7 @@ import {
   formatIp,
   parseCidr,
   parseIp,
-} from '../../../shared/model/cidr.ts';
+} from '../../../shared/model/network/cidr.ts';
 import fc from '../../support/properties.ts';
 
 const cidr = (text: string) => parseCidr(text) as Cidr;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale.ts';
+import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { type Answer, type Ask, ask, broken, cpu, list, NOW, requests, S } from './support/ask.ts';
 
 /** Tests scaling to and from zero as in KEDA, and the conditions that hold back a decision. */

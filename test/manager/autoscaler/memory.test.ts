@@ -2,7 +2,7 @@ import test from 'ava';
 import { recall, remember, rememberEvent } from '../../../manager/autoscaler/memory.ts';
 import { downLimit, upLimit } from '../../../manager/autoscaler/rates.ts';
 import type { Recommendation, ScaleEvent } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { withAutoscaleDefaults } from '../../../shared/model/autoscale.ts';
+import { withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import fc from '../../support/properties.ts';
 import { memory, NOW, plain, rec, S, tasksIn } from './support/ask.ts';
 

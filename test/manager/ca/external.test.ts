@@ -18,7 +18,10 @@ import { updateAction } from '../../../manager/store/tables.ts';
 import { UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
 import { silentLog } from '../../../shared/log.ts';
-import { DEFAULT_CLUSTER_SPEC, newClusterSpec } from '../../../shared/model/cluster-spec.ts';
+import {
+  DEFAULT_CLUSTER_SPEC,
+  newClusterSpec,
+} from '../../../shared/model/cluster/cluster-spec.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
 import {
   createKeyAndCsr,

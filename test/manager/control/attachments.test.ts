@@ -8,7 +8,7 @@ import { AttachNetworkRequest } from '../../../shared/gen/shoal/v1/dispatcher.ts
 import { type Node, NodeState, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import { silentLog } from '../../../shared/log.ts';
-import { parseCidr } from '../../../shared/model/cidr.ts';
+import { parseCidr } from '../../../shared/model/network/cidr.ts';
 import { randomInt } from '../../../shared/random.ts';
 import { controlFixture } from '../../support/control.ts';
 import { networkFixture, nodeFixture } from '../../support/objects.ts';

@@ -13,7 +13,7 @@ import {
   DEFAULT_CLUSTER_SPEC,
   newAddressPools,
   newDataPathPort,
-} from '../../../shared/model/cluster-spec.ts';
+} from '../../../shared/model/cluster/cluster-spec.ts';
 import { createRootCa } from '../../../shared/pki/io/x509.ts';
 import { parseJoinToken } from '../../../shared/pki/join-token.ts';
 import { controlFixture } from '../../support/control.ts';

@@ -12,7 +12,7 @@ import {
   NodeRole,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { IPV6_FEATURE } from '../../../shared/model/features.ts';
+import { IPV6_FEATURE } from '../../../shared/model/cluster/features.ts';
 import { controlFixture } from '../../support/control.ts';
 import { networkFixture, nodeFixture, taskFixture } from '../../support/objects.ts';
 import type { MessageInitShape } from '../../support/types.ts';

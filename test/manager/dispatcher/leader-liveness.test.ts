@@ -5,7 +5,7 @@ import { NotLeaderError } from '../../../shared/errors.ts';
 import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { LivenessDigest } from '../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../shared/log.ts';
-import { meetsConstraints, parseConstraints } from '../../../shared/model/constraint.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { settle } from '../../support/manual-clock.ts';
 import { clusterFixture, nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';

@@ -14,7 +14,7 @@ import {
   type HostPoolSpec,
   NodeAvailability,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { DEFAULT_HOST_POOL } from '../../../shared/model/host-pool.ts';
+import { DEFAULT_HOST_POOL } from '../../../shared/model/cluster/host-pool.ts';
 import type { Random } from '../../../shared/random.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { nodeFixture, serviceFixture, taskSpecFixture } from '../../support/objects.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { inForceSince } from '../../../manager/model/schedule.ts';
-import { parseCron } from '../../../shared/model/cron.ts';
-import { isTimeZone } from '../../../shared/model/time-zone.ts';
+import { parseCron } from '../../../shared/model/jobs/cron.ts';
+import { isTimeZone } from '../../../shared/model/jobs/time-zone.ts';
 
 const HOUR_NS = 3600 * 1_000_000_000;
 

@@ -13,7 +13,7 @@ import {
   type ServiceSpec,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal } from '../../../shared/model/task-state.ts';
+import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { randomInt } from '../../../shared/random.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../support/objects.ts';

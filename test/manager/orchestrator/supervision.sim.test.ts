@@ -9,7 +9,7 @@ import {
   updateAction,
 } from '../../../manager/store/tables.ts';
 import { type RestartPolicy, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal } from '../../../shared/model/task-state.ts';
+import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import {
   type Behaviour,
   SimulatedCluster,

@@ -7,7 +7,7 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isWanted } from '../../../shared/model/task-state.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../support/objects.ts';
 

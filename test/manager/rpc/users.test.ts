@@ -13,7 +13,7 @@ import {
 } from '../../../shared/gen/shoal/v1/access.ts';
 import { ControlService, CreateRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../shared/model/features.ts';
+import { FEATURES } from '../../../shared/model/cluster/features.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../shared/pki/io/x509.ts';
 import { clusterLink } from '../../../shared/rpc/io/cluster-listener.ts';

@@ -3,7 +3,7 @@
 // may wait for capacity that a low-priority task holds.
 import test from 'ava';
 import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isWanted } from '../../../shared/model/task-state.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

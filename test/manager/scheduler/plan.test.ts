@@ -1,4 +1,5 @@
 import test from 'ava';
+import { parseGenericResources } from '../../../agent/settings/generic-resources.ts';
 import { type ClusterView, type Group, groupKey, plan } from '../../../manager/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../../manager/scheduler/usage.ts';
 import {
@@ -8,8 +9,7 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../shared/model/features.ts';
-import { parseGenericResources } from '../../../shared/model/generic-resources.ts';
+import { FEATURES } from '../../../shared/model/cluster/features.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../support/objects.ts';
 import fc from '../../support/properties.ts';
 

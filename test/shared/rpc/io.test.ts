@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TLSSocket } from 'node:tls';
 import anyTest, { type TestFn } from 'ava';
+import { fetchRootCertificate } from '../../../agent/cluster/node/io/fetch-root.ts';
 import { isShoalError, NotLeaderError, ShoalError } from '../../../shared/errors.ts';
 import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
@@ -20,7 +21,6 @@ import {
   serverStream,
   unary,
 } from '../../../shared/rpc/io/client.ts';
-import { fetchRootCertificate } from '../../../shared/rpc/io/fetch-root.ts';
 import {
   handleBidi,
   handleServerStream,

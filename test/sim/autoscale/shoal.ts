@@ -1,13 +1,13 @@
 import { decide } from '../../../manager/autoscaler/decide.ts';
 import { EMPTY_MEMORY } from '../../../manager/autoscaler/memory.ts';
 import type { TaskView, Windowed } from '../../../manager/autoscaler/types.ts';
+import { nsToMs } from '../../../shared/docker/units.ts';
 import type { AutoscaleSpec, ScaleMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   DECISION_INTERVAL_MS,
   METRIC_WINDOW_MS,
   withAutoscaleDefaults,
-} from '../../../shared/model/autoscale.ts';
-import { nsToMs } from '../../../shared/model/units.ts';
+} from '../../../shared/model/autoscale/autoscale.ts';
 import { WrittenMemory } from '../../support/written-memory.ts';
 import type { Controller } from './controller.ts';
 import type { PlantTask } from './plant.ts';

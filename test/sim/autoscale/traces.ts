@@ -1,5 +1,5 @@
-import { withAutoscaleDefaults } from '../../../shared/model/autoscale.ts';
-import { nsToMs } from '../../../shared/model/units.ts';
+import { nsToMs } from '../../../shared/docker/units.ts';
+import { withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import type { PlantOptions } from './plant.ts';
 
 /** A load pattern, and the properties of the service that receives it. */

@@ -7,8 +7,8 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { isJob } from '../../../shared/model/jobs.ts';
-import { replicasOf } from '../../../shared/model/replicas.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import type { Cluster } from './nemesis.ts';
 import { nameOf, type Observer } from './observer.ts';
 import { holdsRoom, isOpen, meets, nodesWithRoom, placeOf, shallRun, stateOf } from './room.ts';

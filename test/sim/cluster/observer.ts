@@ -1,8 +1,8 @@
 import { Store } from '../../../manager/store/store.ts';
 import type { Change } from '../../../manager/store/types.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { slotName } from '../../../shared/model/task-name.ts';
-import { taskStateName } from '../../../shared/model/task-state.ts';
+import { slotName } from '../../../shared/model/service/task-name.ts';
+import { taskStateName } from '../../../shared/model/service/task-state.ts';
 import type { Witness } from './containers.ts';
 import { holdsRoom, isOpen, lackOf, meets, placeOf, shallRun, stateOf } from './room.ts';
 import { DEADLINE_MS } from './specs.ts';

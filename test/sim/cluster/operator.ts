@@ -10,9 +10,9 @@ import {
   StoreObject,
   type TaskSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isJob } from '../../../shared/model/jobs.ts';
-import { replicasOf, withReplicas } from '../../../shared/model/replicas.ts';
-import { isWanted } from '../../../shared/model/task-state.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { replicasOf, withReplicas } from '../../../shared/model/service/replicas.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { MessageInitShape } from '../../support/types.ts';
 import { leaderOf, type Manager } from './manager.ts';
 import {

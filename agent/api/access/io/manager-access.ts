@@ -1,12 +1,4 @@
 import { connect } from 'node:net';
-import type {
-  Authenticator,
-  Credential,
-  PasswordChange,
-  ProviderPage,
-  Session,
-  SignIn,
-} from '../../../../shared/access/authenticator.ts';
 import type { Caller } from '../../../../shared/access/caller.ts';
 import { claimOf } from '../../../../shared/access/claim.ts';
 import { parseRole } from '../../../../shared/access/roles.ts';
@@ -20,6 +12,14 @@ import {
 import type { HostUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
+import type {
+  Authenticator,
+  Credential,
+  PasswordChange,
+  ProviderPage,
+  Session,
+  SignIn,
+} from '../authenticator.ts';
 import { callerWithCertificate } from '../certificates.ts';
 import type { People } from '../people.ts';
 

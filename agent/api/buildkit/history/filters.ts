@@ -1,7 +1,7 @@
+import { parseDuration } from '../../../../shared/docker/duration.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Timestamp } from '../../../../shared/gen/buildkit/common.ts';
 import type { BuildHistoryRecord } from '../../../../shared/gen/buildkit/control.ts';
-import { parseDuration } from '../../../../shared/model/duration.ts';
 
 type Condition = (record: BuildHistoryRecord) => boolean;
 

@@ -1,7 +1,7 @@
-import type { Authenticator } from '../../../../shared/access/authenticator.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { DashboardAddress } from '../../../settings/flags.ts';
+import type { Authenticator } from '../../access/authenticator.ts';
 import type { Dispatch } from '../../engine/dispatch.ts';
 import type { ControlClient, Membership } from '../../engine/types.ts';
 import { otherDashboards } from '../others.ts';

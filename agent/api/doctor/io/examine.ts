@@ -8,8 +8,8 @@ import {
   NodeState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { CONTROL_PORT } from '../../../../shared/manager-start.ts';
-import { splitHostPort } from '../../../../shared/model/host-port.ts';
-import type { NamedHostRoutes } from '../../../../shared/model/host-routes.ts';
+import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
+import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';

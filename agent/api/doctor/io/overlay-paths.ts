@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isEncrypted } from '../../../../shared/model/network-options.ts';
+import { isEncrypted } from '../../../../shared/model/network/network-options.ts';
 import { run } from '../../../network/kernel/io/run.ts';
 import {
   CONTAINER_LINK_PREFIX,

@@ -1,7 +1,7 @@
 import type { MetricReading, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { ServiceAutoscaling } from '../../../../shared/gen/shoal/v1/control.ts';
-import { withAutoscaleDefaults } from '../../../../shared/model/autoscale.ts';
-import { settingsOf } from '../../../../shared/model/autoscale-settings-of.ts';
+import { withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
+import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
 import { autoscaleSpec } from './autoscale.ts';
 import { rfc3339 } from './meta.ts';
 

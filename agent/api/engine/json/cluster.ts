@@ -11,6 +11,7 @@ import {
   uint64,
   via,
 } from '../../../../shared/codec.ts';
+import { NS_PER_MS } from '../../../../shared/docker/units.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
 import type {
   Cluster,
@@ -19,7 +20,6 @@ import type {
   LogDriver,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { exactInteger } from '../../../../shared/json-integers.ts';
-import { NS_PER_MS } from '../../../../shared/model/units.ts';
 import { asciiText } from '../../../../shared/text.ts';
 import { driverConfig } from '../../../containers/common/docker-json.ts';
 import { metaFields } from './meta.ts';

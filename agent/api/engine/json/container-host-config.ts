@@ -1,5 +1,5 @@
 // The `HostConfig` and `Mounts` of a container.
-import { withLargeIntegers } from '../../../../shared/large-integers.ts';
+import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
 import { MASKED_PATHS, READONLY_PATHS } from '../../../containers/runtime/defaults.ts';
 import { defaultSwapBytes } from '../../../containers/runtime/limits.ts';
 import type { DockerJson } from '../../../containers/runtime/standalone-record.ts';

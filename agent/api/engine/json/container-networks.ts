@@ -1,5 +1,5 @@
 // The `NetworkSettings` of a container.
-import { withoutPrefix } from '../../../../shared/model/cidr.ts';
+import { withoutPrefix } from '../../../../shared/model/network/cidr.ts';
 import type { StandaloneRecord } from '../../../containers/runtime/standalone-record.ts';
 import type {
   ContainerConfig,

@@ -2,11 +2,11 @@
 // preserve. A returned spec contains only the labels, so a client cannot send back two copies of the schedule that
 // disagree.
 import { type Codec, exact, flag, maybe, text, uint32, uint64 } from '../../../../shared/codec.ts';
+import { msToNs } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { CRON_PREFIX, cronOf, parseCronLabels } from '../../../../shared/model/cron-labels.ts';
-import { isJob } from '../../../../shared/model/jobs.ts';
-import { msToNs } from '../../../../shared/model/units.ts';
+import { CRON_PREFIX, cronOf, parseCronLabels } from '../../../../shared/model/jobs/cron-labels.ts';
+import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 
 /** JSON fields, keyed by label name without the `cron.` prefix. */
 const FIELDS = {

@@ -1,6 +1,6 @@
 import { flag, int64, struct } from '../../../../shared/codec.ts';
 import type { Cluster, HostPoolSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { DEFAULT_HOST_POOL } from '../../../../shared/model/host-pool.ts';
+import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { rfc3339 } from './meta.ts';
 
 /** Durations are nanoseconds, as elsewhere in the API. */

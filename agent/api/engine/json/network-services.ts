@@ -1,6 +1,6 @@
 import type { Node, Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { withoutPrefix } from '../../../../shared/model/cidr.ts';
-import { taskName } from '../../../../shared/model/task-name.ts';
+import { withoutPrefix } from '../../../../shared/model/network/cidr.ts';
+import { taskName } from '../../../../shared/model/service/task-name.ts';
 
 /** The cluster objects needed to list the members of a network, independent of which host serves the request. */
 export type NetworkUsers = Readonly<{

@@ -11,8 +11,8 @@ import {
 } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { IpamConfig, Network, NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { VXLAN_OPTION } from '../../../../shared/model/network-options.ts';
-import type { LocalDriver } from '../../../../shared/model/node-local.ts';
+import { VXLAN_OPTION } from '../../../../shared/model/network/network-options.ts';
+import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';
 import type { Call } from '../http.ts';
 import { orNull, rfc3339, ZERO_TIME } from './meta.ts';

@@ -1,5 +1,7 @@
 // Swarm stores some fields as enums, so its responses name their default values even if the request omitted them. Shoal stores
 // these fields as they were sent and fills in the defaults for responses.
+
+import { NS_PER_SECOND } from '../../../../shared/docker/units.ts';
 import type {
   EndpointSpec,
   Mount,
@@ -8,8 +10,7 @@ import type {
   UpdateConfig,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import { isJob } from '../../../../shared/model/jobs.ts';
-import { NS_PER_SECOND } from '../../../../shared/model/units.ts';
+import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { taskSpec } from './task-spec.ts';
 
 /** Returns the spec as inspect and list show it. */

@@ -23,10 +23,10 @@ import type {
   UpdateConfig,
   UpdateStatus,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { withLargeIntegers } from '../../../../shared/large-integers.ts';
-import { cronOf } from '../../../../shared/model/cron-labels.ts';
-import { nextRunMs } from '../../../../shared/model/cron-runs.ts';
-import { jobIterationOf } from '../../../../shared/model/jobs.ts';
+import { cronOf } from '../../../../shared/model/jobs/cron-labels.ts';
+import { nextRunMs } from '../../../../shared/model/jobs/cron-runs.ts';
+import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
+import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
 import { autoscaleSpec } from './autoscale.ts';
 import { type CronField, cronField, cronJson, withCron } from './cron.ts';
 import { metaFields, rfc3339 } from './meta.ts';

@@ -35,8 +35,8 @@ import type {
   TmpfsOptions,
   VolumeOptions,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { withLargeIntegers } from '../../../../shared/large-integers.ts';
 import { driverConfig, healthcheck, ulimit } from '../../../containers/common/docker-json.ts';
+import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
 
 /** Codecs for Docker's `TaskTemplate`. The managers validate the values. */
 

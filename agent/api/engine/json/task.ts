@@ -6,8 +6,8 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs.ts';
-import { isTerminal } from '../../../../shared/model/task-state.ts';
+import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';

@@ -2,11 +2,11 @@ import { exact, isObject, maybe, textMap, texts } from '../../../../shared/codec
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { changedSettings } from '../../../../shared/model/autoscale-change.ts';
-import { isKnownPrefix } from '../../../../shared/model/autoscale-keys.ts';
-import { parseAutoscaleLabels } from '../../../../shared/model/autoscale-labels.ts';
-import { parseSettings } from '../../../../shared/model/autoscale-settings.ts';
-import { settingsOf } from '../../../../shared/model/autoscale-settings-of.ts';
+import { isKnownPrefix } from '../../../../shared/model/autoscale/keys.ts';
+import { parseAutoscaleLabels } from '../../../../shared/model/autoscale/labels.ts';
+import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';
+import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
+import { changedSettings } from '../autoscale-change.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';

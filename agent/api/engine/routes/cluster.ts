@@ -17,10 +17,10 @@ import {
   type ClusterSpec,
   ImagePolicy,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { S3_OPTIONS_FEATURE } from '../../../../shared/model/features.ts';
-import { DEFAULT_HOST_POOL } from '../../../../shared/model/host-pool.ts';
-import { outdatedManager } from '../../../../shared/model/outdated-manager.ts';
-import { S3_OPTIONS, usesS3Options } from '../../../../shared/model/s3-options.ts';
+import { S3_OPTIONS_FEATURE } from '../../../../shared/model/cluster/features.ts';
+import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { outdatedManager } from '../../../../shared/model/cluster/outdated-manager.ts';
+import { S3_OPTIONS, usesS3Options } from '../../../../shared/model/cluster/s3-options.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../http.ts';

@@ -1,4 +1,4 @@
-import { SIGKILL, signalNumber } from '../../../../shared/model/signal.ts';
+import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
 import { refuseTask } from '../../../containers/standalone/containers.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';

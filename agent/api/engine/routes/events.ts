@@ -3,7 +3,7 @@ import { Channel } from '../../../../shared/channel.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { WatchChunk } from '../../../../shared/gen/shoal/v1/control.ts';
-import { EVENT_KINDS, swarmEvents } from '../../../../shared/model/swarm-events.ts';
+import { EVENT_KINDS, swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
 import { type EngineEvent, eventLine, stamp } from '../../../containers/events/events.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';

@@ -12,7 +12,7 @@ import {
   via,
 } from '../../../../shared/codec.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { SIGKILL, signalNumber } from '../../../../shared/model/signal.ts';
+import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
 import { frame } from '../../../../shared/stream-frames.ts';
 import { checkExecUser } from '../../../containers/common/io/exec-user.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';

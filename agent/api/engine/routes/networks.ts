@@ -1,8 +1,8 @@
 import { isShoalError } from '../../../../shared/errors.ts';
 import { Network, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { overlapWarnings } from '../../../../shared/model/host-routes.ts';
-import { networkWarning } from '../../../../shared/model/network-options.ts';
-import type { LocalDriver } from '../../../../shared/model/node-local.ts';
+import { overlapWarnings } from '../../../../shared/model/network/host-routes.ts';
+import { networkWarning } from '../../../../shared/model/network/network-options.ts';
+import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { isPredefined, nameTaken } from '../../../network/bridge/definitions.ts';
 import { bridgeOptions, optionsWarning, parentOptions } from '../../../network/bridge/options.ts';

@@ -11,9 +11,9 @@ import {
   type ServiceSpec,
   type StoreObject,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { effectiveAutoscale } from '../../../../shared/model/autoscale-labels.ts';
-import { endpointWarnings } from '../../../../shared/model/endpoint-options.ts';
-import { labelWarnings } from '../../../../shared/model/service-labels.ts';
+import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
+import { endpointWarnings } from '../../../../shared/model/network/endpoint-options.ts';
+import { labelWarnings } from '../../../../shared/model/service/service-labels.ts';
 import { checkTemplates } from '../../../containers/common/task-template.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import { withPinnedImage } from '../cluster-image.ts';

@@ -1,8 +1,8 @@
 import { sleep } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { overlapWarnings } from '../../../../shared/model/host-routes.ts';
-import { isNodeLocal } from '../../../../shared/model/node-local.ts';
+import { overlapWarnings } from '../../../../shared/model/network/host-routes.ts';
+import { isNodeLocal } from '../../../../shared/model/network/node-local.ts';
 import type { EngineDeps } from '../deps.ts';
 import type { Call } from '../http.ts';
 

@@ -1,7 +1,7 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
-import { parseCidr } from '../../../../shared/model/cidr.ts';
-import { LOG_DRIVERS } from '../../../../shared/model/log-driver.ts';
+import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
+import { parseCidr } from '../../../../shared/model/network/cidr.ts';
 import { CDI_FOLDERS } from '../../../containers/runtime/cdi.ts';
 import { limitWarnings } from '../../../containers/runtime/cgroup-limits.ts';
 import type { Container } from '../../../containers/runtime/types.ts';

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { cpus, networkInterfaces, totalmem } from 'node:os';
+import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { type GenericResource, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../../shared/model/features.ts';
-import { LOG_DRIVERS } from '../../../../shared/model/log-driver.ts';
-import { NANO_CPUS_PER_CPU } from '../../../../shared/model/units.ts';
+import { FEATURES } from '../../../../shared/model/cluster/features.ts';
+import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { ENGINE_VERSION } from '../../../api/engine/version.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';

@@ -16,8 +16,8 @@ import {
 import { parseJoinToken } from '../../../../shared/pki/join-token.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { clusterRootCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
-import { fetchRootCertificate } from '../../../../shared/rpc/io/fetch-root.ts';
 import type { Founding } from '../membership-ports.ts';
+import { fetchRootCertificate } from './fetch-root.ts';
 
 const DEADLINE_MS = 20_000; // Docker's timeout for a join.
 

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 
 /** A manager that has just been stopped may hold its ports briefly. */
 const RELEASED_WITHIN_MS = 3_000;

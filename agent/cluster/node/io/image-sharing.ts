@@ -4,7 +4,7 @@ import { DispatcherService, ImageTicket } from '../../../../shared/gen/shoal/v1/
 import { NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import {
   clusterCredentials,

@@ -6,7 +6,7 @@ import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { CONTROL_PORT, type ManagerMode } from '../../../../shared/manager-start.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import { joinHostPort, splitHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';

@@ -10,8 +10,8 @@ import {
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { isDiskFault, isOutOfSpace } from '../../../../shared/disk-errors.ts';
+import { MIB } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { MIB } from '../../../../shared/model/units.ts';
 import { run } from '../../../network/kernel/io/run.ts';
 import type { Reserve } from '../monitor.ts';
 import { CONTAINERD_DATABASE, diskUsage, RESERVE_FILE } from './usage.ts';

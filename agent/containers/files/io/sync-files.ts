@@ -1,4 +1,4 @@
-import { syncFileSystem } from '../../../../shared/io/tree-sync.ts';
+import { syncFileSystem } from '../../../host/disk/io/tree-sync.ts';
 import type { ContainerMount } from '../../runtime/types.ts';
 
 /**

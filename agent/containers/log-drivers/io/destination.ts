@@ -1,7 +1,7 @@
 import { deflateSync, gzipSync } from 'node:zlib';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { isForwarding } from '../../../../shared/model/log-driver.ts';
-import { type LogAddress, logAddress } from '../../../../shared/model/log-options.ts';
+import { isForwarding } from '../../../../shared/model/logging/log-driver.ts';
+import { type LogAddress, logAddress } from '../../../../shared/model/logging/log-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import type { ContainerConfig } from '../../runtime/types.ts';
 import type { Encoder } from '../encoder.ts';

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
-import { syncTree } from '../../../../shared/io/tree-sync.ts';
+import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
 import { decodeLife, type LifeRecord, outlivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';

@@ -3,7 +3,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync } 
 import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
-import { hasMountAt } from '../../../../shared/mountinfo.ts';
+import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { OciMount } from '../oci.ts';
 

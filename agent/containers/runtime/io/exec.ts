@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { SIGKILL } from '../../../../shared/model/signal.ts';
+import { SIGKILL } from '../../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { HeldOutput } from '../held-output.ts';
 import { type OciProcess, ociJson } from '../oci.ts';

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
-import { SIGKILL } from '../../../../shared/model/signal.ts';
+import { SIGKILL } from '../../../../shared/model/container/signal.ts';
 import {
   commandLine,
   descendants,

@@ -1,7 +1,8 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import { parseIp } from '../../../../shared/model/cidr.ts';
-import { healthcheckProblem } from '../../../../shared/model/healthcheck.ts';
-import { HOST_GATEWAY } from '../../../../shared/model/host-gateway.ts';
+import { healthcheckProblem } from '../../../../shared/model/container/healthcheck.ts';
+import { signalNumber } from '../../../../shared/model/container/signal.ts';
+import { isSysctlName } from '../../../../shared/model/container/sysctl.ts';
+import { ulimitProblem } from '../../../../shared/model/container/ulimit.ts';
 import {
   checkLogDriver,
   isForwarding,
@@ -9,13 +10,12 @@ import {
   isLogDriver,
   isLogOption,
   UNLIMITED_LOG,
-} from '../../../../shared/model/log-driver.ts';
-import { logNumber } from '../../../../shared/model/log-number.ts';
-import { isForwardingOption } from '../../../../shared/model/log-options.ts';
-import { checkLogPatterns } from '../../../../shared/model/log-patterns.ts';
-import { signalNumber } from '../../../../shared/model/signal.ts';
-import { isSysctlName } from '../../../../shared/model/sysctl.ts';
-import { ulimitProblem } from '../../../../shared/model/ulimit.ts';
+} from '../../../../shared/model/logging/log-driver.ts';
+import { logNumber } from '../../../../shared/model/logging/log-number.ts';
+import { isForwardingOption } from '../../../../shared/model/logging/log-options.ts';
+import { checkLogPatterns } from '../../../../shared/model/logging/log-patterns.ts';
+import { parseIp } from '../../../../shared/model/network/cidr.ts';
+import { HOST_GATEWAY } from '../../../../shared/model/network/host-gateway.ts';
 import { capabilities } from '../../runtime/capabilities.ts';
 import { parseDeviceRule } from '../../runtime/devices.ts';
 import type { RestartPolicy } from '../../runtime/standalone-record.ts';

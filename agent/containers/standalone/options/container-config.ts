@@ -5,9 +5,9 @@ import {
   isLogOption,
   logKept,
   storedLogOptions,
-} from '../../../../shared/model/log-driver.ts';
-import { logNumber } from '../../../../shared/model/log-number.ts';
-import { hasLogOption } from '../../../../shared/model/log-options.ts';
+} from '../../../../shared/model/logging/log-driver.ts';
+import { logNumber } from '../../../../shared/model/logging/log-number.ts';
+import { hasLogOption } from '../../../../shared/model/logging/log-options.ts';
 import type { Image } from '../../../image/types.ts';
 import type { HostNameFiles } from '../../common/name-files.ts';
 import type { TaskDefaults } from '../../common/task-defaults.ts';

@@ -1,8 +1,8 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import { PROPAGATIONS } from '../../../../shared/model/propagation.ts';
-import { tmpfsOptions } from '../../../../shared/model/tmpfs-options.ts';
-import { isVolumeName } from '../../../../shared/model/volume-name.ts';
-import type { VolumeOptions } from '../../../../shared/model/volume-options.ts';
+import { PROPAGATIONS } from '../../../../shared/model/volume/propagation.ts';
+import { tmpfsOptions } from '../../../../shared/model/volume/tmpfs-options.ts';
+import { isVolumeName } from '../../../../shared/model/volume/volume-name.ts';
+import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Image } from '../../../image/types.ts';
 import { submountsOf } from '../../runtime/mounts.ts';
 import type { ContainerConfig, ContainerMount } from '../../runtime/types.ts';

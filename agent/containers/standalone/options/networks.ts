@@ -8,13 +8,13 @@ import {
   textMap,
 } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { parseIp } from '../../../../shared/model/cidr.ts';
+import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import {
   checkEndpointOptions,
   endpointSysctls,
   endpointWarnings,
   INTERFACE_OPTION,
-} from '../../../../shared/model/endpoint-options.ts';
+} from '../../../../shared/model/network/endpoint-options.ts';
 import type {
   EndpointRequest,
   HostAttachment,

@@ -1,6 +1,6 @@
 import { isObject, struct } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { withLargeIntegers } from '../../../../shared/large-integers.ts';
+import { withLargeIntegers } from '../../common/large-integers.ts';
 import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import { checkConfig, checkHostConfig } from './check.ts';
 import { type ConfigRequest, config } from './config.ts';

@@ -1,6 +1,6 @@
 import { type Codec, struct, text } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { withLargeIntegers } from '../../../../shared/large-integers.ts';
+import { withLargeIntegers } from '../../common/large-integers.ts';
 import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
 import type { RestartPolicy, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import type { ContainerResources } from '../../runtime/types.ts';

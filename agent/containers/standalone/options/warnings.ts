@@ -1,5 +1,5 @@
-import { isForwarding } from '../../../../shared/model/log-driver.ts';
-import { isTuningOption } from '../../../../shared/model/log-options.ts';
+import { isForwarding } from '../../../../shared/model/logging/log-driver.ts';
+import { isTuningOption } from '../../../../shared/model/logging/log-options.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import { securityOf } from './security.ts';
 

@@ -16,7 +16,7 @@ import {
   recordOf,
 } from '../../../../shared/json-shape.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import { checkVolumeOptions } from '../../../../shared/model/volume-options.ts';
+import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';

@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { hasMountAt } from '../../../../shared/mountinfo.ts';
+import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import {
   type MountRequest,
   mountFailure,

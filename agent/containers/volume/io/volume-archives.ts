@@ -2,7 +2,7 @@ import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
-import { syncTree } from '../../../../shared/io/tree-sync.ts';
+import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { untilZero } from '../../../host/file-tool/until-zero.ts';
 import { checkVolumeName } from '../names.ts';

@@ -3,8 +3,8 @@ import { isAbsolute, join } from 'node:path';
 import { isObject } from '../../../../shared/codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { textOf } from '../../../../shared/json-fields.ts';
-import type { VolumeOptions } from '../../../../shared/model/volume-options.ts';
-import type { PluginClient } from '../../../../shared/plugins/io/plugin-client.ts';
+import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
+import type { PluginClient } from './plugin-client.ts';
 
 /** The same timeout as Docker's. Some plugins have to provision a disk first. */
 const LONG_MS = 120_000;

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
-import { syncTree } from '../../../../shared/io/tree-sync.ts';
+import { syncTree } from '../../disk/io/tree-sync.ts';
 
 /** Returns the overlay directories of a snapshot, topmost first. */
 export function layerFolders(mounts: readonly Mount[]): string[] {

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
-import { watchedFor } from '../../../../shared/watched-source.ts';
+import { watchedFor } from '../watched-source.ts';
 
 /** Error codes for the tool's exit codes, which `../tool.h` defines. */
 const CODES: Readonly<Record<number, ErrorCode>> = {

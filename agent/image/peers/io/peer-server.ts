@@ -8,7 +8,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { readImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import type { CertificateHolder } from '../../../../shared/pki/roles.ts';

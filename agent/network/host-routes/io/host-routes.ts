@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
-import type { HostRoutes } from '../../../../shared/model/host-routes.ts';
+import type { HostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import { hostResolvers } from '../../dns/io/host-resolvers.ts';
 import { parseResolvConf } from '../../dns/resolv-conf.ts';
 import { parseRoutes } from '../route-tables.ts';

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { release } from 'node:os';
-import type { NetworkFeature } from '../../../../shared/model/network-features.ts';
+import type { NetworkFeature } from '../../../../shared/model/network/network-features.ts';
 import { TOOL_ENV } from './run.ts';
 
 /** Returns the cluster network features that this host supports. */

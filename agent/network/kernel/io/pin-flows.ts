@@ -1,7 +1,7 @@
 import { closeSync, read, write } from 'node:fs';
 import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { parseCidr } from '../../../../shared/model/cidr.ts';
+import { parseCidr } from '../../../../shared/model/network/cidr.ts';
 import { NETWORK_LINK_PREFIX } from '../../model/names.ts';
 import { dumpRequest, markRequests, parseDump } from '../conntrack.ts';
 import { isLegacyConnection, LEGACY_FLOW_BIT, LEGACY_TABLE } from '../legacy-flows.ts';

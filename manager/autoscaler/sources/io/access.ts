@@ -2,7 +2,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import { redact } from '../../../../shared/redact.ts';
 import type { Address, Dial } from '../../../model/address.ts';
 import { secretData } from '../../../model/secret-data.ts';

@@ -6,7 +6,7 @@ import type {
 } from '@nats-io/transport-node';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { joinHostPort } from '../../../../shared/model/host-port.ts';
+import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import { type Dial, parseNatsUrls, type Server } from '../../../model/address.ts';
 import type { Connection, Connections } from '../connections.ts';
 import type { Credentials } from '../credentials.ts';

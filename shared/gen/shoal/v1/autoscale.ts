@@ -4,7 +4,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** The autoscaling settings of a service. Defaults for absent fields are in shared/model/autoscale.ts. */
+/** The autoscaling settings of a service. Defaults for absent fields are in shared/model/autoscale/autoscale.ts. */
 export interface AutoscaleSpec {
   /** active (the default), recommend (records decisions without applying them) or off. */
   mode: string;

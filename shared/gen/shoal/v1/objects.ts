@@ -171,7 +171,7 @@ export interface TaskSpec {
   largeIntegers?: LargeIntegers | undefined;
 }
 
-/** The exact values of integer fields that were capped at 2^53 - 1. See shared/large-integers.ts. */
+/** The exact values of integer fields that were capped at 2^53 - 1. See agent/containers/common/large-integers.ts. */
 export interface LargeIntegers {
   /** Decimal digits, by the field's JSON path in lower case. */
   digits: { [key: string]: string };
@@ -414,7 +414,7 @@ export interface ServiceSpec {
   endpoint?:
     | EndpointSpec
     | undefined;
-  /** If absent, the settings can come from labels (shared/model/autoscale-labels.ts). */
+  /** If absent, the settings can come from labels (shared/model/autoscale/labels.ts). */
   autoscale?: AutoscaleSpec | undefined;
 }
 

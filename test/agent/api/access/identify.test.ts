@@ -1,6 +1,6 @@
 import test from 'ava';
+import type { Credential } from '../../../../agent/api/access/authenticator.ts';
 import { identifyBy } from '../../../../agent/api/access/identify.ts';
-import type { Credential } from '../../../../shared/access/authenticator.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { HostUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { advertisedNow, resolveAdvertised } from '../../../../agent/cluster/node/address.ts';
-import { splitHostPort } from '../../../../shared/model/host-port.ts';
+import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 
 const SPLIT: readonly [string, string, number][] = [
   ['', '', 2377],

@@ -7,7 +7,7 @@ import type {
 import type { NodeRecord } from '../../../../agent/cluster/node/record.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { DEFAULT_CLUSTER_SPEC } from '../../../../shared/model/cluster-spec.ts';
+import { DEFAULT_CLUSTER_SPEC } from '../../../../shared/model/cluster/cluster-spec.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 const RECORD: NodeRecord = {

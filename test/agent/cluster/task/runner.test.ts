@@ -9,7 +9,7 @@ import type { DataPlane } from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { taskStateName } from '../../../../shared/model/task-state.ts';
+import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';

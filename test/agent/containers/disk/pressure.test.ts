@@ -5,7 +5,7 @@ import {
   type PressureCause,
   type PressureSettings,
 } from '../../../../agent/containers/disk/pressure.ts';
-import { MIB } from '../../../../shared/model/units.ts';
+import { MIB } from '../../../../shared/docker/units.ts';
 import { HEALTHY_DISK } from '../../../support/disk.ts';
 
 const GIB = 1024 * MIB;

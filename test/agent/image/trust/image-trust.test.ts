@@ -3,7 +3,7 @@ import { ImageTrust } from '../../../../agent/image/trust/image-trust.ts';
 import type { ImagePolicy } from '../../../../agent/image/trust/policy.ts';
 import { newSigningKey, signatureOf, signingKey } from '../../../../cli/io/signing-key.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { signingPayload } from '../../../../shared/model/simple-signing.ts';
+import { signingPayload } from '../../../../shared/model/image/simple-signing.ts';
 import { imageFixture } from '../../../support/fake-host.ts';
 import { TrustParts } from '../../../support/trust-parts.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { holdsFor } from '../../../../agent/image/trust/policy.ts';
-import { isImagePattern } from '../../../../shared/model/image-pattern.ts';
+import { isImagePattern } from '../../../../shared/model/image/image-pattern.ts';
 import { imageFixture } from '../../../support/fake-host.ts';
 
 const DIGEST = `sha256:${'ef'.repeat(32)}`;

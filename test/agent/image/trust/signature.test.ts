@@ -10,7 +10,7 @@ import {
   withSignature,
 } from '../../../../agent/image/trust/signature.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { signingPayload } from '../../../../shared/model/simple-signing.ts';
+import { signingPayload } from '../../../../shared/model/image/simple-signing.ts';
 import { PAYLOAD, SIGNATURE, SIGNED_DIGEST, SIGNER } from '../../../support/cosign-vectors.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 

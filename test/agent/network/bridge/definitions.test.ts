@@ -7,7 +7,12 @@ import {
 } from '../../../../agent/network/bridge/addresses.ts';
 import { defineNetwork, predefined } from '../../../../agent/network/bridge/definitions.ts';
 import type { AddressPool, HostNetworkSpec } from '../../../../agent/network/bridge/types.ts';
-import { cidrContains, cidrsOverlap, parseCidr, parseIp } from '../../../../shared/model/cidr.ts';
+import {
+  cidrContains,
+  cidrsOverlap,
+  parseCidr,
+  parseIp,
+} from '../../../../shared/model/network/cidr.ts';
 import fc from '../../../support/properties.ts';
 
 const pool = (subnet: string, more: Partial<AddressPool> = {}): AddressPool => ({

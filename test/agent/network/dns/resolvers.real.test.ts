@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import test from 'ava';
 import type { HostAttachment } from '../../../../agent/network/bridge/types.ts';
-import { withoutPrefix } from '../../../../shared/model/cidr.ts';
+import { withoutPrefix } from '../../../../shared/model/network/cidr.ts';
 import { until } from '../../../support/until.ts';
 import { containerIdOf, sh, type TestHost, UNDERLAY, Underlay } from '../support/underlay.ts';
 

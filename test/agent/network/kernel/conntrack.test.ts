@@ -2,7 +2,7 @@ import test from 'ava';
 import { parseDump } from '../../../../agent/network/kernel/conntrack.ts';
 import { isLegacyConnection } from '../../../../agent/network/kernel/legacy-flows.ts';
 import { attribute, message, NLA_NESTED } from '../../../../agent/network/kernel/netlink.ts';
-import { parseCidr } from '../../../../shared/model/cidr.ts';
+import { parseCidr } from '../../../../shared/model/network/cidr.ts';
 import fc from '../../../support/properties.ts';
 
 const [TCP, UDP] = [6, 17];

@@ -6,7 +6,7 @@ import {
   RETRY_AT_MOST_MS,
 } from '../../../../manager/autoscaler/sources/pace.ts';
 import { Readings, STALE_AFTER_MS } from '../../../../manager/autoscaler/sources/readings.ts';
-import { METRIC_WINDOW_MS } from '../../../../shared/model/autoscale.ts';
+import { METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
 test('nothing is told before the first reading', (t) => {

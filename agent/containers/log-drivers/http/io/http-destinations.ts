@@ -1,4 +1,4 @@
-import type { HttpLogDriver } from '../../../../../shared/model/http-log-options.ts';
+import type { HttpLogDriver } from '../../../../../shared/model/logging/http-log-options.ts';
 import type { ContainerConfig } from '../../../runtime/types.ts';
 import type { Destination } from '../../io/destination.ts';
 import { originOf } from '../../origin.ts';

@@ -1,7 +1,7 @@
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
 import { gzipSync } from 'node:zlib';
 import { readTextFile } from '../../../../../shared/io/text-file.ts';
-import { isOn } from '../../../../../shared/model/http-log-options.ts';
+import { isOn } from '../../../../../shared/model/logging/http-log-options.ts';
 import type { Destination } from '../../io/destination.ts';
 import type { Origin } from '../../origin.ts';
 import { below } from '../addresses.ts';

@@ -2,7 +2,7 @@ import test from 'ava';
 import { cronJson } from '../../../../../agent/api/engine/json/cron.ts';
 import { serviceSpec } from '../../../../../agent/api/engine/json/service.ts';
 import { isShoalError } from '../../../../../shared/errors.ts';
-import { hasSameSchedule } from '../../../../../shared/model/cron-labels.ts';
+import { hasSameSchedule } from '../../../../../shared/model/jobs/cron-labels.ts';
 import fc from '../../../../support/properties.ts';
 
 const job = (fields: object) => serviceSpec.decode({ Mode: { ReplicatedJob: {} }, ...fields }, '');

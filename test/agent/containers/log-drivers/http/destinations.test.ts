@@ -12,7 +12,7 @@ import { cloudAddresses } from '../../../../../agent/containers/log-drivers/http
 import { httpDestinations } from '../../../../../agent/containers/log-drivers/http/io/http-destinations.ts';
 import { NO_PROXIES } from '../../../../../agent/host/http/proxy.ts';
 import { type Log, silentLog } from '../../../../../shared/log.ts';
-import type { HttpLogDriver } from '../../../../../shared/model/http-log-options.ts';
+import type { HttpLogDriver } from '../../../../../shared/model/logging/http-log-options.ts';
 import { type Certificate, certificatesOf } from '../../../../support/certificates.ts';
 import { containerConfig } from '../../../../support/container-config.ts';
 import { cloudEnvironment, FakeCloud } from '../../../../support/fake-cloud.ts';

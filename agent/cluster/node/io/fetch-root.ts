@@ -1,0 +1,49 @@
+import { createSecureContext } from 'node:tls';
+import { credentials } from '@grpc/grpc-js';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { CertificateAuthorityService } from '../../../../shared/gen/shoal/v1/ca.ts';
+import { rootDigest } from '../../../../shared/pki/io/x509.ts';
+import { parseJoinToken } from '../../../../shared/pki/join-token.ts';
+import { openChannel, unary } from '../../../../shared/rpc/io/client.ts';
+
+export type FetchRootOptions = Readonly<{
+  /** The host:port of a manager. */
+  target: string;
+  /** The join token, whose digest the root certificate must match. */
+  token: string;
+  /** The timeout, 10 s by default. */
+  deadlineMs?: number;
+  signal?: AbortSignal;
+}>;
+
+/**
+ * Fetches the cluster's PEM root certificate from a manager that is not yet trusted, and verifies it against the digest
+ * in the join token. Nothing secret is sent. Throws ShoalError `permission-denied` if the digest differs, which
+ * indicates a different cluster or a man-in-the-middle attack.
+ */
+export async function fetchRootCertificate(options: FetchRootOptions): Promise<string> {
+  const wanted = parseJoinToken(options.token).rootDigest;
+  const untrusting = credentials.createFromSecureContext(
+    createSecureContext({ minVersion: 'TLSv1.3' }),
+    { rejectUnauthorized: false, checkServerIdentity: () => undefined },
+  );
+  const channel = openChannel(options.target, untrusting);
+  try {
+    const { certificatePem } = await unary(
+      channel,
+      CertificateAuthorityService.getRootCertificate,
+      {},
+      { deadlineMs: options.deadlineMs ?? 10_000, signal: options.signal },
+    );
+    if (rootDigest(certificatePem) !== wanted) {
+      throw new ShoalError(
+        'permission-denied',
+        `the manager at ${options.target} is not of the cluster this join token belongs to: ` +
+          'check the address, and get the token anew from a manager you trust',
+      );
+    }
+    return certificatePem;
+  } finally {
+    channel.close();
+  }
+}

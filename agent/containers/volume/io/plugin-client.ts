@@ -1,0 +1,186 @@
+import { access, readdir, readFile } from 'node:fs/promises';
+import { request as plainRequest, type RequestOptions } from 'node:http';
+import { request as tlsRequest } from 'node:https';
+import { join } from 'node:path';
+import { isObject } from '../../../../shared/codec.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { textOf } from '../../../../shared/json-fields.ts';
+import {
+  PLUGIN_NAME,
+  type PluginAddress,
+  readPluginFile,
+} from '../../../../shared/plugins/plugin-file.ts';
+
+const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
+const ANSWER_MAX_BYTES = 8 * 1024 * 1024;
+
+export type PluginFolders = Readonly<{
+  /** The directory that contains `NAME.sock` or `NAME/NAME.sock`. */
+  sockets: string;
+  /** The directories that contain `NAME.spec` or `NAME.json`, in search order. */
+  files: readonly string[];
+}>;
+
+export const DOCKERS_FOLDERS: PluginFolders = {
+  sockets: '/run/docker/plugins',
+  files: ['/etc/docker/plugins', '/usr/lib/docker/plugins'],
+};
+
+/**
+ * Discovers and calls plugins on this host with Docker's plugin protocol, which is JSON over HTTP, usually on a Unix
+ * socket.
+ */
+export class PluginClient {
+  readonly #folders: PluginFolders;
+  readonly #isSecret: boolean;
+
+  /** With `isSecret`, error messages never quote the body of an invalid response. */
+  constructor(folders: PluginFolders, { isSecret = false } = {}) {
+    this.#isSecret = isSecret;
+    this.#folders = folders;
+  }
+
+  /** Returns the names of all discovered plugins, regardless of their type and of whether they respond. */
+  async names(): Promise<readonly string[]> {
+    const { sockets, files } = this.#folders;
+    const found = new Set<string>();
+    for (const entry of await entriesOf(sockets)) {
+      if (entry.endsWith('.sock')) found.add(entry.slice(0, -'.sock'.length));
+      else if (await isThere(join(sockets, entry, `${entry}.sock`))) found.add(entry);
+    }
+    for (const folder of files) {
+      for (const entry of await entriesOf(folder)) {
+        const [, name] = /^(.+)\.(?:spec|json)$/.exec(entry) ?? [];
+        if (name !== undefined) found.add(name);
+      }
+    }
+    return [...found].filter((name) => PLUGIN_NAME.test(name)).sort();
+  }
+
+  /**
+   * Calls a plugin method and returns the response. Throws a ShoalError that names the plugin: `not-found`,
+   * `unavailable`, or `failed-precondition` with the plugin's own error.
+   */
+  async call(
+    name: string,
+    method: string,
+    body: Readonly<Record<string, unknown>>,
+    withinMs: number,
+  ): Promise<Record<string, unknown>> {
+    const address = await this.#addressOf(name);
+    let answer: { status: number; text: string };
+    try {
+      answer = await post(address, method, JSON.stringify(body), withinMs);
+    } catch (error) {
+      const why = `plugin "${name}" does not answer to ${method}: ${messageOf(error)}`;
+      throw new ShoalError('unavailable', why, { cause: error });
+    }
+    const fields = fieldsOf(answer.text);
+    const refusal = textOf(fields?.Err);
+    if (refusal !== '' || answer.status !== 200 || fields === undefined) {
+      const quoted = this.#isSecret ? 'not a valid answer' : answer.text.slice(0, 200).trim();
+      const words = refusal || `status ${answer.status}: ${quoted}`;
+      throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${words}`);
+    }
+    return fields;
+  }
+
+  async #addressOf(name: string): Promise<PluginAddress> {
+    const { sockets, files } = this.#folders;
+    if (PLUGIN_NAME.test(name)) {
+      for (const path of [join(sockets, `${name}.sock`), join(sockets, name, `${name}.sock`)]) {
+        if (await isThere(path)) return { kind: 'unix', path };
+      }
+      for (const folder of files) {
+        for (const path of [join(folder, `${name}.spec`), join(folder, `${name}.json`)]) {
+          if (await isThere(path)) return readPluginFile(path, await readFile(path, 'utf8'));
+        }
+      }
+    }
+    throw new ShoalError('not-found', `plugin "${name}" not found`);
+  }
+}
+
+async function post(
+  address: PluginAddress,
+  method: string,
+  body: string,
+  withinMs: number,
+): Promise<{ status: number; text: string }> {
+  const options = await requestOptions(address);
+  const isSecure = address.kind === 'tcp' && address.tls !== undefined;
+  return new Promise((resolve, reject) => {
+    const sent = (isSecure ? tlsRequest : plainRequest)({
+      ...options,
+      method: 'POST',
+      path: `/${method}`,
+      agent: false,
+      headers: {
+        host: 'plugin',
+        accept: MEDIA_TYPE,
+        'content-type': MEDIA_TYPE,
+        'content-length': Buffer.byteLength(body),
+      },
+      // This timeout covers the whole call. It is not an idle timeout.
+      signal: AbortSignal.timeout(withinMs),
+    });
+    const late = `no answer within ${withinMs / 1000} s`;
+    const failed = (error: Error) =>
+      reject(error.name === 'AbortError' ? new Error(late, { cause: error }) : error);
+    sent.on('error', failed);
+    sent.on('response', (response) => {
+      const parts: Buffer[] = [];
+      let size = 0;
+      response.on('error', failed);
+      response.on('data', (part: Buffer) => {
+        size += part.length;
+        parts.push(part);
+        if (size > ANSWER_MAX_BYTES) sent.destroy(new Error('its answer is too long'));
+      });
+      response.on('end', () => {
+        resolve({ status: response.statusCode ?? 0, text: Buffer.concat(parts).toString() });
+      });
+    });
+    sent.end(body);
+  });
+}
+
+async function requestOptions(address: PluginAddress): Promise<RequestOptions & { ca?: Buffer }> {
+  if (address.kind === 'unix') return { socketPath: address.path };
+  const { host, port, tls } = address;
+  if (tls === undefined) return { host, port };
+  const read = async (path: string) => (path === '' ? undefined : readFile(path));
+  const [ca, cert, key] = await Promise.all([tls.caFile, tls.certFile, tls.keyFile].map(read));
+  return {
+    host,
+    port,
+    ...(ca && { ca }),
+    ...(cert && { cert }),
+    ...(key && { key }),
+    ...(tls.insecureSkipVerify && { rejectUnauthorized: false }),
+  };
+}
+
+function fieldsOf(text: string): Record<string, unknown> | undefined {
+  try {
+    // Some plugins send an empty body if they have nothing to return.
+    const value: unknown = JSON.parse(text.trim() || '{}');
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined; // The caller reports the invalid body.
+  }
+}
+
+async function entriesOf(folder: string): Promise<string[]> {
+  return readdir(folder).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
+    throw error;
+  });
+}
+
+function isThere(path: string): Promise<boolean> {
+  return access(path).then(
+    () => true,
+    () => false,
+  );
+}

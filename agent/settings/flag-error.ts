@@ -1,0 +1,25 @@
+import { nearest } from '../../shared/nearest.ts';
+
+/**
+ * Returns a one-line message for an error from Node's parseArgs, with a suggestion for a misspelled flag. Returns
+ * undefined for other errors.
+ */
+export function flagErrorText(error: unknown, known: readonly string[]): string | undefined {
+  if (!(error instanceof Error) || !('code' in error)) return undefined;
+  const [, given = '', name = given] =
+    /'((?:-\w, )?-{1,2}([^' ]*)[^']*)'/.exec(error.message) ?? [];
+  switch (error.code) {
+    case 'ERR_PARSE_ARGS_UNKNOWN_OPTION': {
+      const meant = nearest(name, known);
+      return `unknown flag ${given}${meant === undefined ? '' : `: did you mean --${meant}?`}`;
+    }
+    case 'ERR_PARSE_ARGS_INVALID_OPTION_VALUE':
+      return error.message.includes('does not take')
+        ? `--${name} takes no value`
+        : `--${name} needs a value: --${name}=VALUE`;
+    case 'ERR_PARSE_ARGS_UNEXPECTED_POSITIONAL':
+      return `unexpected argument ${/'(.*?)'/.exec(error.message)?.[0] ?? ''}: only flags are taken`;
+    default:
+      return undefined;
+  }
+}

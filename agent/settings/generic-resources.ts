@@ -1,0 +1,32 @@
+import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
+
+/**
+ * Parses a node's generic resources in Docker's syntax. `gpu=2` is a count, and `gpu=UUID1` and `gpu=UUID2` are named
+ * resources. Throws an Error that names the invalid entry.
+ */
+export function parseGenericResources(entries: readonly string[]): GenericResource[] {
+  const values = new Map<string, Set<string>>();
+  for (const entry of entries) {
+    const [kind = '', value = '', ...more] = entry.split('=').map((part) => part.trim());
+    if (kind === '' || value === '' || more.length > 0) {
+      throw new Error(`"${entry}" is not a resource: expected "gpu=2", or "gpu=NAME" for each`);
+    }
+    values.set(kind, (values.get(kind) ?? new Set()).add(value));
+  }
+  return [...values].flatMap(([kind, set]) => resourcesOf(kind, [...set]));
+}
+
+function resourcesOf(kind: string, values: readonly string[]): GenericResource[] {
+  const counts = values.filter((value) => /^[+-]?\d+$/.test(value));
+  if (counts.length === 0) {
+    return values.map((value) => ({ kind, value: { $case: 'named', value } }));
+  }
+  const count = Number(counts[0]);
+  if (values.length > 1) {
+    throw new Error(`"${kind}" has a count and other values: give one count, or names`);
+  }
+  if (count < 0 || !Number.isSafeInteger(count)) {
+    throw new Error(`"${kind}=${counts[0]}" is not a count: expected a number from 0`);
+  }
+  return [{ kind, value: { $case: 'discrete', value: count } }];
+}

@@ -1,0 +1,125 @@
+import { parseSpreadSubject, type Subject } from '../../shared/model/service/constraint.ts';
+import { nearest } from '../../shared/nearest.ts';
+
+/** The prefix of the service labels that extend the placement settings of Docker's API. */
+const PREFIX = 'shoal.place-';
+
+const MOST_PRIORITY = 1000;
+const MOST_DISPLACED = 100;
+/** The default for the maximum number of tasks that one task can preempt. */
+export const DISPLACED = 3;
+
+/**
+ * The target of an affinity or anti-affinity rule. `service` can be the service itself. `subject` defines which nodes
+ * count as the same location: the same node, or nodes with the same label value.
+ */
+export type Neighbour = Readonly<{ service: string; subject: Subject }>;
+
+export type PlacementRules = Readonly<{
+  near: readonly Neighbour[];
+  apart: readonly Neighbour[];
+  /** The placement strategy. `pack` fills one node before it uses the next. */
+  order: 'spread' | 'pack';
+  /** If no node has capacity for a task, it preempts tasks with a lower priority. */
+  priority: number;
+  /** Maximum number of tasks that one task can preempt. */
+  displaces: number;
+  /** How strongly a task is tied to the node that has its slot's local volumes. */
+  volume: 'prefer' | 'require' | 'ignore';
+}>;
+
+type Labels = Readonly<Record<string, string>>;
+type Words = {
+  readonly [K in keyof PlacementRules]: Readonly<{
+    /** Returns undefined if the value is invalid. */
+    read(text: string): PlacementRules[K] | undefined;
+    expected: string;
+    otherwise: PlacementRules[K];
+  }>;
+};
+
+const NEIGHBOURS = 'names of services, each also with a label: "db", "db by node.labels.zone"';
+const WORDS: Words = {
+  near: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },
+  apart: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },
+  order: { read: oneOf('spread', 'pack'), expected: 'spread or pack', otherwise: 'spread' },
+  priority: {
+    read: wholeNumber(-MOST_PRIORITY, MOST_PRIORITY),
+    expected: `a whole number from -${MOST_PRIORITY} to ${MOST_PRIORITY}`,
+    otherwise: 0,
+  },
+  displaces: {
+    read: wholeNumber(0, MOST_DISPLACED),
+    expected: `a number of tasks from 0 to ${MOST_DISPLACED}`,
+    otherwise: DISPLACED,
+  },
+  volume: {
+    read: oneOf('prefer', 'require', 'ignore'),
+    expected: 'prefer, require or ignore',
+    otherwise: 'prefer',
+  },
+};
+
+/** Returns an error message for each invalid placement label. */
+export function placementErrors(labels: Labels): string[] {
+  return Object.entries(labels).flatMap(([label, text]) => {
+    if (!label.startsWith(PREFIX)) return [];
+    const key = label.slice(PREFIX.length);
+    if (!isWord(key)) {
+      const meant = nearest(key, Object.keys(WORDS));
+      const known = Object.keys(WORDS).map((word) => `${PREFIX}${word}`);
+      const advice =
+        meant === undefined ? `use ${known.join(', ')}` : `did you mean ${PREFIX}${meant}?`;
+      return [`${label} is unknown: ${advice}`];
+    }
+    if (WORDS[key].read(text.trim()) !== undefined) return [];
+    return [`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`];
+  });
+}
+
+/**
+ * Returns the placement rules of a service, or undefined if it has no placement labels. Invalid labels are rejected
+ * when the service is created or updated.
+ */
+export function placementOf(labels: Labels): PlacementRules | undefined {
+  if (!Object.keys(labels).some((label) => label.startsWith(PREFIX))) return undefined;
+  const read = <K extends keyof PlacementRules>(key: K): PlacementRules[K] => {
+    const text = labels[`${PREFIX}${key}`];
+    const word: Words[K] = WORDS[key];
+    return (text === undefined ? undefined : word.read(text.trim())) ?? word.otherwise;
+  };
+  return {
+    near: read('near'),
+    apart: read('apart'),
+    order: read('order'),
+    priority: read('priority'),
+    displaces: read('displaces'),
+    volume: read('volume'),
+  };
+}
+
+function neighbours(text: string): readonly Neighbour[] | undefined {
+  const found = text.split(',').map((part): Neighbour | undefined => {
+    const match = /^([\w.-]+)(?:\s+by\s+(\S+))?$/.exec(part.trim());
+    const subject = parseSpreadSubject(match?.[2] ?? 'node.id');
+    return match?.[1] === undefined || subject === undefined
+      ? undefined
+      : { service: match[1], subject };
+  });
+  return found.every((neighbour) => neighbour !== undefined) ? found : undefined;
+}
+
+function oneOf<const W extends string>(...words: readonly W[]) {
+  return (text: string): W | undefined => words.find((word) => word === text);
+}
+
+function wholeNumber(least: number, most: number) {
+  return (text: string): number | undefined => {
+    const value = /^[+-]?\d{1,5}$/.test(text) ? Number(text) : Number.NaN;
+    return value >= least && value <= most ? value : undefined;
+  };
+}
+
+function isWord(key: string): key is keyof PlacementRules {
+  return Object.hasOwn(WORDS, key);
+}

@@ -1,0 +1,80 @@
+import { parseDuration } from '../../shared/docker/duration.ts';
+import { nearest } from '../../shared/nearest.ts';
+
+/** The prefix of the service labels that enable automatic rebalancing of tasks across nodes. */
+const PREFIX = 'shoal.rebalance-';
+export const REBALANCE_LABEL = `${PREFIX}after`;
+
+const LEAST_MS = 5_000;
+const MOST_MS = 24 * 3_600_000;
+const MOST_TASKS = 1_000;
+const DEFAULT_BUDGET = 10;
+
+export type RebalancePolicy = Readonly<{
+  /** Time for which the nodes and the service's tasks must be stable before rebalancing starts. */
+  afterMs: number;
+  /** Maximum number of tasks to move per hour. */
+  budget: number;
+}>;
+
+type Labels = Readonly<Record<string, string>>;
+
+const WORDS = {
+  after: {
+    read(text: string): number | undefined {
+      const afterMs = parseDuration(text);
+      return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
+        ? afterMs
+        : undefined;
+    },
+    expected: 'a duration from 5s to 24h, for example 5m',
+  },
+  budget: {
+    read(text: string): number | undefined {
+      const tasks = /^[1-9]\d{0,3}$/.test(text) ? Number(text) : Number.NaN;
+      return tasks <= MOST_TASKS ? tasks : undefined;
+    },
+    expected: `a number of tasks an hour from 1 to ${MOST_TASKS}`,
+  },
+} as const;
+type Word = keyof typeof WORDS;
+export type RebalanceLabel = `${typeof PREFIX}${Word}`;
+
+/** Returns an error message for each invalid rebalancing label. */
+export function rebalanceErrors(labels: Labels): string[] {
+  const errors = Object.entries(labels).flatMap(([label, text]) => {
+    if (!label.startsWith(PREFIX)) return [];
+    const key = label.slice(PREFIX.length);
+    if (!isWord(key)) {
+      const meant = nearest(key, Object.keys(WORDS));
+      const advice =
+        meant === undefined
+          ? `use ${PREFIX}after or ${PREFIX}budget`
+          : `did you mean ${PREFIX}${meant}?`;
+      return [`${label} is unknown: ${advice}`];
+    }
+    if (WORDS[key].read(text.trim()) !== undefined) return [];
+    return [`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`];
+  });
+  if (labels[`${PREFIX}budget`] !== undefined && labels[REBALANCE_LABEL] === undefined) {
+    errors.push(`${PREFIX}budget needs ${REBALANCE_LABEL}, for example ${REBALANCE_LABEL}=5m`);
+  }
+  return errors;
+}
+
+/**
+ * Returns the rebalancing policy of a service, or undefined if rebalancing is off. Invalid labels are rejected when the
+ * service is created or updated.
+ */
+export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
+  const read = (key: Word) => {
+    const text = labels[`${PREFIX}${key}`];
+    return text === undefined ? undefined : WORDS[key].read(text.trim());
+  };
+  const afterMs = read('after');
+  return afterMs === undefined ? undefined : { afterMs, budget: read('budget') ?? DEFAULT_BUDGET };
+}
+
+function isWord(key: string): key is Word {
+  return Object.hasOwn(WORDS, key);
+}

@@ -1,0 +1,95 @@
+import type { AutoscaleSpec } from '../../gen/shoal/v1/autoscale.ts';
+import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
+import { parseSettings, type Settings } from './settings.ts';
+
+/**
+ * The prefix of autoscaling labels, such as `autoscale.max=20`. Labels are used because unmodified Docker clients can
+ * set them.
+ */
+export const AUTOSCALE_PREFIX = 'autoscale.';
+
+/** The label that third-party autoscaling scripts for Swarm use. */
+const ALIAS = 'swarm.autoscaler';
+const ALIAS_SETTINGS: Readonly<Record<string, string>> = {
+  [`${ALIAS}.minimum`]: 'min',
+  [`${ALIAS}.maximum`]: 'max',
+};
+/**
+ * The CPU target used for the alias. The scripts add a task above 85% and remove one below 25%, which no single target
+ * reproduces.
+ */
+const ALIAS_CPU = '70%';
+
+type Labels = Readonly<Record<string, string>>;
+
+export type LabelsResult =
+  | Readonly<{ ok: true; spec: AutoscaleSpec; warnings: readonly string[] }>
+  /** Each error message names its label. */
+  | Readonly<{ ok: false; errors: readonly string[] }>;
+
+/**
+ * Parses the autoscaling labels, or returns undefined if there are none. Any `autoscale.*` label enables autoscaling,
+ * unless `autoscale.enable=false` is set.
+ */
+export function parseAutoscaleLabels(labels: Labels): LabelsResult | undefined {
+  const own = Object.keys(labels).filter((label) => label.startsWith(AUTOSCALE_PREFIX));
+  if (own.length > 0) {
+    const pick = (label: string) => [label.slice(AUTOSCALE_PREFIX.length), labels[label] ?? ''];
+    return read(Object.fromEntries(own.map(pick)), (key) => `${AUTOSCALE_PREFIX}${key}`, []);
+  }
+  if (labels[ALIAS] !== 'true') return undefined;
+  const settings: Record<string, string> = { min: '1', cpu: ALIAS_CPU };
+  for (const [label, key] of Object.entries(ALIAS_SETTINGS)) {
+    const value = labels[label];
+    if (value !== undefined) settings[key] = value;
+  }
+  const label = (key: string) =>
+    Object.keys(ALIAS_SETTINGS).find((alias) => ALIAS_SETTINGS[alias] === key) ?? ALIAS;
+  return read(settings, label, [
+    `${ALIAS}=true is read as autoscale.cpu=${ALIAS_CPU}: the count follows the mean CPU of its tasks instead of going one up above 85 % and one down below 25 %; give autoscale.* labels to choose`,
+  ]);
+}
+
+function read(
+  settings: Settings,
+  label: (key: string) => string,
+  warnings: readonly string[],
+): LabelsResult {
+  const result = parseSettings(settings);
+  if (result.ok) return { ok: true, spec: result.spec, warnings };
+  return {
+    ok: false,
+    errors: result.errors.map(
+      ({ key, message, meant }) =>
+        `${label(key)} ${message}${meant === undefined ? '' : `: did you mean ${AUTOSCALE_PREFIX}${meant}?`}`,
+    ),
+  };
+}
+
+/** A cache of parsed labels. Stored objects are immutable, and each one is queried every second. */
+const remembered = new WeakMap<Labels, AutoscaleSpec | undefined>();
+
+export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
+  if (remembered.has(labels)) return remembered.get(labels);
+  const result = parseAutoscaleLabels(labels);
+  const spec = result?.ok === true ? result.spec : undefined;
+  remembered.set(labels, spec);
+  return spec;
+}
+
+/**
+ * Returns the autoscaling spec from the service spec, or else from its labels. Returns undefined if autoscaling is not
+ * configured, is off, or the service is not replicated. Never throws. Invalid labels are rejected when the service is
+ * created or updated, and are ignored here.
+ */
+export function effectiveAutoscale(spec: ServiceSpec): AutoscaleSpec | undefined {
+  if (spec.mode !== undefined && spec.mode.$case !== 'replicated') return undefined;
+  const said = spec.autoscale ?? specInLabels(spec.labels);
+  return said === undefined || said.mode === 'off' ? undefined : said;
+}
+
+/** Reports whether the autoscaler controls the replica count, which is not the case in `recommend` mode. */
+export function followsLoad(spec: ServiceSpec): boolean {
+  const scaled = effectiveAutoscale(spec);
+  return scaled !== undefined && scaled.mode !== 'recommend';
+}

@@ -1,0 +1,11 @@
+// Constants for secrets and configs.
+import { KIB } from '../../docker/units.ts';
+
+/**
+ * Swarm's size limits, which are exclusive. A config of this size still fits into one Raft entry and one snapshot
+ * chunk.
+ */
+export const MAX_DATA_BYTES = { secret: 500 * KIB, config: 1000 * KIB } as const;
+
+/** The label on a rotated secret or config named `NAME.VERSION`. Its value is the original name. */
+export const FIRST_NAME_LABEL = 'shoal.version-of';

@@ -1,0 +1,158 @@
+import { ShoalError } from '../../errors.ts';
+import type { LogDriver } from '../../gen/shoal/v1/objects.ts';
+import {
+  isHttpLogDriver,
+  isOn,
+  missingHttpLogOption,
+  wrongHttpLogOption,
+} from './http-log-options.ts';
+import { logNumber } from './log-number.ts';
+import {
+  FORWARDING_DRIVERS,
+  type ForwardingDriver,
+  wrongLogMode,
+  wrongLogOption,
+} from './log-options.ts';
+
+/** The supported log drivers. `local` differs from `json-file` in how much it retains by default. */
+export const LOG_DRIVERS = ['json-file', 'local', 'none', ...FORWARDING_DRIVERS] as const;
+export type LogDriverName = (typeof LOG_DRIVERS)[number];
+
+const MIB = 1024 * 1024;
+const LOCAL = { maxBytes: 20 * MIB, maxFiles: 5 };
+const KEPT = {
+  'json-file': { maxBytes: 10 * MIB, maxFiles: 3 },
+  local: LOCAL,
+  none: { maxBytes: 0, maxFiles: 1 },
+} as const;
+
+const SIZE_OPTION = 'max-size';
+const COUNT_OPTION = 'max-file';
+/** Docker's `max-size` value for an unlimited log. */
+export const UNLIMITED_LOG = '-1';
+/** The options of Docker's `local` and `json-file` drivers. */
+const KNOWN_OPTIONS = [
+  SIZE_OPTION,
+  COUNT_OPTION,
+  'compress',
+  'mode',
+  'max-buffer-size',
+  'labels',
+  'labels-regex',
+  'env',
+  'env-regex',
+  'tag',
+];
+
+export function isLogDriver(name: string): name is LogDriverName {
+  return (LOG_DRIVERS as readonly string[]).includes(name);
+}
+
+export function isForwarding(name: string): name is ForwardingDriver {
+  return (FORWARDING_DRIVERS as readonly string[]).includes(name);
+}
+
+/**
+ * Returns the retention and buffering settings of a container's on-host log. Absent options get the driver's
+ * defaults.
+ */
+export function logKept(
+  driver: LogDriverName,
+  options: Readonly<Record<string, string>>,
+): Readonly<{
+  logMaxBytes: number;
+  logMaxFiles: number;
+  logCompress?: boolean;
+  logBufferBytes?: number;
+}> {
+  const prefix = isForwarding(driver) ? 'cache-' : '';
+  const { maxBytes, maxFiles } = isForwarding(driver) ? LOCAL : KEPT[driver];
+  const size = options[`${prefix}${SIZE_OPTION}`] ?? '';
+  const isCompressed =
+    driver === 'local' ? options.compress !== 'false' : isOn(options[`${prefix}compress`]);
+  const neverWaits = driver !== 'none' && options.mode === 'non-blocking';
+  return {
+    logMaxBytes: size === UNLIMITED_LOG ? 0 : (logNumber(size) ?? maxBytes),
+    logMaxFiles: logNumber(options[`${prefix}${COUNT_OPTION}`] ?? '') ?? maxFiles,
+    ...(isCompressed && { logCompress: true }),
+    ...(neverWaits && { logBufferBytes: logBufferBytes(options) }),
+  };
+}
+
+/** Returns the buffer size for a log with `mode=non-blocking`. */
+export function logBufferBytes(options: Readonly<Record<string, string>>): number {
+  return logNumber(options['max-buffer-size'] ?? '') ?? MIB;
+}
+
+/** Reports whether Docker's `local` and `json-file` drivers support an option. */
+export function isLogOption(name: string): boolean {
+  return KNOWN_OPTIONS.includes(name);
+}
+
+/**
+ * Returns the log options to store in a container's configuration. Nothing is stored if they only set the retention.
+ */
+export function storedLogOptions(
+  driver: LogDriverName,
+  options: Readonly<Record<string, string>>,
+): { logOptions?: Readonly<Record<string, string>> } {
+  const isNeeded =
+    isForwarding(driver) || Object.keys(options).some((name) => !isKeptLogOption(name));
+  return isNeeded ? { logOptions: options } : {};
+}
+
+/**
+ * Validates a container's log options after they were merged with the daemon's defaults. Throws ShoalError
+ * `invalid-argument`.
+ */
+export function checkMergedLogOptions(
+  driver: LogDriverName,
+  options: Readonly<Record<string, string>>,
+): void {
+  if (!isHttpLogDriver(driver)) return;
+  const wrong = missingHttpLogOption(driver, options) ?? wrongHttpLogOption(options);
+  if (wrong !== undefined) throw new ShoalError('invalid-argument', wrong);
+}
+
+/** Reports whether an option controls log retention. */
+export function isKeptLogOption(name: string): boolean {
+  return name === SIZE_OPTION || name === COUNT_OPTION;
+}
+
+/**
+ * Validates a log driver and its options. `field` prefixes the error message. Throws ShoalError `unimplemented` for an
+ * unsupported driver and `invalid-argument` for an invalid option. Unknown `json-file` options are accepted and have no
+ * effect.
+ */
+export function checkLogDriver(field: string, driver: LogDriver | undefined): void {
+  const { name = '', options = {} } = driver ?? {};
+  if (name !== '' && !isLogDriver(name)) {
+    throw new ShoalError(
+      'unimplemented',
+      `${field}: log driver ${JSON.stringify(name)} is not supported yet: use ${LOG_DRIVERS.slice(0, -1).join(', ')} or ${LOG_DRIVERS.at(-1)}`,
+    );
+  }
+  const refuse = (message: string) => new ShoalError('invalid-argument', `${field}: ${message}`);
+  if (isForwarding(name)) {
+    const wrong = wrongLogOption(name, options);
+    if (wrong !== undefined) throw refuse(wrong);
+  }
+  if (name === 'none') return;
+  const wrongMode = wrongLogMode(options);
+  if (wrongMode !== undefined) throw refuse(wrongMode);
+  if (options.compress !== undefined && !/^(true|false)$/.test(options.compress)) {
+    throw refuse(`invalid value for compress: "${options.compress}": use true or false`);
+  }
+  if (name !== 'local') return;
+  for (const [option, value] of Object.entries(options)) {
+    if (!KNOWN_OPTIONS.includes(option)) {
+      throw refuse(`unknown log opt '${option}' for log driver local`);
+    }
+    if (isKeptLogOption(option) && logNumber(value) === undefined) {
+      const example = option === SIZE_OPTION ? '10m' : '3';
+      throw refuse(
+        `invalid value for ${option}: ${JSON.stringify(value)}: use for example ${example}`,
+      );
+    }
+  }
+}

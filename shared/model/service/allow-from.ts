@@ -1,0 +1,39 @@
+import { ShoalError } from '../../errors.ts';
+
+/**
+ * The label that lists the services whose tasks can connect to a service. On a network, it is the default for all
+ * attached services that lack the label. Docker's API has no field for this.
+ */
+export const ALLOW_FROM_LABEL = 'shoal.allow-from';
+/** The label that names a service's stack. The stack name is also the prefix of the service name. */
+const STACK_LABEL = 'com.docker.stack.namespace';
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Validates the label. Throws ShoalError `invalid-argument` if it is not a list of service names. */
+export function checkAllowFrom(labels: Labels): void {
+  const value = labels[ALLOW_FROM_LABEL];
+  if (value === undefined) return;
+  const wrong = namesIn(value).find((name) => !/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name));
+  if (wrong === undefined) return;
+  throw new ShoalError(
+    'invalid-argument',
+    `label ${ALLOW_FROM_LABEL}: ${JSON.stringify(wrong)} is not the name of a service: use a list like web,api`,
+  );
+}
+
+/**
+ * Returns the names of the services that can connect, or undefined if all can. Within a stack, names also match without
+ * the stack prefix.
+ */
+export function allowedServices(service: Labels, network: Labels): string[] | undefined {
+  const value = service[ALLOW_FROM_LABEL] ?? network[ALLOW_FROM_LABEL];
+  if (value === undefined) return undefined;
+  const stack = service[STACK_LABEL];
+  const names = namesIn(value);
+  return stack === undefined ? names : names.flatMap((name) => [name, `${stack}_${name}`]);
+}
+
+function namesIn(value: string): string[] {
+  return value.split(',').map((name) => name.trim());
+}

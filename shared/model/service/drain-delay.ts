@@ -1,0 +1,20 @@
+import { parseDuration } from '../../docker/duration.ts';
+
+/**
+ * The service label that sets the delay between the last new connection to a task and its stop signal. It helps clients
+ * with long-lived connections or slow requests. Docker's API has no field for this.
+ */
+export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
+
+/** The maximum is one hour. For longer shutdowns, use the stop grace period of the process. */
+const MOST_MS = 3_600_000;
+
+/**
+ * Returns the drain delay, or 0 if the label is absent. Returns undefined if the value is invalid or above one hour.
+ */
+export function drainDelayMs(labels: Readonly<Record<string, string>>): number | undefined {
+  const raw = labels[DRAIN_DELAY_LABEL];
+  if (raw === undefined) return 0;
+  const delayMs = parseDuration(raw);
+  return delayMs === undefined || delayMs > MOST_MS ? undefined : delayMs;
+}

@@ -1,0 +1,42 @@
+import { parseDuration } from '../../docker/duration.ts';
+
+/** The service label that controls what happens to its tasks on a node that cannot reach any manager. */
+export const PARTITION_LABEL = 'shoal.partition';
+
+/**
+ * The policy for a partitioned node:
+ * - `keep`: the node keeps the tasks running, and the managers replace them as soon as the node is marked down.
+ * - `stop-after`: the node stops the tasks after `afterMs`. The managers wait until that time has certainly passed, so
+ *   that no slot runs twice.
+ * - `replace-after`: the node keeps the tasks running, and the managers replace them after `afterMs`.
+ */
+export type PartitionPolicy =
+  | Readonly<{ kind: 'keep' }>
+  | Readonly<{ kind: 'stop-after' | 'replace-after'; afterMs: number }>;
+
+const LEAST_MS = 10_000;
+const MOST_MS = 24 * 3_600_000;
+const KEEP: PartitionPolicy = { kind: 'keep' };
+
+type Labels = Readonly<Record<string, string>>;
+
+export function partitionError(labels: Labels): string | undefined {
+  const text = labels[PARTITION_LABEL];
+  if (text === undefined || read(text) !== undefined) return undefined;
+  return `${PARTITION_LABEL} ${JSON.stringify(text)} is not valid: use keep, "stop-after 2m" or "replace-after 2m", with 10s to 24h`;
+}
+
+/** Returns the partition policy of a service. Invalid labels are rejected when the service is created or updated. */
+export function partitionPolicyOf(labels: Labels): PartitionPolicy {
+  return read(labels[PARTITION_LABEL] ?? '') ?? KEEP;
+}
+
+function read(text: string): PartitionPolicy | undefined {
+  const [word = '', time = '', ...more] = text.trim().split(/\s+/);
+  if (word === 'keep' && time === '') return KEEP;
+  if ((word !== 'stop-after' && word !== 'replace-after') || more.length > 0) return undefined;
+  const afterMs = parseDuration(time);
+  return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
+    ? { kind: word, afterMs }
+    : undefined;
+}

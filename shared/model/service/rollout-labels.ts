@@ -1,0 +1,90 @@
+import { parseDuration } from '../../docker/duration.ts';
+import { nearest } from '../../nearest.ts';
+
+/** The prefix of the service labels that extend the update settings of Docker's API. */
+const PREFIX = 'shoal.update-';
+export const PRE_STOP_LABEL = 'shoal.pre-stop';
+
+const SECOND_MS = 1000;
+const DAY_MS = 24 * 3600 * SECOND_MS;
+const MOST_CANARIES = 10_000;
+
+export type Rollout = Readonly<{
+  /** A new task that is not running within this time counts as failed. Undefined means no deadline. */
+  deadlineMs: number | undefined;
+  /** Number of tasks to update before the update waits for the operator to promote it. 0 disables the canary phase. */
+  canary: number;
+}>;
+
+type Labels = Readonly<Record<string, string>>;
+
+const WORDS = {
+  deadline: {
+    read(text: string): number | undefined {
+      const lengthMs = parseDuration(text);
+      return lengthMs !== undefined && lengthMs >= SECOND_MS && lengthMs <= DAY_MS
+        ? lengthMs
+        : undefined;
+    },
+    expected: 'a duration from 1s to 24h, for example 10m',
+  },
+  canary: {
+    read: (text: string): number | undefined =>
+      /^\d{1,5}$/.test(text) && Number(text) <= MOST_CANARIES ? Number(text) : undefined,
+    expected: 'a number of tasks, for example 1',
+  },
+} as const;
+type Word = keyof typeof WORDS;
+export type RolloutLabel = `${typeof PREFIX}${Word}`;
+
+/** Returns an error message for each invalid rollout or pre-stop label. */
+export function rolloutErrors(labels: Labels): string[] {
+  const errors: string[] = [];
+  for (const [label, text] of Object.entries(labels)) {
+    if (label === PRE_STOP_LABEL && preStopOf(labels) === undefined) {
+      errors.push(`${label} is not valid: use a command, or a JSON list of its words`);
+    }
+    if (!label.startsWith(PREFIX)) continue;
+    const key = label.slice(PREFIX.length);
+    if (!isWord(key)) {
+      const meant = nearest(key, Object.keys(WORDS));
+      errors.push(
+        `${label} is unknown: ${meant === undefined ? `use ${PREFIX}deadline or ${PREFIX}canary` : `did you mean ${PREFIX}${meant}?`}`,
+      );
+    } else if (WORDS[key].read(text.trim()) === undefined) {
+      errors.push(`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`);
+    }
+  }
+  return errors;
+}
+
+/** Returns the rollout settings of a service. Invalid labels are rejected when the service is created or updated. */
+export function rolloutOf(labels: Labels): Rollout {
+  const read = (key: Word) => {
+    const text = labels[`${PREFIX}${key}`];
+    return text === undefined ? undefined : WORDS[key].read(text.trim());
+  };
+  return { deadlineMs: read('deadline'), canary: read('canary') ?? 0 };
+}
+
+/**
+ * Returns the command to run in a task's container before the stop signal, or undefined if the label is absent or
+ * invalid. A JSON array is executed directly, and any other value is run with `/bin/sh -c`.
+ */
+export function preStopOf(labels: Labels): readonly string[] | undefined {
+  const text = labels[PRE_STOP_LABEL]?.trim() ?? '';
+  if (text === '') return undefined;
+  if (!text.startsWith('[')) return ['/bin/sh', '-c', text];
+  try {
+    const words: unknown = JSON.parse(text);
+    const isCommand =
+      Array.isArray(words) && words.length > 0 && words.every((word) => typeof word === 'string');
+    return isCommand && words[0] !== '' ? words : undefined;
+  } catch {
+    return ['/bin/sh', '-c', text]; // A shell command can also start with `[`, as in `[ -f /tmp/x ] && ...`.
+  }
+}
+
+function isWord(key: string): key is Word {
+  return Object.hasOwn(WORDS, key);
+}

@@ -1,0 +1,33 @@
+import { nearest } from '../../nearest.ts';
+import { ALLOW_FROM_LABEL } from './allow-from.ts';
+import { DRAIN_DELAY_LABEL } from './drain-delay.ts';
+import { PARTITION_LABEL } from './partition.ts';
+import { PRE_STOP_LABEL } from './rollout-labels.ts';
+
+/** Labels that are not part of a family such as `shoal.place-*`. Unknown members of a family are already rejected. */
+const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
+const FAMILIES = /^shoal\.(place|update|rebalance)-/;
+
+type Labels = Readonly<Record<string, string>>;
+
+/**
+ * Returns warnings for Shoal labels that are misspelled or set on the container instead of the service. A misspelled
+ * policy label would otherwise leave a service unprotected without notice.
+ */
+export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): string[] {
+  const misspelled = Object.keys(ofService).flatMap((label) => {
+    const meant = nearest(label, SINGLE_LABELS);
+    return meant === undefined || meant === label
+      ? []
+      : `label ${label} has no effect: did you mean ${meant}?`;
+  });
+  const misplaced = Object.keys(ofContainer)
+    .filter(
+      (label) => (SINGLE_LABELS.includes(label) || FAMILIES.test(label)) && !(label in ofService),
+    )
+    .map(
+      (label) =>
+        `label ${label} has no effect on containers: use --label, or deploy.labels in a compose file`,
+    );
+  return [...misspelled, ...misplaced];
+}

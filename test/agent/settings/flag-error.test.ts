@@ -1,0 +1,25 @@
+import { parseArgs } from 'node:util';
+import test from 'ava';
+import { flagErrorText } from '../../../agent/settings/flag-error.ts';
+
+const OPTIONS = { socket: { type: 'string', short: 's' }, help: { type: 'boolean' } } as const;
+const CASES: readonly (readonly [string[], string])[] = [
+  [['--socet', 'x'], 'unknown flag --socet: did you mean --socket?'],
+  [['--colour'], 'unknown flag --colour'],
+  [['-x'], 'unknown flag -x'],
+  [['--socket'], '--socket needs a value: --socket=VALUE'],
+  [['-s'], '--socket needs a value: --socket=VALUE'],
+  [['--socket', '--help'], '--socket needs a value: --socket=VALUE'],
+  [['--help=yes'], '--help takes no value'],
+  [['start'], "unexpected argument 'start': only flags are taken"],
+];
+for (const [args, text] of CASES) {
+  test(`${args.join(' ')} is answered in one line`, (t) => {
+    const error = t.throws(() => parseArgs({ args, options: OPTIONS }));
+    t.is(flagErrorText(error, Object.keys(OPTIONS)), text);
+  });
+}
+
+test('other errors are left to others', (t) => {
+  t.is(flagErrorText(new Error('disk full'), []), undefined);
+});
