@@ -1,8 +1,8 @@
-import { UnknownFlagError, UsageError } from './arguments.ts';
+import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
+import { readCommandLine } from './command-line/io/command-line.ts';
 import { COMMANDS } from './commands/all.ts';
-import { readCommandLine } from './io/command-line.ts';
-import { errorText } from './io/file-error.ts';
-import { printText, warn } from './io/output.ts';
+import { errorText } from './files/io/file-error.ts';
+import { printText, warn } from './output/io/output.ts';
 
 const DEFAULT_HOST = 'unix:///run/shoal/shoal.sock';
 const ENDED_BY_SIGPIPE = 141;
@@ -14,7 +14,7 @@ async function run(args: readonly string[]): Promise<void> {
     return;
   }
   const { command, flags, rest } = request;
-  const { Engine } = await import('./io/engine.ts'); // Lazy, because `--help` needs no HTTP client.
+  const { Engine } = await import('./engine/io/engine.ts'); // Lazy, because `--help` needs no HTTP client.
   const address = flags.host ?? process.env.DOCKER_HOST ?? DEFAULT_HOST;
   await command.run({ engine: new Engine(address, flags.stale === true), flags, rest });
 }

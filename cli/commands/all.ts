@@ -1,4 +1,4 @@
-import type { Command, Group } from '../command.ts';
+import type { Command, Group } from '../command-line/command.ts';
 import { attach } from './attach.ts';
 import { audit } from './audit.ts';
 import { backup } from './backup.ts';

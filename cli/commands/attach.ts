@@ -1,8 +1,8 @@
-import { one } from '../arguments.ts';
-import { command } from '../command.ts';
-import { findTarget } from '../io/find-target.ts';
-import { exitWith } from '../io/output.ts';
-import { converse } from '../io/terminal.ts';
+import { one } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { exitWith } from '../output/io/output.ts';
+import { findTarget } from '../task/io/find-target.ts';
+import { converse } from '../terminal/io/terminal.ts';
 
 type Container = Readonly<{
   Config: Readonly<{ Tty: boolean; OpenStdin: boolean }>;

@@ -1,6 +1,6 @@
-import { command } from '../command.ts';
-import { show, warn } from '../io/output.ts';
-import { timeText } from '../rights.ts';
+import { command } from '../command-line/command.ts';
+import { timeText } from '../command-line/rights.ts';
+import { show, warn } from '../output/io/output.ts';
 
 type Change = Readonly<{
   At: string;

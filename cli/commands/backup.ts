@@ -1,8 +1,8 @@
-import { one, UsageError, wholeNumber } from '../arguments.ts';
-import { type BackupJson, backupText } from '../backup.ts';
-import { command, type Group } from '../command.ts';
-import { backupMade } from '../io/backup-made.ts';
-import { printLine, put } from '../io/output.ts';
+import { type BackupJson, backupText } from '../backup/backup.ts';
+import { backupMade } from '../backup/io/backup-made.ts';
+import { one, UsageError, wholeNumber } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { printLine, put } from '../output/io/output.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;

@@ -1,12 +1,12 @@
-import { one, UsageError } from '../arguments.ts';
-import { command, type Flags, type Group } from '../command.ts';
-import { type HostPoolJson, hostPoolText, hostSettings } from '../host-pool.ts';
-import { inputFile } from '../io/input-file.ts';
-import { printLine, put, showProgress } from '../io/output.ts';
-import { passphrase } from '../io/passphrase.ts';
+import { type HostPoolJson, hostPoolText, hostSettings } from '../autoscale/host-pool.ts';
+import { passphrase } from '../backup/io/passphrase.ts';
+import { one, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group } from '../command-line/command.ts';
+import { inputFile } from '../files/io/input-file.ts';
+import { printLine, put, showProgress } from '../output/io/output.ts';
 
 // Imported lazily, because loading the backup format would account for a third of the startup time of `shoal --help`.
-const backups = () => import('../cluster.ts');
+const backups = () => import('../backup/cluster.ts');
 
 const PASSPHRASE = {
   'passphrase-file': {

@@ -1,8 +1,8 @@
-import { one } from '../arguments.ts';
-import { composeAutoscale } from '../autoscale.ts';
-import { command, type Group } from '../command.ts';
-import { composeBuild } from '../compose-build.ts';
-import { put } from '../io/output.ts';
+import { composeAutoscale } from '../autoscale/autoscale.ts';
+import { one } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { put } from '../output/io/output.ts';
+import { composeBuild } from '../stack/compose-build.ts';
 
 const autoscale = command({
   name: 'autoscale',

@@ -1,8 +1,8 @@
-import { UsageError } from '../arguments.ts';
-import { command } from '../command.ts';
-import { parseEnd } from '../copy-ends.ts';
-import { copyFrom, copyTarFrom, copyTarTo, copyTo } from '../io/copy-files.ts';
-import { findTarget } from '../io/find-target.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { parseEnd } from '../task/copy-ends.ts';
+import { copyFrom, copyTarFrom, copyTarTo, copyTo } from '../task/io/copy-files.ts';
+import { findTarget } from '../task/io/find-target.ts';
 
 export const cp = command({
   name: 'cp',

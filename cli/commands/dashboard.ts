@@ -1,6 +1,6 @@
-import { UsageError } from '../arguments.ts';
-import { command } from '../command.ts';
-import { put } from '../io/output.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { put } from '../output/io/output.ts';
 
 export const dashboard = command({
   name: 'dashboard',
@@ -15,7 +15,7 @@ export const dashboard = command({
       throw new UsageError(`--port must be a number from 1 to 65535, not "${flags.port}"`);
     }
     await engine.get('/info'); // Report a wrong daemon address here instead of in the browser.
-    const { DashboardServer } = await import('../io/dashboard-server.ts');
+    const { DashboardServer } = await import('../dashboard/io/dashboard-server.ts');
     const server = await DashboardServer.open(engine, port);
     const ended = new Promise<void>((resolve) => {
       process.once('SIGINT', resolve);

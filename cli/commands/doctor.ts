@@ -1,6 +1,6 @@
-import { command } from '../command.ts';
-import { printLine, put } from '../io/output.ts';
-import type { FindingJson } from '../types.ts';
+import { command } from '../command-line/command.ts';
+import type { FindingJson } from '../engine/types.ts';
+import { printLine, put } from '../output/io/output.ts';
 
 const MARKS: Readonly<Record<string, string>> = {
   problem: 'PROBLEM',

@@ -1,8 +1,8 @@
-import { UsageError } from '../arguments.ts';
-import { command } from '../command.ts';
-import { findTarget } from '../io/find-target.ts';
-import { exitWith, warn } from '../io/output.ts';
-import { converse, needTerminal, terminalSize } from '../io/terminal.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { exitWith, warn } from '../output/io/output.ts';
+import { findTarget } from '../task/io/find-target.ts';
+import { converse, needTerminal, terminalSize } from '../terminal/io/terminal.ts';
 
 type ExecJson = Readonly<{ Running: boolean; ExitCode: number | null }>;
 

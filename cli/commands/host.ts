@@ -1,4 +1,4 @@
-import { command } from '../command.ts';
+import { command } from '../command-line/command.ts';
 
 /**
  * `setup` and `local` are shell scripts that the `deploy/shoal` wrapper runs itself. These entries provide their help.

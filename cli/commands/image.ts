@@ -1,13 +1,13 @@
 import type { SbomJson } from '../../shared/scan/scan.ts';
-import { one, UsageError } from '../arguments.ts';
-import { BUILD_FLAGS, buildImage, buildOptions } from '../build.ts';
-import { command, type Flags, type Group } from '../command.ts';
-import { inputFile, inputStream } from '../io/input-file.ts';
-import { newFile } from '../io/new-file.ts';
-import { printLine, printText, show, warn } from '../io/output.ts';
-import { keyPassphrase } from '../io/passphrase.ts';
-import { imageRows } from '../rows.ts';
-import type { ImageJson } from '../types.ts';
+import { keyPassphrase } from '../backup/io/passphrase.ts';
+import { BUILD_FLAGS, buildImage, buildOptions } from '../build/build.ts';
+import { one, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group } from '../command-line/command.ts';
+import type { ImageJson } from '../engine/types.ts';
+import { inputFile, inputStream } from '../files/io/input-file.ts';
+import { newFile } from '../files/io/new-file.ts';
+import { printLine, printText, show, warn } from '../output/io/output.ts';
+import { imageRows } from '../output/rows.ts';
 
 const ls = command({
   name: 'ls',
@@ -99,8 +99,8 @@ const scan = command({
 });
 
 // Imported lazily, because loading the cryptography modules would slow down the startup of every command.
-const signatures = () => import('../signatures.ts');
-const keys = () => import('../io/signing-key.ts');
+const signatures = () => import('../image/signatures.ts');
+const keys = () => import('../image/io/signing-key.ts');
 
 const PASSPHRASE = {
   'passphrase-file': {

@@ -1,6 +1,6 @@
-import { command } from '../command.ts';
-import { printLine, put } from '../io/output.ts';
-import type { InfoJson } from '../types.ts';
+import { command } from '../command-line/command.ts';
+import type { InfoJson } from '../engine/types.ts';
+import { printLine, put } from '../output/io/output.ts';
 
 export const info = command({
   name: 'info',

@@ -1,9 +1,9 @@
-import { UsageError } from '../arguments.ts';
-import { command } from '../command.ts';
-import { confirm } from '../io/confirm.ts';
-import { put } from '../io/output.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
 import { planText, rollbackText } from '../migrate/plan-text.ts';
 import { itemsOf } from '../migrate/plan-types.ts';
+import { put } from '../output/io/output.ts';
+import { confirm } from '../terminal/io/confirm.ts';
 
 export const migrate = command({
   name: 'migrate',

@@ -1,8 +1,8 @@
-import { one, some } from '../arguments.ts';
-import { command, type Group, STALE } from '../command.ts';
-import { printLine, show } from '../io/output.ts';
-import { networkRows } from '../rows.ts';
-import type { NetworkJson } from '../types.ts';
+import { one, some } from '../command-line/arguments.ts';
+import { command, type Group, STALE } from '../command-line/command.ts';
+import type { NetworkJson } from '../engine/types.ts';
+import { printLine, show } from '../output/io/output.ts';
+import { networkRows } from '../output/rows.ts';
 
 const ls = command({
   name: 'ls',

@@ -1,10 +1,10 @@
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { one, UsageError } from '../arguments.ts';
-import { command, type Group, STALE } from '../command.ts';
-import { drained } from '../io/drained.ts';
-import { printLine, show } from '../io/output.ts';
-import { nodeRows } from '../rows.ts';
-import type { InfoJson, NodeJson } from '../types.ts';
+import { one, UsageError } from '../command-line/arguments.ts';
+import { command, type Group, STALE } from '../command-line/command.ts';
+import type { InfoJson, NodeJson } from '../engine/types.ts';
+import { printLine, show } from '../output/io/output.ts';
+import { nodeRows } from '../output/rows.ts';
+import { drained } from '../service/io/drained.ts';
 
 const ls = command({
   name: 'ls',

@@ -1,8 +1,8 @@
-import { UsageError } from '../arguments.ts';
-import { command } from '../command.ts';
-import { forwardPort } from '../io/forward-port.ts';
-import { printLine } from '../io/output.ts';
-import { parseForward } from '../port-forward.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { printLine } from '../output/io/output.ts';
+import { forwardPort } from '../task/io/forward-port.ts';
+import { parseForward } from '../task/port-forward.ts';
 
 export const portForward = command({
   name: 'port-forward',

@@ -1,7 +1,7 @@
-import { command } from '../command.ts';
-import { show } from '../io/output.ts';
-import { containerRows } from '../rows.ts';
-import type { ContainerJson } from '../types.ts';
+import { command } from '../command-line/command.ts';
+import type { ContainerJson } from '../engine/types.ts';
+import { show } from '../output/io/output.ts';
+import { containerRows } from '../output/rows.ts';
 
 export const ps = command({
   name: 'ps',

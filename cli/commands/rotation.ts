@@ -1,10 +1,10 @@
-import { UsageError } from '../arguments.ts';
-import { command, type Group } from '../command.ts';
-import type { FileKind } from '../file-versions.ts';
-import { payloadIn } from '../io/input-file.ts';
-import { interruptible } from '../io/service-watch.ts';
-import { rotate } from '../rotate.ts';
-import { WAITING, withinMs } from '../waiting.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { WAITING, withinMs } from '../command-line/waiting.ts';
+import { payloadIn } from '../files/io/input-file.ts';
+import { interruptible } from '../service/io/service-watch.ts';
+import type { FileKind } from '../stack/file-versions.ts';
+import { rotate } from '../stack/rotate.ts';
 
 function rotation(kind: FileKind, example: string): Group {
   return {

@@ -1,7 +1,7 @@
-import { one } from '../arguments.ts';
-import { serviceAutoscale } from '../autoscale.ts';
-import { command } from '../command.ts';
-import { put, warn } from '../io/output.ts';
+import { serviceAutoscale } from '../autoscale/autoscale.ts';
+import { one } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { put, warn } from '../output/io/output.ts';
 
 export const autoscale = command({
   name: 'autoscale',

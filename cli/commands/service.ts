@@ -1,21 +1,27 @@
-import { one, some, UsageError } from '../arguments.ts';
-import { serviceExplain } from '../autoscale.ts';
-import { BUILD_FLAGS, buildFor, buildOptions } from '../build.ts';
-import { command, type Flags, type Group, STALE } from '../command.ts';
-import { cronText, forced, hasSchedule } from '../cron.ts';
-import { converge } from '../io/converge.ts';
-import { plansOfDocker } from '../io/docker-plan.ts';
-import { moved } from '../io/drained.ts';
-import type { Engine } from '../io/engine.ts';
-import { envFile } from '../io/input-file.ts';
-import { printLine, put, show, warn } from '../io/output.ts';
-import { serviceLogs } from '../io/service-logs.ts';
-import { yamlFile } from '../io/yaml-file.ts';
-import { explainPlacement, placementText, plansOutput } from '../placement.ts';
-import { dockerArguments, planOfSpec } from '../plan.ts';
-import { serviceRows, taskRows } from '../rows.ts';
-import { imageRepository, scaledMode, scalePair, serviceSpec, withImage } from '../service-spec.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../types.ts';
+import { serviceExplain } from '../autoscale/autoscale.ts';
+import { BUILD_FLAGS, buildFor, buildOptions } from '../build/build.ts';
+import { one, some, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
+import { envFile } from '../files/io/input-file.ts';
+import { yamlFile } from '../files/io/yaml-file.ts';
+import { cronText, forced, hasSchedule } from '../jobs/cron.ts';
+import { printLine, put, show, warn } from '../output/io/output.ts';
+import { serviceRows, taskRows } from '../output/rows.ts';
+import { converge } from '../service/io/converge.ts';
+import { plansOfDocker } from '../service/io/docker-plan.ts';
+import { moved } from '../service/io/drained.ts';
+import { serviceLogs } from '../service/io/service-logs.ts';
+import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
+import { dockerArguments, planOfSpec } from '../service/plan.ts';
+import {
+  imageRepository,
+  scaledMode,
+  scalePair,
+  serviceSpec,
+  withImage,
+} from '../service/service-spec.ts';
 import { autoscale } from './service-autoscale.ts';
 
 export const DETACH = {

@@ -1,20 +1,20 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import { STACK_LABEL } from '../../shared/compose/spec.ts';
-import { one, some, UsageError } from '../arguments.ts';
-import { command, type Flags, type Group, type Values } from '../command.ts';
-import { builtImages } from '../compose-build.ts';
-import { readProject } from '../io/compose-files.ts';
-import type { Engine } from '../io/engine.ts';
-import { printLine, put, show, warn } from '../io/output.ts';
-import { registryLogins } from '../io/registry-logins.ts';
-import { interruptible } from '../io/service-watch.ts';
-import { completions } from '../job-progress.ts';
-import { serviceRows, taskRows } from '../rows.ts';
-import { type ChangeOptions, type StackChange, stackChange } from '../stack-change.ts';
-import { changeText } from '../stack-change-text.ts';
-import { deploy as deployChange } from '../stack-deploy.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../types.ts';
-import { WAITING, withinMs } from '../waiting.ts';
+import { one, some, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import { WAITING, withinMs } from '../command-line/waiting.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
+import { registryLogins } from '../image/io/registry-logins.ts';
+import { completions } from '../jobs/job-progress.ts';
+import { printLine, put, show, warn } from '../output/io/output.ts';
+import { serviceRows, taskRows } from '../output/rows.ts';
+import { interruptible } from '../service/io/service-watch.ts';
+import { builtImages } from '../stack/compose-build.ts';
+import { readProject } from '../stack/io/compose-files.ts';
+import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
+import { changeText } from '../stack/stack-change-text.ts';
+import { deploy as deployChange } from '../stack/stack-deploy.ts';
 import { DETACH } from './service.ts';
 
 const FILES = {

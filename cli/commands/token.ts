@@ -1,8 +1,8 @@
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { one, some, UsageError } from '../arguments.ts';
-import { command, type Group } from '../command.ts';
-import { printLine, show } from '../io/output.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../rights.ts';
+import { one, some, UsageError } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/rights.ts';
+import { printLine, show } from '../output/io/output.ts';
 
 type Token = Readonly<{
   ID: string;

@@ -1,6 +1,6 @@
-import { top as loads } from '../autoscale.ts';
-import { command } from '../command.ts';
-import { isTerminal, put } from '../io/output.ts';
+import { top as loads } from '../autoscale/autoscale.ts';
+import { command } from '../command-line/command.ts';
+import { isTerminal, put } from '../output/io/output.ts';
 
 export const top = command({
   name: 'top',

@@ -1,8 +1,8 @@
-import { one, some, UsageError } from '../arguments.ts';
-import { command, type Flags, type Group } from '../command.ts';
-import { wordIn } from '../io/input-file.ts';
-import { printLine, show, warn } from '../io/output.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../rights.ts';
+import { one, some, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group } from '../command-line/command.ts';
+import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/rights.ts';
+import { wordIn } from '../files/io/input-file.ts';
+import { printLine, show, warn } from '../output/io/output.ts';
 
 type User = Readonly<{
   Name: string;

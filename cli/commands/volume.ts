@@ -1,9 +1,9 @@
-import { one, UsageError } from '../arguments.ts';
-import { command, type Group } from '../command.ts';
-import { moveVolume } from '../io/move-volume.ts';
-import { clearProgress, printLine, showBytes } from '../io/output.ts';
-import { untilStopped } from '../io/until-stopped.ts';
-import { backupVolume, restoreVolume } from '../io/volume-file.ts';
+import { one, UsageError } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { clearProgress, printLine, showBytes } from '../output/io/output.ts';
+import { untilStopped } from '../output/io/until-stopped.ts';
+import { moveVolume } from '../volume/io/move-volume.ts';
+import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
 
 const backup = command({
   name: 'backup',

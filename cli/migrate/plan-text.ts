@@ -1,4 +1,4 @@
-import { table } from '../table.ts';
+import { table } from '../terminal/table.ts';
 import { type Item, itemsOf, type Plan, type Verdict } from './plan-types.ts';
 import type { Return } from './rollback.ts';
 

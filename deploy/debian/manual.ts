@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FLAGS } from '../../agent/settings/usage.ts';
-import { type Command, type Flags, GLOBAL_FLAGS } from '../../cli/command.ts';
+import { type Command, type Flags, GLOBAL_FLAGS } from '../../cli/command-line/command.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
 

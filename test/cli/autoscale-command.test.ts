@@ -4,8 +4,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
-import { composeAutoscale, serviceAutoscale, serviceExplain, top } from '../../cli/autoscale.ts';
-import { Engine } from '../../cli/io/engine.ts';
+import {
+  composeAutoscale,
+  serviceAutoscale,
+  serviceExplain,
+  top,
+} from '../../cli/autoscale/autoscale.ts';
+import { Engine } from '../../cli/engine/io/engine.ts';
 import { ListRequest } from '../../shared/gen/shoal/v1/control.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { EngineHost } from '../support/engine-host.ts';

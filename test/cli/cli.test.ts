@@ -1,9 +1,14 @@
 import test from 'ava';
-import { cronText, forced } from '../../cli/cron.ts';
-import { nodeRows, serviceRows, taskRows } from '../../cli/rows.ts';
-import { type ServiceFlags, scaledMode, scalePair, serviceSpec } from '../../cli/service-spec.ts';
-import { ageText, table } from '../../cli/table.ts';
-import type { ServiceSpecJson } from '../../cli/types.ts';
+import type { ServiceSpecJson } from '../../cli/engine/types.ts';
+import { cronText, forced } from '../../cli/jobs/cron.ts';
+import { nodeRows, serviceRows, taskRows } from '../../cli/output/rows.ts';
+import {
+  type ServiceFlags,
+  scaledMode,
+  scalePair,
+  serviceSpec,
+} from '../../cli/service/service-spec.ts';
+import { ageText, table } from '../../cli/terminal/table.ts';
 
 const FLAGS: ServiceFlags = {
   name: 'web',

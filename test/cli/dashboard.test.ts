@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { DashboardServer } from '../../cli/io/dashboard-server.ts';
-import { Engine } from '../../cli/io/engine.ts';
+import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
+import { Engine } from '../../cli/engine/io/engine.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));

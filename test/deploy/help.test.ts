@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { readCommandLine } from '../../cli/command-line/io/command-line.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
-import { readCommandLine } from '../../cli/io/command-line.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
 const run = promisify(execFile);

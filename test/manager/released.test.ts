@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { readBackup } from '../../agent/cluster/node/backup.ts';
-import { openBackup } from '../../cli/io/backup-file.ts';
+import { openBackup } from '../../cli/backup/io/backup-file.ts';
 import { openLog } from '../../manager/raft/io/open-log.ts';
 import { decodeDirectory } from '../../manager/raft/node/members.ts';
 import { Store } from '../../manager/store/store.ts';

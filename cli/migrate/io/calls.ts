@@ -1,5 +1,5 @@
-import { emptied } from '../../io/drained.ts';
-import type { Engine } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { emptied } from '../../service/io/drained.ts';
 import type { Service } from '../docker-types.ts';
 import { parked, restarted, stopped } from '../marks.ts';
 

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { pack } from 'tar-stream';
-import type { Engine } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 
 const run = promisify(execFile);
 

@@ -1,4 +1,4 @@
-import type { Engine } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { HELPER } from '../marks.ts';
 import { IMAGE_NAME } from './helper-image.ts';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { Engine, NoDaemonError } from '../../io/engine.ts';
-import { untilStopped } from '../../io/until-stopped.ts';
+import { Engine, NoDaemonError } from '../../engine/io/engine.ts';
+import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
 import type { Options, Plan } from '../plan-types.ts';
 import { type Return, rollback } from '../rollback.ts';

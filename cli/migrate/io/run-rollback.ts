@@ -1,4 +1,4 @@
-import { printLine } from '../../io/output.ts';
+import { printLine } from '../../output/io/output.ts';
 import type { Return } from '../rollback.ts';
 import {
   parkService,

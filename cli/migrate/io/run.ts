@@ -1,7 +1,7 @@
 import { addAbortSignal } from 'node:stream';
-import { converge } from '../../io/converge.ts';
-import type { Engine } from '../../io/engine.ts';
-import { clearProgress, printLine, showBytes, warn } from '../../io/output.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
+import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
 import type { Node } from '../docker-types.ts';
 import { parked } from '../marks.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { FrameReader } from '../../../shared/stream-frames.ts';
-import type { Engine } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import type { Task } from '../docker-types.ts';
 import { HELPER } from '../marks.ts';
 import { CAT, SLEEP } from './helper-image.ts';

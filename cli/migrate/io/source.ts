@@ -1,5 +1,5 @@
-import type { Engine } from '../../io/engine.ts';
-import { EngineError } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { EngineError } from '../../engine/io/engine.ts';
 import type {
   Container,
   DockerInfo,

@@ -1,6 +1,6 @@
 import { extract } from 'tar-stream';
-import type { Engine } from '../../io/engine.ts';
-import { volumePath } from '../../io/volume-file.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { volumePath } from '../../volume/io/volume-file.ts';
 import type {
   Container,
   DockerInfo,

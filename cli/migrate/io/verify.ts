@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Engine } from '../../io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { canonical } from '../canonical.ts';
 import { type ContainerBody, containerDifferences, serviceDifferences } from '../differences.ts';
 import type { Container, Network, Service, ServiceSpec } from '../docker-types.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { addAbortSignal, PassThrough } from 'node:stream';
-import type { Engine } from '../../io/engine.ts';
-import { counting, TAR, volumePath } from '../../io/volume-file.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { counting, TAR, volumePath } from '../../volume/io/volume-file.ts';
 import { HELPER } from '../marks.ts';
 import { changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';

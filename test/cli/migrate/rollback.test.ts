@@ -1,6 +1,6 @@
 // Tests rolling back a migration, including one that was interrupted.
 import test from 'ava';
-import { Engine } from '../../../cli/io/engine.ts';
+import { Engine } from '../../../cli/engine/io/engine.ts';
 import type { Container } from '../../../cli/migrate/docker-types.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
 import { runRollback } from '../../../cli/migrate/io/run-rollback.ts';

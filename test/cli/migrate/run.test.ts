@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { Engine } from '../../../cli/io/engine.ts';
+import { Engine } from '../../../cli/engine/io/engine.ts';
 import type { NamedFile, Service } from '../../../cli/migrate/docker-types.ts';
 import { openMigration } from '../../../cli/migrate/io/open.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';

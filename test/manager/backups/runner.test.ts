@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { readBackup } from '../../../agent/cluster/node/backup.ts';
-import { openBackup } from '../../../cli/io/backup-file.ts';
+import { openBackup } from '../../../cli/backup/io/backup-file.ts';
 import { backupStoreOpener } from '../../../manager/backups/io/open-store.ts';
 import { runBackups } from '../../../manager/backups/runner.ts';
 import { managerMetrics } from '../../../manager/control/metrics.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { readProject } from '../../../cli/io/compose-files.ts';
+import { readProject } from '../../../cli/stack/io/compose-files.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
 import { stackOf } from '../../support/compose.ts';
 import { TEST_CACHE } from '../../support/docker-clients.ts';

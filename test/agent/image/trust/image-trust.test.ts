@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ImageTrust } from '../../../../agent/image/trust/image-trust.ts';
 import type { ImagePolicy } from '../../../../agent/image/trust/policy.ts';
-import { newSigningKey, signatureOf, signingKey } from '../../../../cli/io/signing-key.ts';
+import { newSigningKey, signatureOf, signingKey } from '../../../../cli/image/io/signing-key.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { signingPayload } from '../../../../shared/model/image/simple-signing.ts';
 import { imageFixture } from '../../../support/fake-host.ts';

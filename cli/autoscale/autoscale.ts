@@ -1,0 +1,72 @@
+import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import type { AutoscalingJson } from '../engine/types.ts';
+import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
+import { drawLive } from '../terminal/io/live.ts';
+import { type AutoscaleFlags, settingsChange } from './autoscale-flags.ts';
+import { autoscaleText, explainText, replayText, topText } from './autoscale-text.ts';
+
+/** Output of a command, in both JSON and human-readable form. */
+export type Output = Readonly<{ json: unknown; text: string }>;
+
+type Options = AutoscaleFlags & Readonly<{ file?: string; replay?: boolean }>;
+
+const pathOf = (name: string) => `/services/${encodeURIComponent(name)}/autoscale`;
+
+/** Implements `service autoscale NAME`. Applies the flags, then returns the settings in effect. */
+export async function serviceAutoscale(
+  engine: Engine,
+  name: string,
+  { file, replay, ...flags }: Options,
+  warn: (text: string) => void,
+): Promise<Output> {
+  const byFlags = settingsChange(flags);
+  if (file !== undefined && byFlags !== undefined) {
+    throw new Error('--file replaces all settings: use it without other flags');
+  }
+  const change = file === undefined ? byFlags : { Set: await treeIn(file), Unset: ['*'] };
+  if (change !== undefined) {
+    const { Warnings } = await engine.post<{ Warnings: string[] | null }>(pathOf(name), change);
+    for (const warning of Warnings ?? []) warn(warning);
+  }
+  const state = await engine.get<AutoscalingJson>(`${pathOf(name)}${replay ? '?replay=1' : ''}`);
+  return { json: state, text: replay ? replayText(state) : autoscaleText(state) };
+}
+
+async function treeIn(file: string): Promise<Record<string, string>> {
+  const tree = await yamlFile(file);
+  const isWrapped = typeof tree === 'object' && tree !== null && 'x-autoscale' in tree;
+  return settingsOfTree(isWrapped ? tree['x-autoscale'] : tree);
+}
+
+/** Implements `service explain NAME`. The text is empty for a service that has never been autoscaled. */
+export async function serviceExplain(engine: Engine, name: string) {
+  const state = await engine.get<AutoscalingJson>(pathOf(name));
+  const isScaled = state.Effective !== undefined || state.Records.length > 0;
+  return { json: state, text: isScaled ? explainText(state) : '' };
+}
+
+/** Implements `top`. If `isLive` is set, redraws the terminal every second instead of returning the output. */
+export async function top(engine: Engine, isLive: boolean): Promise<Output | undefined> {
+  const read = () => engine.get<AutoscalingJson[]>('/autoscale');
+  if (!isLive) {
+    const states = await read();
+    return { json: states, text: topText(states) };
+  }
+  await drawLive(
+    async () => `${new Date().toISOString().slice(11, 19)}\n\n${topText(await read())}`,
+  );
+  return undefined;
+}
+
+/**
+ * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale keys as labels.
+ */
+export async function composeAutoscale(file: string): Promise<Output> {
+  const labels = labelsOfCompose(await yamlFile(file));
+  if (Object.keys(labels).length === 0) throw new Error(`${file}: no service has x-autoscale`);
+  const services = Object.fromEntries(
+    Object.entries(labels).map(([name, said]) => [name, { deploy: { labels: said } }]),
+  );
+  return { json: { services }, text: await yamlText({ services }) };
+}

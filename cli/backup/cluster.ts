@@ -1,0 +1,63 @@
+import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backup.ts';
+import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
+import type { Passphrase } from './passphrase-readings.ts';
+
+/** Writes the cluster state to a file that is encrypted with the passphrase. */
+export async function clusterBackup(
+  engine: Engine,
+  file: string,
+  passphrase: string,
+  progress: Progress,
+): Promise<string> {
+  const answer = await engine.stream('/cluster/backup');
+  try {
+    const messages = backupFrames(answer);
+    const { clusterId, index, objects } = await writeBackup(file, passphrase, messages, progress);
+    return `${objects} objects of cluster ${clusterId} at index ${index} are in ${file}`;
+  } finally {
+    answer.destroy(); // Otherwise the daemon would wait for the rest of the response to be read.
+  }
+}
+
+/** `caKeyPem` is the root key of a cluster with an external CA. Backups of such a cluster do not contain the key. */
+export type RestoreOptions = Readonly<{ advertiseAddress: string; caKeyPem?: string }>;
+
+/** Restores a cluster from a backup file. The daemon's host becomes the first manager. */
+export async function clusterRestore(
+  engine: Engine,
+  file: string,
+  passphrase: () => Promise<Passphrase>,
+  options: RestoreOptions,
+  progress: Progress,
+): Promise<string> {
+  const backup = await openBackup(file);
+  try {
+    const { clusterId, createdAt, objects } = backup.header;
+    const { words, earlier } = await passphrase();
+    const messages = backup.messages([words, ...earlier], progress);
+    // Read the first message before sending anything, so that a wrong passphrase fails early.
+    const first = await messages.next();
+    async function* body(): AsyncGenerator<Uint8Array> {
+      for (let next = first; !next.done; next = await messages.next())
+        yield backupFrame(next === first ? withRootKey(next.value, options.caKeyPem) : next.value);
+    }
+    const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
+    const answer = await engine.send(`/cluster/restore?${query}`, body(), BACKUP_CONTENT_TYPE);
+    const { NodeID } = JSON.parse(answer) as { NodeID: string };
+    return `cluster ${clusterId} as of ${createdAt} (${objects} objects) is back; this node (${NodeID}) is its only manager.
+Others join with the tokens of "shoal swarm join-token"; nodes of before that are lost: docker node rm.`;
+  } finally {
+    await backup.close();
+  }
+}
+
+/** Adds the root key to the backup header if it has none. The key does not become part of the restored state. */
+function withRootKey(encoded: Uint8Array, keyPem: string | undefined): Uint8Array {
+  const { message } = BackupMessage.decode(encoded);
+  if (!keyPem || message?.$case !== 'header' || message.value.rootKeyPem !== '') return encoded;
+  return BackupMessage.encode({
+    message: { ...message, value: { ...message.value, rootKeyPem: keyPem } },
+  }).finish();
+}

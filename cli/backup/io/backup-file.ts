@@ -1,0 +1,148 @@
+import { createDecipheriv, createHash, type Hash } from 'node:crypto';
+import { type FileHandle, open } from 'node:fs/promises';
+import {
+  associatedData,
+  BackupFileError,
+  CHECKSUM_BYTES,
+  damaged,
+  decodeHeader,
+  type FileHeader,
+  headerLength,
+  nonceOf,
+  PREAMBLE_BYTES,
+  SEGMENT_HEAD_BYTES,
+  TAG_BYTES,
+} from '../../../shared/backup-format.ts';
+import { BACKUP_CIPHER, keyOf, sealBackup } from '../../../shared/io/sealed-backup.ts';
+import { writeWhole } from '../../files/io/whole-file.ts';
+
+const READ_BYTES = 1 << 20;
+
+export type Progress = (objects: number, bytes: number) => void;
+
+/**
+ * Writes the messages of a backup to a file with mode 0600. The file is renamed into place at the end, so a partial
+ * backup is never visible at `path`. Throws if the file already exists.
+ */
+export async function writeBackup(
+  path: string,
+  passphrase: string,
+  messages: AsyncIterable<Uint8Array>,
+  progress: Progress,
+): Promise<FileHeader> {
+  return await writeWhole(path, async (file) => {
+    let written = 0;
+    const sealed = sealBackup(passphrase, messages);
+    let part = await sealed.next();
+    for (; !part.done; part = await sealed.next()) {
+      await file.writeFile(part.value.bytes);
+      written += part.value.bytes.length;
+      progress(part.value.objects, written);
+    }
+    return part.value;
+  });
+}
+
+/**
+ * Opens a backup and verifies the checksum of the whole file. The passphrase is checked later, when the first segment
+ * is read. Throws a BackupFileError that describes the problem.
+ */
+export async function openBackup(path: string): Promise<BackupReader> {
+  const file = await open(path, 'r');
+  try {
+    const { size } = await file.stat();
+    const start = await readAt(file, 0, Math.min(size, PREAMBLE_BYTES));
+    const length = headerLength(start);
+    const preamble = await readAt(file, 0, PREAMBLE_BYTES + length);
+    const header = decodeHeader(preamble.subarray(PREAMBLE_BYTES));
+    await checkSum(file, size);
+    return new BackupReader(file, header, preamble, size - CHECKSUM_BYTES);
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+export class BackupReader {
+  readonly header: FileHeader;
+  readonly #file: FileHandle;
+  readonly #preamble: Uint8Array;
+  readonly #end: number;
+
+  constructor(file: FileHandle, header: FileHeader, preamble: Uint8Array, end: number) {
+    this.#file = file;
+    this.header = header;
+    this.#preamble = preamble;
+    this.#end = end;
+  }
+
+  /** Yields the decrypted messages, using the first of the passphrases that decrypts the first segment. */
+  async *messages(passphrases: readonly string[], progress: Progress): AsyncGenerator<Uint8Array> {
+    let key: Uint8Array | undefined;
+    let at = this.#preamble.length;
+    let isLast = false;
+    for (let segment = 0; !isLast; segment++) {
+      const head = await readAt(this.#file, at, SEGMENT_HEAD_BYTES);
+      const length = head.readUInt32BE(1);
+      isLast = head.readUInt8(0) === 1;
+      at += SEGMENT_HEAD_BYTES;
+      if (length < TAG_BYTES || at + length > this.#end) throw damaged('a part of it is missing');
+      const sealed = await readAt(this.#file, at, length);
+      at += length;
+      const open = (by: Uint8Array) => this.#open(by, segment, isLast, sealed);
+      let message: Buffer | undefined;
+      if (key === undefined) {
+        for (const passphrase of passphrases) {
+          key = await keyOf(passphrase, this.header.kdf);
+          message = open(key);
+          if (message !== undefined) break;
+        }
+        // The checksum matched, so a decryption failure means a wrong passphrase and not corruption.
+        if (message === undefined) throw new BackupFileError('the passphrase is wrong');
+      } else message = open(key);
+      if (message === undefined) throw damaged(`part ${segment} is not what was written`);
+      progress(this.header.objects, at);
+      yield message;
+    }
+    if (at !== this.#end) throw damaged('something follows its end');
+  }
+
+  /** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
+  #open(key: Uint8Array, segment: number, isLast: boolean, sealed: Buffer): Buffer | undefined {
+    const decipher = createDecipheriv(BACKUP_CIPHER, key, nonceOf(segment));
+    decipher.setAAD(associatedData(this.#preamble, isLast));
+    decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
+    const content = decipher.update(sealed.subarray(0, -TAG_BYTES));
+    try {
+      return Buffer.concat([content, decipher.final()]);
+    } catch {
+      return undefined;
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#file.close();
+  }
+}
+
+async function checkSum(file: FileHandle, size: number): Promise<void> {
+  const hash: Hash = createHash('sha256');
+  const end = size - CHECKSUM_BYTES;
+  for (let at = 0; at < end; at += READ_BYTES) {
+    hash.update(await readAt(file, at, Math.min(READ_BYTES, end - at)));
+  }
+  if (end < 0 || !hash.digest().equals(await readAt(file, end, CHECKSUM_BYTES))) {
+    throw damaged('its checksum is wrong');
+  }
+}
+
+async function readAt(file: FileHandle, at: number, length: number): Promise<Buffer> {
+  const buffer = Buffer.alloc(length);
+  let done = 0;
+  while (done < length) {
+    const { bytesRead } = await file.read(buffer, done, length - done, at + done);
+    if (bytesRead === 0) throw damaged('it ends too early');
+    done += bytesRead;
+  }
+  return buffer;
+}

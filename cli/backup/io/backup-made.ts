@@ -1,0 +1,24 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Engine } from '../../engine/io/engine.ts';
+import type { BackupJson } from '../backup.ts';
+
+const LOOK_EACH_MS = 500;
+const WITHIN_MS = 3600_000;
+
+/**
+ * Requests an immediate backup to the target of the backup schedule and waits for it. Rejects with the reason if the
+ * backup fails.
+ */
+export async function backupMade(engine: Engine, path: string): Promise<BackupJson> {
+  const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
+  const endMs = Date.now() + WITHIN_MS;
+  for (;;) {
+    const found = await engine.get<BackupJson>(path);
+    if (found.Status.Requests >= Requests) {
+      if (found.Status.Error !== '') throw new Error(found.Status.Error);
+      return found;
+    }
+    if (Date.now() > endMs) throw new Error('the backup is still under way: shoal backup status');
+    await delay(LOOK_EACH_MS);
+  }
+}

@@ -1,0 +1,53 @@
+import { createInterface } from 'node:readline';
+import { Writable } from 'node:stream';
+import { inputFile } from '../../files/io/input-file.ts';
+import { type Passphrase, passphraseOf, passphraseOfFile } from '../passphrase-readings.ts';
+
+const VARIABLE = 'SHOAL_PASSPHRASE';
+
+/**
+ * Reads the passphrase for a backup or key from the first line of `file`, from SHOAL_PASSPHRASE, or from a prompt, in
+ * that order. With `twice`, the prompt asks for confirmation. Throws if no passphrase is available.
+ */
+export async function passphrase(
+  file: string | undefined,
+  twice: boolean,
+  of = 'the backup',
+): Promise<Passphrase> {
+  if (file !== undefined) {
+    const { text, bytes } = await inputFile(file);
+    const read = passphraseOfFile(text, bytes);
+    if (read.words === '') throw new Error(`${file} has no passphrase in its first line`);
+    return read;
+  }
+  const given = passphraseOf(process.env[VARIABLE] ?? '');
+  if (given.words !== '') return given;
+  if (!process.stdin.isTTY) {
+    throw new Error(`a passphrase is needed: use --passphrase-file FILE or set ${VARIABLE}`);
+  }
+  const typed = await ask(`Passphrase of ${of}: `);
+  if (typed === '') throw new Error('the passphrase must not be empty');
+  if (twice && (await ask('Repeat the passphrase: ')) !== typed)
+    throw new Error('the two passphrases differ');
+  return passphraseOf(typed);
+}
+
+/** Reads the passphrase for a signing key. Like cosign, it also accepts COSIGN_PASSWORD, even if that is empty. */
+export async function keyPassphrase(file: string | undefined, twice: boolean): Promise<string> {
+  const given = process.env.COSIGN_PASSWORD;
+  if (file === undefined && given !== undefined) return given;
+  return (await passphrase(file, twice, 'the key')).words;
+}
+
+/** Prompts on the terminal without echoing the input. */
+async function ask(question: string): Promise<string> {
+  process.stderr.write(question);
+  const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
+  try {
+    return await new Promise<string>((resolve) => lines.question('', resolve));
+  } finally {
+    lines.close();
+    process.stderr.write('\n');
+  }
+}

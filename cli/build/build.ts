@@ -1,0 +1,97 @@
+import type { Flags, Values } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { printNote } from '../output/io/output.ts';
+import { contextTar, noFiles } from './io/context-tar.ts';
+
+/** Flags shared by all commands that build an image. */
+export const BUILD_FLAGS = {
+  file: { value: 'FILE', about: 'Dockerfile in the folder (default: Dockerfile)' },
+  'build-arg': { value: 'KEY=VALUE', many: true, about: 'Set an ARG of the Dockerfile' },
+  target: { value: 'STAGE', about: 'Build up to this stage' },
+  'no-cache': { about: 'Run all steps anew' },
+  pull: { about: 'Ask the registry for newer base images' },
+} as const satisfies Flags;
+
+export type BuildOptions = Readonly<{
+  /** The build context: a directory, or the URL of a repository, an archive or a Dockerfile. */
+  folder: string;
+  dockerfile: string;
+  tags: readonly string[];
+  args: Readonly<Record<string, string | null>>;
+  labels: Readonly<Record<string, string>>;
+  target: string;
+  noCache: boolean;
+  pull: boolean;
+}>;
+
+export function buildOptions(
+  folder: string,
+  flags: Values<typeof BUILD_FLAGS>,
+  tags: readonly string[] = [],
+): BuildOptions {
+  return {
+    folder,
+    dockerfile: flags.file ?? 'Dockerfile',
+    tags,
+    args: Object.fromEntries((flags['build-arg'] ?? []).map(argument)),
+    labels: {},
+    target: flags.target ?? '',
+    noCache: flags['no-cache'] ?? false,
+    pull: flags.pull ?? false,
+  };
+}
+
+/** Parses a build argument. `KEY` without `=VALUE` takes its value from the environment. */
+function argument(text: string): [string, string | null] {
+  const equals = text.indexOf('=');
+  return equals < 0
+    ? [text, process.env[text] ?? null]
+    : [text.slice(0, equals), text.slice(equals + 1)];
+}
+
+type Line = Readonly<{ stream?: string; aux?: { ID?: string }; error?: string }>;
+
+/** Builds an image on the daemon, prints the build progress, and returns the image ID. */
+export async function buildImage(engine: Engine, options: BuildOptions): Promise<string> {
+  const query = new URLSearchParams({
+    dockerfile: options.dockerfile,
+    buildargs: JSON.stringify(options.args),
+    labels: JSON.stringify(options.labels),
+    target: options.target,
+    ...(options.noCache && { nocache: '1' }),
+    ...(options.pull && { pull: '1' }),
+  });
+  for (const tag of options.tags) query.append('t', tag);
+  const isRemote = /^[\w+]+:\/\/|^git@|^github\.com\//.test(options.folder);
+  if (isRemote) query.set('remote', options.folder);
+  const tar = isRemote ? noFiles() : await contextTar(options.folder, options.dockerfile);
+  let id: string | undefined;
+  for await (const text of engine.uploadLines(`/build?${query}`, tar)) {
+    const { stream, aux, error } = JSON.parse(text) as Line;
+    if (error !== undefined) throw new Error(error);
+    if (stream !== undefined) printNote(stream);
+    id = aux?.ID ?? id;
+  }
+  if (id === undefined) throw new Error('the daemon did not tell which image it built');
+  return id;
+}
+
+/**
+ * Builds an image and tags it with a prefix of its ID, so that services restart only if the image changed. The returned
+ * reference includes the digest, which lets other nodes pull the image from this host.
+ */
+export async function buildFor(
+  engine: Engine,
+  repository: string,
+  options: BuildOptions,
+): Promise<string> {
+  const id = await buildImage(engine, options);
+  const tag = id.replace('sha256:', '').slice(0, 12);
+  const query = new URLSearchParams({ repo: repository, tag });
+  await engine.post(`/images/${id}/tag?${query}`);
+  const name = `${repository}:${tag}`;
+  const { Descriptor } = await engine.get<{ Descriptor: { digest: string } }>(
+    `/distribution/${name}/json`,
+  );
+  return `${name}@${Descriptor.digest}`;
+}

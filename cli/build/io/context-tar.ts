@@ -1,0 +1,50 @@
+import { lstat, readdir, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import type { Pack } from 'tar-stream';
+import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
+import { type IgnoreRules, parseIgnoreFile } from '../ignore-file.ts';
+
+/** Packs a build context as `docker build` does, omitting the paths that `.dockerignore` excludes. */
+export async function contextTar(folder: string, dockerfile: string): Promise<Readable> {
+  if (!(await stat(folder)).isDirectory()) throw new Error(`${folder} is not a folder`);
+  const ignore = await firstText([
+    join(folder, `${dockerfile}.dockerignore`),
+    join(folder, '.dockerignore'),
+  ]);
+  const rules = parseIgnoreFile(ignore);
+  // The daemon needs these files even if they are ignored. It keeps ignored ones out of the image.
+  const always = new Set([dockerfile, `${dockerfile}.dockerignore`, '.dockerignore']);
+  const chosen: IgnoreRules = {
+    ignores: (path) => !always.has(path) && rules.ignores(path),
+    looksInto: (path) =>
+      rules.looksInto(path) || [...always].some((each) => each.startsWith(`${path}/`)),
+  };
+  return tarOf((tar) => addFolder(tar, folder, '', chosen));
+}
+
+export function noFiles(): Readable {
+  return Readable.from([]);
+}
+
+async function firstText(paths: readonly string[]): Promise<string> {
+  for (const path of paths) {
+    try {
+      return await readFile(path, 'utf8');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+  return '';
+}
+
+async function addFolder(tar: Pack, root: string, path: string, rules: IgnoreRules): Promise<void> {
+  for (const name of (await readdir(join(root, path))).sort()) {
+    const here = path === '' ? name : `${path}/${name}`;
+    const isIgnored = rules.ignores(here);
+    if (isIgnored && !rules.looksInto(here)) continue;
+    const file = await lstat(join(root, here));
+    if (!isIgnored) await addEntry(tar, here, join(root, here), file);
+    if (file.isDirectory()) await addFolder(tar, root, here, rules);
+  }
+}

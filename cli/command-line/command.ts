@@ -1,0 +1,64 @@
+import type { Engine } from '../engine/io/engine.ts';
+
+/**
+ * A command-line flag. `value` is the placeholder for its value in the help text, and a flag without `value` is
+ * boolean. A flag with `many` can be repeated.
+ */
+export type Flag = Readonly<{ short?: string; value?: string; many?: true; about: string }>;
+export type Flags = Readonly<Record<string, Flag>>;
+
+type ValueOf<F extends Flag> = F extends { many: true }
+  ? readonly string[]
+  : F extends { value: string }
+    ? string
+    : boolean;
+export type Values<F extends Flags> = { readonly [Name in keyof F]?: ValueOf<F[Name]> };
+
+/** Flags that every command accepts, before or after the command name. */
+export const GLOBAL_FLAGS = {
+  host: {
+    short: 'H',
+    value: 'ADDRESS',
+    about:
+      'Use the daemon at unix:///path or tcp://host:port (default: DOCKER_HOST, else unix:///run/shoal/shoal.sock)',
+  },
+  format: { value: 'FORMAT', about: 'Print a table (default) or json' },
+  help: { short: 'h', about: 'Show help for a command' },
+  version: { short: 'v', about: 'Show the version' },
+} as const satisfies Flags;
+
+/** The `--stale` flag of list commands that a manager can serve without a leader. */
+export const STALE = {
+  stale: { about: 'Show what this manager knows, for a cluster that has no leader' },
+} as const satisfies Flags;
+
+export type Call<F extends Flags> = Readonly<{
+  engine: Engine;
+  flags: Values<F & typeof GLOBAL_FLAGS>;
+  /** The positional arguments after the command name. */
+  rest: readonly string[];
+}>;
+
+export type Command<F extends Flags = Flags> = Readonly<{
+  name: string;
+  about: string;
+  /** The positional arguments as shown in the usage line. If absent, the command rejects all arguments. */
+  takes?: string;
+  flags?: F;
+  /**
+   * Number of arguments that the command itself takes. Everything after them, including flags, is passed through as the
+   * command line of another program.
+   */
+  passesAfter?: number;
+  examples: readonly string[];
+}> & { run(call: Call<F>): Promise<void> };
+
+/** Commands that share their first word, such as `service ls` and `service ps`. */
+export type Group = Readonly<{ name: string; about: string; commands: readonly Command[] }>;
+
+export type Entry = Command | Group;
+
+/** Declares a command and infers the types of its flag values from `flags`. */
+export function command<const F extends Flags = Record<never, never>>(spec: Command<F>): Command {
+  return spec as unknown as Command;
+}

@@ -1,0 +1,153 @@
+import { randomBytes } from 'node:crypto';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { PAGE_HEADERS } from '../../../shared/dashboard/headers.ts';
+import { pageFile } from '../../../shared/dashboard/io/page-files.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { cookieName, type Door, judge, type Verdict } from '../dashboard-guard.ts';
+
+/** The response headers that are forwarded from the daemon to the page. */
+const PASSED_HEADERS = ['content-type', 'shoal-index'];
+
+/** Serves the dashboard on 127.0.0.1 only, and proxies its API requests to the daemon. */
+export class DashboardServer {
+  readonly #engine: Engine;
+  readonly #server: Server;
+  #door: Door;
+
+  private constructor(engine: Engine) {
+    this.#engine = engine;
+    this.#door = {
+      port: 0,
+      token: randomBytes(32).toString('base64url'),
+      // The cookie is scoped to this random path. Browsers send cookies to all ports of a host, and other users may own
+      // some of those ports.
+      room: randomBytes(8).toString('hex'),
+    };
+    this.#server = createServer((request, response) => {
+      this.#answer(request, response).catch((error: unknown) => {
+        if (response.headersSent) response.destroy();
+        else refuse(response, 502, error instanceof Error ? error.message : String(error));
+      });
+    });
+    this.#server.on('upgrade', (request, socket, head) => {
+      socket.on('error', () => undefined); // The browser can disconnect at any time.
+      this.#join(request, socket, head).catch(() => socket.destroy());
+    });
+  }
+
+  /** Starts the server. Port 0 selects a free port. */
+  static async open(engine: Engine, port = 0): Promise<DashboardServer> {
+    const dashboard = new DashboardServer(engine);
+    const server = dashboard.#server;
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject);
+      server.listen(port, '127.0.0.1', resolve);
+    });
+    const address = server.address();
+    const taken = typeof address === 'object' && address !== null ? address.port : port;
+    dashboard.#door = { ...dashboard.#door, port: taken };
+    return dashboard;
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${this.#door.port}/?token=${this.#door.token}`;
+  }
+
+  async close(): Promise<void> {
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    this.#server.closeAllConnections(); // Event and log streams never end on their own.
+    await closed;
+  }
+
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const verdict = this.#judge(request);
+    for (const [name, value] of Object.entries(PAGE_HEADERS)) response.setHeader(name, value);
+    switch (verdict.kind) {
+      case 'refuse':
+        return refuse(response, verdict.status, verdict.message);
+      case 'enter':
+        return this.#enter(response);
+      case 'file':
+        return sendFile(response, verdict.name);
+      case 'session':
+        return this.#tellVisit(response);
+      case 'api':
+        return this.#pass(request, response, verdict.target);
+    }
+  }
+
+  #judge({ method = '', url = '', headers }: IncomingMessage): Verdict {
+    const site = headers['sec-fetch-site'] as string | undefined;
+    const { host, origin, cookie } = headers;
+    return judge({ method, url, host, origin, site, cookie }, this.#door);
+  }
+
+  /** Responds with the session's identity. The user has access to the daemon's socket, and so has all permissions. */
+  async #tellVisit(response: ServerResponse): Promise<void> {
+    const { Name: host } = await this.#engine.get<{ Name: string }>('/info');
+    response.setHeader('content-type', 'application/json');
+    response.end(JSON.stringify({ caller: SOCKET_CALLER, host, others: [] }));
+  }
+
+  /** Proxies a WebSocket connection. The daemon completes the handshake, and the bytes are piped in both directions. */
+  async #join(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    const verdict = this.#judge(request);
+    if (verdict.kind !== 'api') {
+      socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n');
+      return;
+    }
+    const daemon = await this.#engine.connect();
+    const names = ['sec-websocket-key', 'sec-websocket-version'];
+    const lines = names.map((name) => `${name}: ${request.headers[name] ?? ''}\r\n`).join('');
+    const upgrade = 'Host: shoal\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n';
+    daemon.write(`GET ${verdict.target} HTTP/1.1\r\n${upgrade}${lines}\r\n`);
+    daemon.write(head);
+    await Promise.all([pipeline(socket, daemon), pipeline(daemon, socket)]);
+  }
+
+  /**
+   * Sets the session cookie and redirects with a `Refresh` header, which also removes the URL with the token from the
+   * browser history. An HTTP 3xx redirect would count as coming from the site that had the link, so the browser would
+   * not send the SameSite=Strict cookie.
+   */
+  #enter(response: ServerResponse): void {
+    const { room, token } = this.#door;
+    response.setHeader(
+      'set-cookie',
+      `${cookieName(this.#door)}=${token}; Path=/${room}/; HttpOnly; SameSite=Strict`,
+    );
+    response.setHeader('refresh', `0; url=/${room}/`);
+    response.setHeader('content-type', 'text/html; charset=utf-8');
+    response.end('<!doctype html><title>Shoal</title>');
+  }
+
+  async #pass(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+    const gone = new AbortController();
+    response.once('close', () => gone.abort());
+    const body = request.method === 'POST' ? request : undefined;
+    const answer = await this.#engine.forward(request.method ?? 'GET', path, body, gone.signal);
+    for (const name of PASSED_HEADERS) {
+      const value = answer.headers[name];
+      if (value !== undefined) response.setHeader(name, value);
+    }
+    response.writeHead(answer.statusCode ?? 502);
+    response.flushHeaders(); // A stream can stay silent for a long time.
+    // If either side disconnects from a stream, the other side is closed too. This is not an error.
+    await pipeline(answer, response).catch(() => response.destroy());
+  }
+}
+
+async function sendFile(response: ServerResponse, name: string): Promise<void> {
+  const file = await pageFile(name);
+  if (file === undefined) return refuse(response, 404, 'page not found');
+  response.writeHead(200, { ...file.headers, 'content-type': file.type }).end(file.text);
+}
+
+function refuse(response: ServerResponse, status: number, message: string): void {
+  response.setHeader('content-type', 'application/json');
+  response.statusCode = status;
+  response.end(JSON.stringify({ message }));
+}

@@ -1,0 +1,49 @@
+import { open } from 'node:fs/promises';
+import type { Readable } from 'node:stream';
+import { envOfFile } from '../../../shared/compose/env-file.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { readTextFile } from '../../../shared/io/text-file.ts';
+
+/** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */
+export async function inputFile(path: string): Promise<{ text: string; bytes: Uint8Array }> {
+  const { text, bytes, encoding } = await readTextFile(path);
+  if (encoding === 'windows-1252') {
+    process.stderr.write(`shoal: ${path} is not UTF-8: reading it as windows-1252\n`);
+  }
+  return { text, bytes };
+}
+
+/** Reads a token or key from a file. As a command-line argument, it would be visible to every user of the host. */
+export async function wordIn(file: string): Promise<string> {
+  return (await inputFile(file)).text.trim();
+}
+
+/** Reads the variables of an `--env-file`. */
+export async function envFile(file: string): Promise<string[]> {
+  const { text } = await inputFile(file);
+  try {
+    return envOfFile(text, process.env);
+  } catch (error) {
+    throw new Error(`${file}, ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/**
+ * Returns a stream of a user-supplied file. The file is opened up front, because an error in the middle of a request
+ * would look like a connection error.
+ */
+export async function inputStream(path: string): Promise<Readable> {
+  const file = await open(path);
+  if ((await file.stat()).isDirectory()) {
+    await file.close();
+    throw new Error(`${path} cannot be read: it is a folder`);
+  }
+  return file.createReadStream();
+}
+
+/** Reads the data of a secret or config byte for byte, without decoding it. `-` means standard input. */
+export async function payloadIn(path: string): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  for await (const part of path === '-' ? process.stdin : await inputStream(path)) parts.push(part);
+  return Buffer.concat(parts);
+}

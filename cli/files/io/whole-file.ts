@@ -1,0 +1,34 @@
+import { type FileHandle, open } from 'node:fs/promises';
+import { abandonWrites, replaceFile } from '../../../shared/io/replace-file.ts';
+
+const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+/**
+ * Atomically creates a file with mode 0600. The file is renamed into place at the end, so a partial file is never
+ * visible at `path`, even if the user interrupts the command. Throws if the file already exists.
+ */
+export async function writeWhole<T>(
+  path: string,
+  write: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  await refuseExisting(path);
+  const end = () => {
+    abandonWrites();
+    process.exit(130);
+  };
+  for (const signal of ENDS) process.once(signal, end);
+  try {
+    return await replaceFile(path, write);
+  } finally {
+    for (const signal of ENDS) process.off(signal, end);
+  }
+}
+
+async function refuseExisting(path: string): Promise<void> {
+  const there = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined;
+    throw error;
+  });
+  await there?.close();
+  if (there !== undefined) throw new Error(`${path} exists: name another file`);
+}

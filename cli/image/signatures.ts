@@ -1,0 +1,30 @@
+import { signingPayload } from '../../shared/model/image/simple-signing.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { isSealed, signatureOf, signingKey } from './io/signing-key.ts';
+
+type Signed = Readonly<{ Digest: string; StoredAs: string }>;
+
+/** Signs the named image on the daemon's host. The private key is never sent to the daemon. */
+export async function signImage(
+  engine: Engine,
+  name: string,
+  pem: string,
+  passphrase: () => Promise<string>,
+): Promise<string> {
+  const path = `/images/${encodeURI(name)}/signatures`;
+  const { Repository, Digest } = await engine.get<{ Repository: string; Digest: string }>(path);
+  const key = signingKey(pem, isSealed(pem) ? await passphrase() : '');
+  const payload = signingPayload(Repository, Digest);
+  const { StoredAs } = await engine.post<Signed>(path, {
+    Payload: Buffer.from(payload).toString('base64'),
+    Signature: signatureOf(payload, key),
+  });
+  const where = StoredAs === '' ? 'kept on this host: no registry has the image' : StoredAs;
+  return `${name}: signed ${Digest} (${where})`;
+}
+
+export async function verifyImage(engine: Engine, name: string, key: string): Promise<string> {
+  const path = `/images/${encodeURI(name)}/verify`;
+  const { Digest } = await engine.post<{ Digest: string }>(path, { Keys: [key] });
+  return `${name}: ${Digest} is signed`;
+}

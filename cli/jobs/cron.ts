@@ -1,0 +1,38 @@
+import { nextForceUpdate } from '../../shared/json-integers.ts';
+import type { ServiceJson, ServiceSpecJson } from '../engine/types.ts';
+import { ageText } from '../terminal/table.ts';
+import { modeText, replicasText } from './job-progress.ts';
+
+const LABEL = 'cron.schedule';
+
+/** Reports whether the service is a job that runs on a schedule. */
+export function hasSchedule({ Spec }: ServiceJson): boolean {
+  const isJob = (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
+  return isJob && Spec.Labels?.[LABEL] !== undefined;
+}
+
+/** Formats the output of `service explain NAME` for a scheduled job. */
+export function cronText(service: ServiceJson, nowMs: number): string {
+  const { Spec, JobStatus } = service;
+  const zone = Spec.Labels?.['cron.time-zone'] ?? 'UTC';
+  const last = JobStatus?.LastExecution;
+  const next = JobStatus?.NextExecution;
+  return [
+    `${Spec.Name}: ${modeText(service)}, ${replicasText(service)}`,
+    `Schedule: ${Spec.Labels?.[LABEL]} (${zone})`,
+    last === undefined
+      ? 'Last run: none yet'
+      : `Last run: ${last}, ${ageText(nowMs - Date.parse(last))} ago`,
+    next === undefined
+      ? 'Next run: none, it is suspended'
+      : `Next run: ${next}, in ${ageText(Date.parse(next) - nowMs)}`,
+    '',
+  ].join('\n');
+}
+
+/** Returns a spec that makes a job run again, like `docker service update --force`. */
+export function forced(spec: ServiceSpecJson): ServiceSpecJson {
+  const { TaskTemplate } = spec;
+  const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);
+  return { ...spec, TaskTemplate: { ...TaskTemplate, ForceUpdate } };
+}

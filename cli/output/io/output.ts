@@ -1,0 +1,74 @@
+import { printable } from '../../../shared/text.ts';
+import type { Output } from '../../autoscale/autoscale.ts';
+import { UsageError } from '../../command-line/arguments.ts';
+import { table } from '../../terminal/table.ts';
+import type { Listing } from '../rows.ts';
+
+type Format = Readonly<{ format?: string }>;
+
+/** Prints a list as JSON or as a table, depending on `--format`. */
+export function show(flags: Format, objects: unknown, listing: Listing): void {
+  if (flags.format === 'json') print(objects);
+  else put(flags, { json: objects, text: table(listing.headings, listing.rows) });
+}
+
+export function put(flags: Format, { json, text }: Output): void {
+  if (flags.format === 'json') print(json);
+  else if (flags.format === undefined || flags.format === 'table') process.stdout.write(text);
+  else throw new UsageError(`--format is table or json, not "${flags.format}"`);
+}
+
+export function printLine(line: string): void {
+  console.log(line);
+}
+
+export function warn(text: string): void {
+  process.stderr.write(`shoal: ${text.split('\n').map(printable).join('\n')}\n`);
+}
+
+function print(value: unknown): void {
+  console.log(JSON.stringify(value, undefined, 2));
+}
+
+/** Returns a callback that shows the number of objects and the bytes processed so far, if stderr is a terminal. */
+export function showProgress(verb: string) {
+  return (objects: number, bytes: number): void => {
+    if (!process.stderr.isTTY) return;
+    process.stderr.write(`\r${objects} objects, ${(bytes / 1024).toFixed(0)} KiB ${verb}\x1b[K`);
+  };
+}
+
+/** Returns a callback that shows the bytes processed so far, if stderr is a terminal. */
+export function showBytes(verb: string) {
+  let shown = '';
+  return (bytes: number): void => {
+    const text = `${(bytes / 2 ** 20).toFixed(0)} MiB ${verb}`;
+    if (!process.stderr.isTTY || text === shown) return;
+    shown = text;
+    process.stderr.write(`\r${text}\x1b[K`);
+  };
+}
+
+/** Erases the progress line of `showBytes` and returns the cursor to the first column. */
+export function clearProgress(): void {
+  if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+}
+
+/** Writes text to stdout without adding a newline. */
+export function printText(text: string): void {
+  process.stdout.write(text);
+}
+
+/** Writes progress text to stderr without adding a newline. */
+export function printNote(text: string): void {
+  process.stderr.write(text);
+}
+
+export function isTerminal(): boolean {
+  return process.stdout.isTTY;
+}
+
+/** Sets the exit code of the CLI, to propagate that of another process. */
+export function exitWith(code: number): void {
+  process.exitCode = code;
+}

@@ -1,0 +1,137 @@
+import type {
+  ContainerJson,
+  ImageJson,
+  NetworkJson,
+  NodeJson,
+  ServiceJson,
+  TaskJson,
+} from '../engine/types.ts';
+import { hasSchedule } from '../jobs/cron.ts';
+import { modeText, replicasText } from '../jobs/job-progress.ts';
+import { ageText } from '../terminal/table.ts';
+
+/** A table with headings and one row per object. */
+export type Listing = Readonly<{
+  headings: readonly string[];
+  rows: readonly (readonly string[])[];
+}>;
+
+const short = (id: string) => id.replace(/^sha256:/, '').slice(0, 12);
+const capital = (word: string) => word.charAt(0).toUpperCase() + word.slice(1);
+
+export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
+  return {
+    headings: ['ID', 'HOSTNAME', 'ADDRESS', 'STATUS', 'AVAILABILITY', 'MANAGER STATUS', 'VERSION'],
+    rows: [...nodes]
+      .sort((a, b) => a.Description.Hostname.localeCompare(b.Description.Hostname))
+      .map((node) => [
+        `${node.ID}${node.ID === ownId ? ' *' : ''}`,
+        node.Description.Hostname,
+        node.Status.Addr,
+        `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.OutwardOnly ? ' (outward only)' : ''}`,
+        capital(node.Spec.Availability),
+        node.ManagerStatus === undefined
+          ? ''
+          : node.ManagerStatus.Leader
+            ? 'Leader'
+            : capital(node.ManagerStatus.Reachability),
+        node.Description.Engine.EngineVersion,
+      ]),
+  };
+}
+
+export function serviceRows(services: readonly ServiceJson[]): Listing {
+  // Most clusters have no scheduled jobs, so show the NEXT RUN column only if there is one.
+  const withRuns = services.some(hasSchedule);
+  return {
+    headings: [
+      ...['ID', 'NAME', 'MODE', 'REPLICAS', 'IMAGE', 'PORTS'],
+      ...(withRuns ? ['NEXT RUN'] : []),
+    ],
+    rows: services.map((service) => [
+      short(service.ID),
+      service.Spec.Name,
+      modeText(service),
+      replicasText(service),
+      imageName(service.Spec.TaskTemplate.ContainerSpec.Image),
+      (service.Endpoint?.Ports ?? [])
+        .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
+        .join(', '),
+      ...(withRuns ? [service.JobStatus?.NextExecution ?? ''] : []),
+    ]),
+  };
+}
+
+/** Lists tasks by service and slot. The newest task of a slot comes first, followed by the slot's history. */
+export function taskRows(
+  tasks: readonly TaskJson[],
+  nodes: readonly NodeJson[],
+  services: readonly ServiceJson[],
+  nowMs: number,
+): Listing {
+  const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
+  const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
+  const nameOf = ({ ServiceID }: TaskJson) => names.get(ServiceID) ?? '';
+  const sorted = [...tasks].sort(
+    (a, b) =>
+      nameOf(a).localeCompare(nameOf(b), 'en') ||
+      (a.Slot ?? 0) - (b.Slot ?? 0) ||
+      Date.parse(b.Status.Timestamp) - Date.parse(a.Status.Timestamp),
+  );
+  let last = '';
+  return {
+    headings: ['ID', 'NAME', 'IMAGE', 'NODE', 'DESIRED STATE', 'CURRENT STATE', 'ERROR'],
+    rows: sorted.map((task) => {
+      const name = `${nameOf(task)}.${task.Slot ?? task.NodeID ?? ''}`;
+      const shown = name === last ? ` \\_ ${name}` : name;
+      last = name;
+      return [
+        short(task.ID),
+        shown,
+        imageName(task.Spec.ContainerSpec.Image),
+        hostnames.get(task.NodeID ?? '') ?? '',
+        capital(task.DesiredState),
+        `${capital(task.Status.State)} ${ageText(nowMs - Date.parse(task.Status.Timestamp))} ago`,
+        task.Status.Err ?? '',
+      ];
+    }),
+  };
+}
+
+export function networkRows(networks: readonly NetworkJson[]): Listing {
+  return {
+    headings: ['NETWORK ID', 'NAME', 'DRIVER', 'SCOPE'],
+    rows: networks.map(({ Id, Name, Driver, Scope }) => [short(Id), Name, Driver, Scope]),
+  };
+}
+
+export function containerRows(containers: readonly ContainerJson[]): Listing {
+  return {
+    headings: ['CONTAINER ID', 'IMAGE', 'COMMAND', 'STATUS', 'NAMES'],
+    rows: containers.map(({ Id, Image, Command, Status, Names }) => [
+      short(Id),
+      imageName(Image),
+      `"${Command.slice(0, 30)}"`,
+      Status,
+      Names.map((name) => name.replace(/^\//, '')).join(','),
+    ]),
+  };
+}
+
+export function imageRows(images: readonly ImageJson[]): Listing {
+  return {
+    headings: ['IMAGE', 'ID', 'SIZE'],
+    rows: images.flatMap(({ Id, RepoTags, Size }) =>
+      (RepoTags?.length ? RepoTags : ['<none>']).map((tag) => [
+        tag,
+        short(Id),
+        `${(Size / 1e6).toFixed(1)}MB`,
+      ]),
+    ),
+  };
+}
+
+/** Strips the pinned digest from an image reference, as docker does for display. */
+function imageName(image: string): string {
+  return image.replace(/@sha256:[0-9a-f]+$/, '');
+}

@@ -1,0 +1,41 @@
+import type { Engine } from '../../engine/io/engine.ts';
+import type { ServiceJson } from '../../engine/types.ts';
+import { completions } from '../../jobs/job-progress.ts';
+
+const POLL_MS = 200;
+const CONVERGE_WITHIN_MS = 300_000;
+
+/** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
+export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
+  const end = Date.now() + CONVERGE_WITHIN_MS;
+  let last = '';
+  for (;;) {
+    signal?.throwIfAborted();
+    const [service] = await engine.get<ServiceJson[]>(
+      `/services?status=true&filters=${encodeURIComponent(JSON.stringify({ id: [id] }))}`,
+    );
+    const { RunningTasks: running = 0, DesiredTasks: desired = 0 } = service?.ServiceStatus ?? {};
+    const job = service && completions(service);
+    const text = job ? `${job.done}/${job.total} completed` : `${running}/${desired} tasks running`;
+    if (process.stderr.isTTY && text !== last) process.stderr.write(`\r${text}   `);
+    last = text;
+    if (service === undefined) throw new Error('the service was removed meanwhile');
+    // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
+    if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob)) break;
+    const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
+    if (
+      job === undefined &&
+      running === desired &&
+      running >= Math.min(wanted, desired) &&
+      (desired > 0 || wanted === 0)
+    )
+      break;
+    // The timeout does not apply to jobs.
+    if (job === undefined && Date.now() > end)
+      throw new Error(
+        `${text} after ${CONVERGE_WITHIN_MS / 1000} s: see "shoal service ps ${service.Spec.Name}" for why`,
+      );
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  if (process.stderr.isTTY) process.stderr.write('\n');
+}

@@ -1,0 +1,99 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { printable } from '../../../shared/text.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import type { ServiceJson, TaskJson } from '../../engine/types.ts';
+import { type ServiceState, serviceState } from '../service-state.ts';
+
+const POLL_MS = 300;
+
+export type WatchOptions = Readonly<{
+  withinMs: number;
+  signal: AbortSignal;
+  /** The services that were just updated. A rollback of one of them counts as a failure. */
+  updated: ReadonlySet<string>;
+}>;
+
+/**
+ * Polls the services until `isOver` returns true, and shows their progress on a terminal. Throws if a service fails or
+ * if `withinMs` elapses.
+ */
+export async function watchServices(
+  engine: Engine,
+  names: readonly string[],
+  { withinMs, signal, updated }: WatchOptions,
+  isOver: (states: ReadonlyMap<string, ServiceState>) => boolean,
+): Promise<void> {
+  const end = Date.now() + withinMs;
+  const isShown = process.stderr.isTTY;
+  const troubles = new Map<string, string>();
+  try {
+    for (;;) {
+      const states = await statesOf(engine, names);
+      const back = [...states.values()].find((each) => each.isRolledBack && updated.has(each.name));
+      if (back)
+        throw new Error(
+          `${back.name}: its update was rolled back: ${back.trouble ?? 'see "service ps"'}`,
+        );
+      if (isOver(states)) return;
+      const open = [...states.values()].filter(({ reached }) => !reached.healthy);
+      const line = open.map(({ name, text }) => `${name} ${text}`).join(', ');
+      if (isShown)
+        process.stderr.write(`\r${line.slice(0, (process.stderr.columns ?? 80) - 1)}\x1b[K`);
+      for (const { name, trouble } of open) {
+        if (trouble === undefined || troubles.get(name) === trouble) continue;
+        troubles.set(name, trouble);
+        process.stderr.write(
+          `${isShown ? '\r\x1b[K' : ''}${name}: a task failed: ${printable(trouble)}\n`,
+        );
+      }
+      const failed = open.find(({ failure }) => failure !== undefined);
+      if (failed) throw new Error(`${failed.name}: ${failed.failure}`);
+      if (Date.now() > end) {
+        const why = open.map(
+          ({ name, text, trouble }) => `${name}: ${text}${trouble ? `: ${trouble}` : ''}`,
+        );
+        throw new Error(`not ready after ${withinMs / 1000} s:\n${why.join('\n')}`);
+      }
+      await sleep(POLL_MS, undefined, { signal });
+    }
+  } finally {
+    if (isShown) process.stderr.write('\r\x1b[K');
+  }
+}
+
+async function statesOf(
+  engine: Engine,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, ServiceState>> {
+  if (names.length === 0) return new Map();
+  const all = await engine.get<ServiceJson[]>('/services?status=true', { name: names });
+  // The name filter also matches prefixes.
+  const services = all.filter(({ Spec }) => names.includes(Spec.Name));
+  const gone = names.find((name) => !services.some(({ Spec }) => Spec.Name === name));
+  if (gone !== undefined) throw new Error(`service ${gone} was removed meanwhile`);
+  const tasks = await engine.get<TaskJson[]>('/tasks', {
+    service: services.map(({ ID }) => ID),
+    '_up-to-date': ['true'],
+  });
+  return new Map(services.map((service) => [service.Spec.Name, serviceState(service, tasks)]));
+}
+
+/** Calls `run` with a signal that the first Ctrl-C aborts. A second Ctrl-C terminates the process. */
+export async function interruptible<T>(run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const stop = new AbortController();
+  const abort = () => stop.abort();
+  process.once('SIGINT', abort);
+  process.once('SIGTERM', abort);
+  try {
+    return await run(stop.signal);
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
+    process.exitCode = 130;
+    throw new Error('interrupted: what is done stays; run the same command again to go on', {
+      cause: error,
+    });
+  } finally {
+    process.off('SIGINT', abort);
+    process.off('SIGTERM', abort);
+  }
+}

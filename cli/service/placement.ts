@@ -1,0 +1,82 @@
+import type { Output } from '../autoscale/autoscale.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { table } from '../terminal/table.ts';
+
+/** The response of `GET /services/{id}/explain`. */
+export type ExplanationJson = Readonly<{
+  ServiceName: string;
+  Nodes: readonly Readonly<{
+    Hostname: string;
+    Refusal?: string;
+    TasksOfService: number;
+    Tasks: number;
+    Next: boolean;
+  }>[];
+  Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
+  MoreTasks: number;
+  /** The rebalancing status, for services whose labels enable rebalancing. */
+  Rebalancing?: string;
+}>;
+
+type PlannedJson = Readonly<{ Name: string; From?: string; To?: string; Reason?: string }>;
+
+/** The response of `POST /services/plan` and `POST /services/{id}/plan`. */
+export type PlanJson = Readonly<{
+  ServiceName: string;
+  Tasks: readonly PlannedJson[];
+  /** Tasks of other services that would be preempted. */
+  Displaced?: readonly PlannedJson[];
+  MoreTasks: number;
+  Kept: number;
+  Note?: string;
+}>;
+
+export function explainPlacement(engine: Engine, name: string): Promise<ExplanationJson> {
+  return engine.get<ExplanationJson>(`/services/${encodeURIComponent(name)}/explain`);
+}
+
+/** Formats why each task was placed on its node or is pending, and whether each node could accept another task. */
+export function placementText(explained: ExplanationJson): string {
+  const { ServiceName, Nodes, Tasks, MoreTasks, Rebalancing } = explained;
+  const tasks = table(
+    ['TASK', 'STATE', 'NODE', 'WHY'],
+    Tasks.map(({ Name, State, Hostname = '', Reason }) => [Name, State, Hostname, Reason]),
+  );
+  const more = MoreTasks > 0 ? `and ${MoreTasks} more\n` : '';
+  const nodes = table(
+    ['NODE', 'TASKS', `OF ${ServiceName}`, 'TAKES ONE MORE'],
+    Nodes.map(({ Hostname, Tasks: all, TasksOfService: own, Refusal, Next }) => [
+      Hostname,
+      String(all),
+      String(own),
+      Refusal === undefined ? `yes${Next ? ', the next one' : ''}` : `no: ${Refusal}`,
+    ]),
+  );
+  const moves = Rebalancing === undefined ? '' : `\nRebalancing: ${Rebalancing}\n`;
+  const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
+  return `${first}\n${nodes}${moves}`;
+}
+
+export function plansOutput(plans: readonly PlanJson[]): Output {
+  return { json: plans, text: plans.map(planText).join('\n') };
+}
+
+function planText({ ServiceName, Tasks, Displaced = [], MoreTasks, Kept, Note }: PlanJson): string {
+  const count = Tasks.length + MoreTasks;
+  const kept = Kept === 0 ? '' : `, ${Kept} ${Kept === 1 ? 'stays' : 'stay'}`;
+  const lines = [
+    `${ServiceName}: ${count} ${count === 1 ? 'task changes' : 'tasks change'}${kept}`,
+  ];
+  if (Tasks.length > 0) {
+    const rows = Tasks.map(({ Name, From = '-', To, Reason }) => [
+      Name,
+      From,
+      To ?? (Reason === undefined ? '-' : `waits: ${Reason}`),
+    ]);
+    lines.push(table(['TASK', 'NOW', 'THEN'], rows).trimEnd());
+  }
+  if (MoreTasks > 0) lines.push(`and ${MoreTasks} more`);
+  for (const { Name, From, Reason } of Displaced) lines.push(`${Name} on ${From} stops: ${Reason}`);
+  if (Note !== undefined) lines.push(`The update would not complete: ${Note}`);
+  return `${lines.join('\n')}\n`;
+}

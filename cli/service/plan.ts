@@ -1,0 +1,52 @@
+import { isObject } from '../../shared/codec.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
+import type { ServiceJson } from '../engine/types.ts';
+import type { PlanJson } from './placement.ts';
+
+const FORMS =
+  'create, update, scale or rollback, as after "docker service", or: docker stack deploy';
+const WORDS = ['create', 'update', 'scale', 'rollback'];
+
+/**
+ * Converts the arguments of `service plan` to a docker command line. The `docker service` prefix is optional, as in
+ * `update --image web:2 web`.
+ */
+export function dockerArguments(words: readonly string[]): string[] {
+  const given = words[0] === 'docker' ? words.slice(1) : [...words];
+  if (given[0] === 'stack' && given[1] === 'deploy') return given;
+  const [verb = '', ...rest] = given[0] === 'service' ? given.slice(1) : given;
+  if (!WORDS.includes(verb)) {
+    throw new UsageError(`service plan cannot try "${words.slice(0, 3).join(' ')}": use ${FORMS}`);
+  }
+  // Nothing is really deployed, so docker must not wait for the service to converge.
+  return ['service', verb, '--detach', ...rest];
+}
+
+/**
+ * Plans a service from a spec in API format or from `docker service inspect` output. Plans an update if the service
+ * exists.
+ */
+export async function planOfSpec(engine: Engine, file: string, tree: unknown): Promise<PlanJson> {
+  const first: unknown = Array.isArray(tree) ? tree[0] : tree;
+  const spec: unknown = isObject(first) && isObject(first.Spec) ? first.Spec : first;
+  if (!isObject(spec) || !isObject(spec.TaskTemplate)) {
+    throw new Error(
+      `${file} is not the spec of a service: use what "docker service inspect" prints, or a JSON object with Name, TaskTemplate and Mode`,
+    );
+  }
+  const name = typeof spec.Name === 'string' ? spec.Name : '';
+  const known = name === '' ? undefined : await found(engine, name);
+  if (known === undefined) return engine.post<PlanJson>('/services/plan', spec);
+  const path = `/services/${known.ID}/plan?version=${known.Version.Index}`;
+  return engine.post<PlanJson>(path, spec);
+}
+
+async function found(engine: Engine, name: string): Promise<ServiceJson | undefined> {
+  try {
+    return await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+  } catch (error) {
+    if (error instanceof EngineError && error.status === 404) return undefined;
+    throw error;
+  }
+}

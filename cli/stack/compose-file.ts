@@ -1,0 +1,50 @@
+import { Entry, type Tree, wrong } from '../../shared/compose/reader.ts';
+import type { BuildOptions } from '../build/build.ts';
+
+/** The `build:` section of a Compose service. */
+export type ComposeBuild = Readonly<{ service: string; repository: string; options: BuildOptions }>;
+
+const KEYS = ['context', 'dockerfile', 'args', 'target', 'no_cache', 'pull', 'labels'];
+
+/**
+ * Returns the builds of a Compose file whose variables and relative paths are already resolved. An image is named after
+ * `image:`, or PROJECT-SERVICE by default. Throws PlaceError for invalid settings and for settings that only `docker
+ * compose` supports.
+ */
+export function buildsOfCompose(
+  file: Tree,
+  project: string,
+  variables: Readonly<Record<string, string | undefined>>,
+): ComposeBuild[] {
+  const services = new Entry(file, '').at('services');
+  return (services.isGiven ? services.entries : []).flatMap(
+    ([service, settings]): ComposeBuild[] => {
+      const given = settings.at('build');
+      if (!given.isGiven) return [];
+      const build =
+        typeof given.value === 'string' ? new Entry({ context: given.value }, given.path) : given;
+      const unknown = build.entries.find(([key]) => !KEYS.includes(key));
+      if (unknown)
+        throw wrong(unknown[1].path, 'no such key here: use "docker compose build" for it');
+      const text = (key: string, other = '') =>
+        build.at(key).isGiven ? build.at(key).text : other;
+      const flag = (key: string) => build.at(key).isGiven && build.at(key).flag;
+      const pairs = (key: string) => (build.at(key).isGiven ? build.at(key).pairs : []);
+      const options = {
+        folder: text('context', '.'),
+        dockerfile: text('dockerfile', 'Dockerfile'),
+        tags: [],
+        args: Object.fromEntries(
+          pairs('args').map(([name, value]) => [name, value ?? variables[name] ?? null]),
+        ),
+        labels: Object.fromEntries(pairs('labels').map(([name, value]) => [name, value ?? ''])),
+        target: text('target'),
+        noCache: flag('no_cache'),
+        pull: flag('pull'),
+      };
+      const image = settings.at('image').isGiven ? settings.at('image').text : '';
+      const repository = image === '' ? `${project}-${service}` : image.replace(/:[^/:]*$/, '');
+      return [{ service, repository, options }];
+    },
+  );
+}

@@ -1,0 +1,172 @@
+import type { FileBody } from '../../shared/compose/plan.ts';
+import { FIRST_NAME_LABEL } from '../../shared/model/container/named-files.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { contentVersion } from './io/content-version.ts';
+
+export type FileKind = 'secret' | 'config';
+
+/** A secret or config as returned by the API. Only configs include `Data`. */
+export type FileObject = Readonly<{
+  ID: string;
+  Version: Readonly<{ Index: number }>;
+  Spec: Readonly<{
+    Name: string;
+    Labels?: Readonly<Record<string, string>> | null;
+    Data?: string;
+    Driver?: FileBody['Driver'];
+    Templating?: Readonly<{ Name: string }>;
+  }>;
+}>;
+
+/**
+ * Secrets and configs are immutable, so new content is stored as a new object named `NAME.VERSION`. This label holds
+ * the version, and `FIRST_NAME_LABEL` holds the original name.
+ */
+const VERSION_LABEL = 'shoal.version';
+
+export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[FIRST_NAME_LABEL] ?? Spec.Name;
+
+/** Returns the user-defined labels of an object, without the versioning labels. */
+export function ownLabels({ Spec }: Pick<FileObject, 'Spec'>): Readonly<Record<string, string>> {
+  const { [VERSION_LABEL]: _version, [FIRST_NAME_LABEL]: _first, ...labels } = Spec.Labels ?? {};
+  return labels;
+}
+
+/** The desired content and settings of a secret or config. */
+export type WantedFile = Readonly<{
+  kind: FileKind;
+  name: string;
+  labels: Readonly<Record<string, string>>;
+  template: string;
+  data: Uint8Array;
+  driver?: FileBody['Driver'];
+}>;
+
+/**
+ * The existing versions of a secret or config. The objects in `found` already have the desired content. `isUnknown` is
+ * set if a secret has no version label, in which case only the managers can compare its content.
+ */
+export type FileVersion = Readonly<{
+  found: readonly FileObject[];
+  others: readonly FileObject[];
+  isUnknown: boolean;
+  body: (name: string) => FileBody;
+  version: string;
+}>;
+
+/** Compares the existing versions of a secret or config with the desired content. */
+export async function fileVersion(
+  { kind, name, labels, template, data, driver }: WantedFile,
+  objects: readonly FileObject[],
+): Promise<FileVersion> {
+  // A secret driver looks up the value by the labels, so the labels count as the content.
+  const content = driver
+    ? Buffer.from(JSON.stringify([driver, Object.entries(labels).sort()]))
+    : data;
+  const version = await contentVersion(name, template, content);
+  const Data = Buffer.from(data).toString('base64');
+  const family = objects.filter((each) => firstName(each) === name || each.Spec.Name === name);
+  const has = ({ Spec }: FileObject) => {
+    const known = Spec.Labels?.[VERSION_LABEL];
+    if (known !== undefined) return known === version;
+    return kind === 'config' && Spec.Data === Data && (Spec.Templating?.Name ?? '') === template;
+  };
+  return {
+    version,
+    found: family.filter(has),
+    others: family.filter((each) => !has(each)),
+    isUnknown:
+      kind === 'secret' && family.some(({ Spec }) => Spec.Labels?.[VERSION_LABEL] === undefined),
+    body: (own) => ({
+      Name: own,
+      Labels: {
+        ...labels,
+        [VERSION_LABEL]: version,
+        ...(own !== name && { [FIRST_NAME_LABEL]: name }),
+      },
+      Data,
+      ...(driver && { Driver: driver }),
+      ...(template !== '' && { Templating: { Name: template } }),
+    }),
+  };
+}
+
+/**
+ * Returns an existing object with the desired content, preferring one that is in use. Returns undefined if a new object
+ * must be created.
+ */
+export async function presentVersion(
+  engine: Engine,
+  kind: FileKind,
+  { found, others, isUnknown, body }: FileVersion,
+  name: string,
+  isUsed: (object: FileObject) => boolean,
+): Promise<FileObject | undefined> {
+  const known = found.find(isUsed) ?? found[0];
+  if (known !== undefined || !isUnknown) return known;
+  const first = others.find(({ Spec }) => Spec.Name === name);
+  return first && (await hasContent(engine, kind, first, body(name))) ? first : undefined;
+}
+
+/**
+ * Returns the obsolete versions. These are all objects except `present` and except an object that has both the original
+ * name and the desired content.
+ */
+export function earlierVersions(
+  { found, others }: FileVersion,
+  name: string,
+  present: string | undefined,
+): readonly FileObject[] {
+  const doubles = found.filter(({ Spec }) => Spec.Name !== name);
+  return [...others, ...doubles].filter(({ ID }) => ID !== present);
+}
+
+/**
+ * Reports whether a secret that another client created has the desired content. The check is an update, which the
+ * managers accept only if the data is unchanged. On success, the update also adds the version label.
+ */
+async function hasContent(
+  engine: Engine,
+  kind: FileKind,
+  { ID, Version, Spec }: FileObject,
+  body: FileBody,
+): Promise<boolean> {
+  if (Spec.Driver && !sameValue(ownLabels({ Spec }), ownLabels({ Spec: body }))) return false;
+  try {
+    const Labels = { ...Spec.Labels, ...body.Labels };
+    await engine.post(`/${kind}s/${ID}/update?version=${Version.Index}`, {
+      ...body,
+      Name: Spec.Name,
+      Labels,
+    });
+    return true;
+  } catch (error) {
+    if (error instanceof EngineError && error.message.includes('only updates to Labels'))
+      return false;
+    throw error;
+  }
+}
+
+/**
+ * Removes the objects that no service uses. Returns the daemon's error messages for the objects that are still in use.
+ */
+export async function removeUnused(
+  engine: Engine,
+  kind: FileKind,
+  objects: readonly FileObject[],
+): Promise<readonly string[]> {
+  const used: string[] = [];
+  for (const { ID, Spec } of objects) {
+    try {
+      await engine.remove(`/${kind}s/${ID}`);
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      if (error.message.includes('is in use')) used.push(error.message);
+      // A 404 means that another client has already removed the object.
+      else if (error.status !== 404)
+        throw new Error(`${kind} ${Spec.Name}: ${error.message}`, { cause: error });
+    }
+  }
+  return used;
+}

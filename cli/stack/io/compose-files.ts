@@ -1,0 +1,112 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
+import type { Note } from '../../../shared/compose/check.ts';
+import { parseDotenv } from '../../../shared/compose/dotenv.ts';
+import { parseYaml } from '../../../shared/compose/io/yaml.ts';
+import { type ComposeFiles, type Loaded, loadCompose } from '../../../shared/compose/load.ts';
+import type { Node } from '../../../shared/compose/node.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { fileReason } from '../../../shared/io/text-file.ts';
+import { decodeText } from '../../../shared/text.ts';
+import { inputFile } from '../../files/io/input-file.ts';
+
+export type Project = Loaded &
+  Readonly<{
+    /** The project name from the file, or the directory name if the file has none. */
+    name: string;
+    variables: Readonly<Record<string, string | undefined>>;
+  }>;
+
+/** The default Compose file names, each paired with the name of its override file. */
+const USUAL = ['compose', 'docker-compose'].flatMap((name) =>
+  ['yaml', 'yml'].map((ending) => [`${name}.${ending}`, `${name}.override.${ending}`] as const),
+);
+
+/**
+ * Loads the given Compose files, or the default files of the working directory if none is given. `-` means standard
+ * input. Relative paths are resolved against the directory of the first file. A `.env` file in that directory supplies
+ * variables that are not set in the environment.
+ */
+export async function readProject(
+  given: readonly string[],
+  profiles: readonly string[],
+): Promise<Project> {
+  const paths = given.length > 0 ? given : usualFiles();
+  const [first = '-'] = paths;
+  const folder = first === '-' ? process.cwd() : dirname(resolve(first));
+  const roots: Node[] = [];
+  for (const path of paths) {
+    const { text } = await inputFile(path);
+    roots.push(parseYaml(text, path === '-' ? 'standard input' : path, folder));
+  }
+  const variables = { ...dotenvIn(`${folder}/.env`), ...process.env };
+  const unset = new Map<string, Note>();
+  const loaded = loadCompose(roots, {
+    variables,
+    profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
+    files: FILES,
+    unset: (name, place) => {
+      const text = `variable ${name} is not set: it is empty`;
+      if (!unset.has(name)) unset.set(name, { place, path: '', text });
+      return '';
+    },
+  });
+  const { name } = loaded.tree;
+  const notes = [...unset.values(), ...loaded.notes];
+  return {
+    ...loaded,
+    notes,
+    name: typeof name === 'string' ? name : projectName(folder),
+    variables,
+  };
+}
+
+/** Derives a project name from a directory name, as Docker Compose does. */
+function projectName(folder: string): string {
+  return basename(folder)
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]|^[_-]+/g, '');
+}
+
+function usualFiles(): readonly string[] {
+  const found = USUAL.find(([name]) => existsSync(name));
+  if (found === undefined) {
+    throw new Error(`no compose file here: name one with -c, or make ${USUAL[0]?.[0]}`);
+  }
+  return found.filter((name) => existsSync(name));
+}
+
+function dotenvIn(path: string): Readonly<Record<string, string | undefined>> {
+  const text = FILES.text(path);
+  if (text === undefined) return {};
+  try {
+    return parseDotenv(text, process.env);
+  } catch (error) {
+    throw new Error(`${path}, ${messageOf(error)}`, { cause: error });
+  }
+}
+
+const FILES: ComposeFiles = {
+  parse: (path, folder) => parseYaml(textOf(path), path, folder),
+  text: (path) => (existsSync(path) ? textOf(path) : undefined),
+};
+
+function textOf(path: string): string {
+  return readBy(path, () => decodeText(readFileSync(path)).text);
+}
+
+/** Reads a file that a Compose file refers to. */
+export function bytesIn(path: string): Uint8Array {
+  return readBy(path, () => readFileSync(path));
+}
+
+/** Calls `read` and adds the path to any error, because a project can involve many files. */
+function readBy<T>(path: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new ShoalError('invalid-argument', `${path} cannot be read: ${fileReason(error)}`, {
+      cause: error,
+    });
+  }
+}

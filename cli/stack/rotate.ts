@@ -1,0 +1,130 @@
+import { changeObject } from '../../shared/compose/apply.ts';
+import type { ServiceSpec } from '../../shared/compose/spec.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { printLine, warn } from '../output/io/output.ts';
+import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
+import {
+  earlierVersions,
+  type FileKind,
+  type FileObject,
+  fileVersion,
+  firstName,
+  ownLabels,
+  presentVersion,
+  removeUnused,
+} from './file-versions.ts';
+
+type Service = Readonly<{ ID: string; Version: Readonly<{ Index: number }>; Spec: ServiceSpec }>;
+
+/** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
+const LONGEST_NAME = 64;
+
+/**
+ * Rotates a secret or config. Creates a new version, updates the services to it one at a time, and removes the unused
+ * versions. The original name then also refers to the new content, for future services. An interrupted rotation resumes
+ * when it is run again.
+ */
+export async function rotate(
+  engine: Engine,
+  kind: FileKind,
+  given: string,
+  data: Uint8Array,
+  options: Omit<WatchOptions, 'updated'>,
+): Promise<void> {
+  const objects = await engine.get<FileObject[]>(`/${kind}s`);
+  const known =
+    objects.find(({ Spec }) => Spec.Name === given) ??
+    objects.find((each) => firstName(each) === given);
+  if (known === undefined) {
+    throw new Error(`there is no ${kind} "${given}": make it by "docker ${kind} create"`);
+  }
+  if (known.Spec.Driver) {
+    throw new Error(
+      `secret ${given} comes from the driver ${known.Spec.Driver.Name}: change it there, then run "docker service update --force"`,
+    );
+  }
+  const name = firstName(known);
+  const template = known.Spec.Templating?.Name ?? '';
+  const wanted = { kind, name, labels: ownLabels(known), template, data };
+  const version = await fileVersion(wanted, objects);
+  const services = await engine.get<Service[]>('/services');
+  const isUsed = ({ ID }: FileObject) =>
+    services.some(({ Spec }) => idsIn(Spec, kind).includes(ID));
+  const found = await presentVersion(engine, kind, version, name, isUsed);
+  const own = found?.Spec.Name ?? `${name}.${version.version}`;
+  if (own.length > LONGEST_NAME) {
+    throw new Error(
+      `${kind} ${name}: its versions would have names longer than ${LONGEST_NAME} characters`,
+    );
+  }
+  let id = found?.ID;
+  if (id === undefined) {
+    printLine(`Creating ${kind} ${own}`);
+    id = (await engine.post<{ ID: string }>(`/${kind}s/create`, version.body(own))).ID;
+  }
+  const earlier = earlierVersions(version, name, id);
+  const replaced = new Set(earlier.map(({ ID }) => ID));
+  const users = services.filter(({ Spec }) => idsIn(Spec, kind).some((each) => replaced.has(each)));
+  for (const { ID, Spec } of users) {
+    options.signal.throwIfAborted();
+    printLine(`Updating service ${Spec.Name}`);
+    const target = { id, name: own };
+    await changeObject<Service>(engine, `/services/${ID}`, (spec) =>
+      withFile(spec, kind, replaced, target),
+    );
+    const watch = { ...options, updated: new Set([Spec.Name]) };
+    await watchServices(
+      engine,
+      [Spec.Name],
+      watch,
+      (states) => states.get(Spec.Name)?.reached.healthy === true,
+    );
+  }
+  for (const why of await removeUnused(engine, kind, earlier)) {
+    warn(`${why}, with its earlier content`);
+  }
+  const left = await engine.get<FileObject[]>(`/${kind}s`);
+  if (!left.some(({ Spec }) => Spec.Name === name)) {
+    await engine.post(`/${kind}s/create`, version.body(name));
+  }
+  const isIdle = !services.some(({ Spec }) => idsIn(Spec, kind).includes(id));
+  if (users.length === 0 && isIdle) {
+    // Keep only the object with the original name. Managers that select configs by label would otherwise load the
+    // content twice.
+    const spare = left.filter(({ ID, Spec }) => ID === id && Spec.Name !== name);
+    await removeUnused(engine, kind, spare);
+  }
+  const names = users.map(({ Spec }) => Spec.Name).join(', ');
+  printLine(
+    users.length === 0
+      ? `No service had earlier content of ${kind} ${name}`
+      : `${kind} ${name} is now ${own} in ${names}`,
+  );
+}
+
+function idsIn({ TaskTemplate }: ServiceSpec, kind: FileKind): readonly string[] {
+  const { Secrets, Configs } = TaskTemplate.ContainerSpec ?? {};
+  const references = kind === 'secret' ? Secrets : Configs;
+  return (references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? '');
+}
+
+/**
+ * Returns a spec that refers to the new version instead of the replaced ones. The file path in the tasks is unchanged.
+ */
+function withFile(
+  spec: ServiceSpec,
+  kind: FileKind,
+  replaced: ReadonlySet<string>,
+  { id, name }: Readonly<{ id: string; name: string }>,
+): ServiceSpec {
+  const { ContainerSpec } = spec.TaskTemplate;
+  const [field, next] =
+    kind === 'secret'
+      ? (['Secrets', { SecretID: id, SecretName: name }] as const)
+      : (['Configs', { ConfigID: id, ConfigName: name }] as const);
+  const references = ContainerSpec?.[field]?.map((each) =>
+    replaced.has(each.SecretID ?? each.ConfigID ?? '') ? { ...each, ...next } : each,
+  );
+  const container = { ...ContainerSpec, ...(references && { [field]: references }) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: container } };
+}

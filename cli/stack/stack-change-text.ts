@@ -1,0 +1,30 @@
+import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
+import type { StackChange } from './stack-change.ts';
+import { WORDS } from './stack-deploy.ts';
+
+const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
+  added: '+ ',
+  removed: '- ',
+  same: '  ',
+  gap: '...',
+};
+
+/** Formats the output of `stack diff`: the changed lines, followed by the steps that a deployment would take. */
+export function changeText({ steps, difference, others }: StackChange): string {
+  const removed = new Set(steps.filter(({ kind }) => kind === 'remove').map(({ name }) => name));
+  const lines = steps.map((step) => {
+    const tasks =
+      step.kind === 'update' ? `: its tasks ${step.replaces ? 'are replaced' : 'run on'}` : '';
+    return `${WORDS[step.kind][0]} ${step.name}${tasks}`;
+  });
+  const kept = others
+    .filter((name) => !removed.has(name))
+    .map((name) => `keep service ${name}, which the files do not have: --prune removes it`);
+  return [
+    ...difference.map(({ kind, text }) => `${SIGNS[kind]}${text}`),
+    ...(difference.length > 0 ? [''] : []),
+    ...(lines.length > 0 ? lines : ['Nothing changes.']),
+    ...kept,
+    '',
+  ].join('\n');
+}

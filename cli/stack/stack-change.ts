@@ -1,0 +1,365 @@
+import { type FoundImage, findImage, withFoundImage } from '../../shared/compose/apply.ts';
+import { noteText } from '../../shared/compose/check.ts';
+import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
+import { loadCompose } from '../../shared/compose/load.ts';
+import { nodeOf } from '../../shared/compose/node.ts';
+import { planOf, type Step } from '../../shared/compose/plan.ts';
+import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
+import { IMAGE_LABEL, type ServiceSpec, STACK_LABEL } from '../../shared/compose/spec.ts';
+import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
+import { writeStack } from '../../shared/compose/write-stack.ts';
+import { messageOf } from '../../shared/errors.ts';
+import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
+import { isSameImageName } from '../../shared/model/image/image-digest.ts';
+import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
+import { labelWarnings } from '../../shared/model/service/service-labels.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import type { NetworkJson } from '../engine/types.ts';
+import { buildsOfCompose } from './compose-file.ts';
+import {
+  earlierVersions,
+  type FileObject,
+  fileVersion,
+  presentVersion,
+  type WantedFile,
+} from './file-versions.ts';
+import { bytesIn, type Project } from './io/compose-files.ts';
+
+export type StackChange = Readonly<{
+  steps: readonly Step[];
+  needs: readonly Need[];
+  difference: readonly DifferenceLine[];
+  notes: readonly string[];
+  /** Names of all services in the Compose file. */
+  services: readonly string[];
+  /** Names of the services that belong to the stack but are not in the Compose file. */
+  others: readonly string[];
+  /** Outdated versions of the stack's secrets and configs. */
+  outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileObject[] }>[];
+}>;
+
+export type ResolveImage = 'always' | 'changed' | 'never';
+
+export type ChangeOptions = Readonly<{
+  stack: string;
+  /**
+   * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
+   */
+  build?: () => Promise<ReadonlyMap<string, string>>;
+  resolveImage: ResolveImage;
+  prune: boolean;
+}>;
+
+type LiveService = Readonly<{ ID: string; Spec: ServiceSpec }>;
+
+/** Computes what deploying a Compose project would change. Without `build`, it writes nothing, not even a label. */
+export async function stackChange(
+  engine: Engine,
+  project: Project,
+  { stack, build, resolveImage, prune }: ChangeOptions,
+): Promise<StackChange> {
+  const { tree, reading } = project;
+  const stackWith = (images: ReadonlyMap<string, string>) =>
+    reading(() => withCheckedLabels(readStack(withImages(tree, images), stack), stack));
+  // Builds are slow, so validate the file first.
+  if (build) stackWith(presentImages(project, stack, []));
+  const images = await build?.();
+  const [live, networks] = await Promise.all([
+    engine.get<LiveService[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
+    engine.get<NetworkJson[]>('/networks'),
+  ]);
+  const specs = live.map(({ Spec }) => Spec);
+  const built = images ?? presentImages(project, stack, specs);
+  const wanted = stackWith(built);
+  const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
+  const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
+  const files = await fileChange(
+    engine,
+    wanted.files,
+    specs,
+    reading,
+    project.variables,
+    images !== undefined,
+  );
+  const renamed = {
+    ...wanted,
+    services: wanted.services.map((spec) => withFiles(spec, files.names)),
+  };
+  const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
+  const after = withLiveCounts(pinned, specs);
+  const inFile = new Set(after.services.map(({ Name }) => Name));
+  const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
+  const kept =
+    prune || before === undefined
+      ? before
+      : { ...before, services: before.services.filter(({ Name }) => inFile.has(Name)) };
+  const steps = planOf(kept, after, new Set(networkNames.values()));
+  return {
+    steps: [...files.steps, ...steps, ...runsAgain(after, steps, specs)],
+    needs: after.needs,
+    difference: differenceOf(kept, after, stack),
+    notes: [
+      ...project.notes.map(noteText),
+      ...files.notes,
+      ...warnings,
+      ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
+        labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
+          (warning) => `${Name}: ${warning}`,
+        ),
+      ),
+      ...(images === undefined && built.size > 0
+        ? [
+            `built when they are deployed, so their images may change: ${[...built.keys()].join(', ')}`,
+          ]
+        : []),
+    ],
+    services: [...inFile],
+    others,
+    outdated: files.outdated,
+  };
+}
+
+/**
+ * Validates `x-cron` and `x-autoscale` up front. The managers would reject them only after part of the stack is
+ * deployed.
+ */
+function withCheckedLabels(read: Stack, stack: string): Stack {
+  for (const { Name, Labels } of read.services) {
+    const errors = [parseCronLabels, parseAutoscaleLabels].flatMap((parse) => {
+      const result = parse(Labels ?? {});
+      return result?.ok === false ? result.errors : [];
+    });
+    if (errors.length > 0)
+      throw new PlaceError(`services.${Name.slice(stack.length + 1)}`, errors.join('; '));
+  }
+  return read;
+}
+
+/** Returns the current image of each service with `build:`, or its repository name if it is not deployed yet. */
+function presentImages(
+  { tree, reading, variables }: Project,
+  stack: string,
+  specs: readonly ServiceSpec[],
+): ReadonlyMap<string, string> {
+  const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[IMAGE_LABEL]]));
+  return new Map(
+    reading(() => buildsOfCompose(tree, stack, variables)).map(({ service, repository }) => [
+      service,
+      images.get(`${stack}_${service}`) ?? repository,
+    ]),
+  );
+}
+
+function withImages(file: Tree, images: ReadonlyMap<string, string>): Tree {
+  if (!isTree(file.services)) return file;
+  const services = Object.entries(file.services).map(([name, service]) => {
+    const image = images.get(name);
+    return [name, image !== undefined && isTree(service) ? { ...service, image } : service];
+  });
+  return { ...file, services: Object.fromEntries(services) };
+}
+
+/**
+ * Converts the running services to a Compose file and loads that, so that they can be compared with the user's file.
+ */
+function stackOf(
+  specs: readonly ServiceSpec[],
+  stack: string,
+  networks: ReadonlyMap<string, string>,
+): Stack | undefined {
+  if (specs.length === 0) return undefined;
+  const written = writeStack(specs, stack, (id) => networks.get(id) ?? id);
+  const none = () => undefined;
+  const { tree, reading } = loadCompose([nodeOf(written, { file: '', line: 1, folder: '' })], {
+    variables: {},
+    profiles: [],
+    files: {
+      parse: (path) => {
+        throw new Error(path);
+      },
+      text: none,
+    },
+    unset: () => '',
+  });
+  return reading(() => readStack(tree, stack));
+}
+
+const imageOf = (spec: ServiceSpec) => spec.TaskTemplate.ContainerSpec?.Image ?? '';
+
+function withImage(spec: ServiceSpec, image: string): ServiceSpec {
+  const { TaskTemplate } = spec;
+  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: image };
+  return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
+}
+
+/** Replaces each image with the digest-pinned reference that the running service uses. */
+function withLiveImages(
+  before: Stack | undefined,
+  specs: readonly ServiceSpec[],
+): Stack | undefined {
+  const images = new Map(specs.map((spec) => [spec.Name, imageOf(spec)]));
+  return (
+    before && {
+      ...before,
+      services: before.services.map((spec) =>
+        withImage(spec, images.get(spec.Name) ?? imageOf(spec)),
+      ),
+    }
+  );
+}
+
+/** Keeps the current replica count of each autoscaled service for which the file specifies no count. */
+function withLiveCounts(after: Stack, specs: readonly ServiceSpec[]): Stack {
+  const scaled = new Map(specs.filter(isScaled).map(({ Name, Mode }) => [Name, Mode]));
+  const services = after.services.map((spec) => {
+    const Mode = after.uncounted.has(spec.Name) ? scaled.get(spec.Name) : undefined;
+    return Mode?.Replicated && spec.Mode?.Replicated ? { ...spec, Mode } : spec;
+  });
+  return { ...after, services };
+}
+
+const isScaled = (spec: ServiceSpec) =>
+  'Autoscale' in spec ||
+  Object.keys(spec.Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key));
+
+/** Resolves images to digests according to `resolve`. A tag that moved in the registry counts as a changed image. */
+async function withWantedImages(
+  engine: Engine,
+  after: Stack,
+  specs: readonly ServiceSpec[],
+  resolve: ResolveImage,
+): Promise<Readonly<{ stack: Stack; warnings: readonly string[] }>> {
+  const warnings: string[] = [];
+  const live = new Map(specs.map((spec) => [spec.Name, spec]));
+  const images = new Map<string, Promise<FoundImage | undefined>>();
+  const services = await Promise.all(
+    after.services.map(async (spec) => {
+      const image = imageOf(spec);
+      const now = live.get(spec.Name);
+      const isNamedSo =
+        now !== undefined &&
+        [imageOf(now), imageOf(now).replace(/@.*/, '')].some((name) =>
+          isSameImageName(name, image),
+        );
+      if (resolve === 'never' || (resolve === 'changed' && isNamedSo)) {
+        return isNamedSo ? withImage(spec, imageOf(now)) : spec;
+      }
+      const warn = (error: unknown) => {
+        // If the image name is new to the service, the daemon issues its own warning.
+        if (!isNamedSo) return;
+        warnings.push(
+          `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
+        );
+      };
+      const asked = images.get(image) ?? findImage(engine, image, warn);
+      images.set(image, asked);
+      const found = await asked;
+      if (isNamedSo && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
+        return withImage(spec, imageOf(now));
+      }
+      return found === undefined ? spec : withFoundImage(spec, found);
+    }),
+  );
+  return { stack: { ...after, services }, warnings };
+}
+
+/**
+ * Returns steps that rerun unchanged jobs, as Docker does on every deployment. Scheduled jobs wait for their schedule.
+ */
+function runsAgain(
+  after: Stack,
+  steps: readonly Step[],
+  live: readonly ServiceSpec[],
+): readonly Step[] {
+  const done = new Set(steps.map(({ name }) => name));
+  const there = new Set(live.map(({ Name }) => Name));
+  return after.services
+    .filter(({ Name, Mode, Labels }) => {
+      const isJob = Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined;
+      return isJob && there.has(Name) && !done.has(Name) && Labels?.['cron.schedule'] === undefined;
+    })
+    .map(({ Name }) => ({ kind: 'update', name: Name, replaces: true, change: (spec) => spec }));
+}
+
+type FileChange = Readonly<{
+  steps: readonly Step[];
+  /** The object name of the current version, by `secret NAME` or `config NAME` as named in the Compose file. */
+  names: ReadonlyMap<string, string>;
+  notes: readonly string[];
+  outdated: StackChange['outdated'];
+}>;
+
+async function fileChange(
+  engine: Engine,
+  files: readonly StackFile[],
+  specs: readonly ServiceSpec[],
+  reading: Project['reading'],
+  variables: Project['variables'],
+  mayWrite: boolean,
+): Promise<FileChange> {
+  const steps: Step[] = [];
+  const names = new Map<string, string>();
+  const notes: string[] = [];
+  const outdated: StackChange['outdated'][number][] = [];
+  const used = new Set(specs.flatMap(namesOfFiles));
+  for (const kind of ['secret', 'config'] as const) {
+    const own = files.filter((file) => file.kind === kind);
+    if (own.length === 0) continue;
+    const objects = await engine.get<FileObject[]>(`/${kind}s`);
+    for (const file of own) {
+      const wanted: WantedFile = { ...file, data: reading(() => contentOf(file, variables)) };
+      const version = await fileVersion(wanted, objects);
+      const first = objects.find(({ Spec }) => Spec.Name === file.name);
+      const isUsed = ({ Spec }: FileObject) => used.has(`${kind} ${Spec.Name}`);
+      const isOpen = !mayWrite && version.found.length === 0 && version.isUnknown;
+      const kept = isOpen ? first : await presentVersion(engine, kind, version, file.name, isUsed);
+      if (isOpen) {
+        notes.push(
+          `${kind} ${file.name}: whether its content changes is known once it is deployed`,
+        );
+      }
+      const name = kept?.Spec.Name ?? (first ? `${file.name}.${version.version}` : file.name);
+      names.set(`${kind} ${file.name}`, name);
+      if (kept === undefined)
+        steps.push({ kind: `create-${kind}`, name, file: version.body(name) });
+      // Remove only versions that the stack created. A manually created object could be the user's only copy of the
+      // data.
+      const earlier = earlierVersions(version, file.name, kept?.ID).filter(
+        ({ Spec }) => Spec.Labels?.[STACK_LABEL] === file.labels[STACK_LABEL],
+      );
+      outdated.push({ kind, objects: earlier });
+    }
+  }
+  return { steps, names, notes, outdated };
+}
+
+function contentOf({ source }: StackFile, variables: Project['variables']): Uint8Array {
+  if (source.kind === 'file') return bytesIn(source.text);
+  if (source.kind === 'content') return Buffer.from(source.text);
+  const value = variables[source.text];
+  if (value === undefined) throw new PlaceError(source.path, `variable ${source.text} is not set`);
+  return Buffer.from(value);
+}
+
+function namesOfFiles({ TaskTemplate }: ServiceSpec): readonly string[] {
+  const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec ?? {};
+  return [
+    ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
+    ...(Configs ?? []).map(({ ConfigName }) => `config ${ConfigName}`),
+  ];
+}
+
+/** Returns a spec that refers to the current versions of its secrets and configs. */
+function withFiles(spec: ServiceSpec, names: ReadonlyMap<string, string>): ServiceSpec {
+  const { ContainerSpec } = spec.TaskTemplate;
+  const Secrets = ContainerSpec?.Secrets?.map((each) => ({
+    ...each,
+    SecretName: names.get(`secret ${each.SecretName}`) ?? each.SecretName ?? '',
+  }));
+  const Configs = ContainerSpec?.Configs?.map((each) => ({
+    ...each,
+    ConfigName: names.get(`config ${each.ConfigName}`) ?? each.ConfigName ?? '',
+  }));
+  const next = { ...ContainerSpec, ...(Secrets && { Secrets }), ...(Configs && { Configs }) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: next } };
+}

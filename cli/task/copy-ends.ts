@@ -1,0 +1,53 @@
+import { UsageError } from '../command-line/arguments.ts';
+
+export type End =
+  /** A tar archive on standard input or output. */
+  | Readonly<{ kind: 'tar' }>
+  | Readonly<{ kind: 'local'; path: string }>
+  | Readonly<{ kind: 'task'; task: string; path: string }>;
+
+/**
+ * Parses a source or destination of `cp`. `web.1:/etc/hosts` is a path in a task. An argument that starts with `/` or
+ * `.` is a local path, even if it contains a colon.
+ */
+export function parseEnd(text: string): End {
+  if (text === '-') return { kind: 'tar' };
+  const [, task, path] = /^([^/.:][^/:]*):(.*)$/s.exec(text) ?? [];
+  if (task === undefined || path === undefined) return { kind: 'local', path: text };
+  if (path === '') throw new UsageError(`"${text}" names no file: use ${task}:/path`);
+  return { kind: 'task', task, path: path.startsWith('/') ? path : `/${path}` };
+}
+
+/** File information about a path in a container. */
+export type PathStat = Readonly<{ mode: number; linkTarget: string }>;
+
+/** The directory bit in Go's `fs.FileMode`. */
+const FOLDER_BIT = 2 ** 31;
+export const isFolder = ({ mode }: PathStat) => Math.floor(mode / FOLDER_BIT) % 2 === 1;
+
+/** Reports whether a path ends in `/.`, which selects the contents of a directory instead of the directory itself. */
+export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
+
+/**
+ * Returns the destination directory in the container and the name that the copied file or directory gets in it. `there`
+ * describes the existing destination, if any. An empty name means that only the directory's contents are copied. Throws
+ * in the same cases as `docker cp`.
+ */
+export function arrival(
+  path: string,
+  there: PathStat | undefined,
+  source: Readonly<{ name: string; isFolder: boolean; isContent: boolean }>,
+): Readonly<{ folder: string; name: string }> {
+  if (there !== undefined && isFolder(there)) {
+    return { folder: path, name: source.isContent ? '' : source.name };
+  }
+  if (there !== undefined && source.isFolder) {
+    throw new Error(`cannot copy a folder to ${path}: that is a file`);
+  }
+  if (there === undefined && !source.isFolder && path.endsWith('/')) {
+    throw new Error(`cannot copy to ${path}: there is no such folder`);
+  }
+  const plain = path.replace(/\/+$/, '');
+  const slash = plain.lastIndexOf('/');
+  return { folder: plain.slice(0, slash) || '/', name: plain.slice(slash + 1) };
+}

@@ -1,0 +1,108 @@
+import { spawn } from 'node:child_process';
+import { lstat, mkdtemp, readdir, rename, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import type { Pack } from 'tar-stream';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
+import { arrival, isContent, type PathStat } from '../copy-ends.ts';
+
+const archive = (id: string, path: string) =>
+  `/containers/${id}/archive?path=${encodeURIComponent(path)}`;
+
+/** Copies from a container to a local path. The destination is named as with `cp -r`. */
+export async function copyFrom(engine: Engine, id: string, from: string, to: string) {
+  const there = await kindOf(to);
+  const parent = dirname(resolve(to));
+  if (there === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'folder')) {
+    throw new Error(`cannot copy to ${to}: there is no such folder`);
+  }
+  const tar = await engine.stream(archive(id, from));
+  if (there === 'folder') return unpack(tar, to);
+  // Extract next to the destination first, so that an existing file stays intact until the transfer is complete.
+  const work = await mkdtemp(join(parent, '.shoal-cp-'));
+  try {
+    await unpack(tar, work);
+    const [name = ''] = isContent(from) ? ['.'] : await readdir(work);
+    await rename(join(work, name), to);
+  } finally {
+    await rm(work, { recursive: true, force: true });
+  }
+}
+
+/** Copies from a local path to a container. The destination is named as with `cp -r`. */
+export async function copyTo(engine: Engine, id: string, from: string, to: string): Promise<void> {
+  const file = await lstat(from).catch(() => {
+    throw new Error(`cannot copy ${from}: there is no such file or folder`);
+  });
+  const source = {
+    name: basename(resolve(from)),
+    isFolder: file.isDirectory(),
+    isContent: isContent(from),
+  };
+  const { path, there } = await lookAt(engine, id, to);
+  const { folder, name } = arrival(path, there, source);
+  const files = tarOf((tar) => addTree(tar, resolve(from), name));
+  await engine.putFiles(archive(id, folder), files);
+}
+
+/** Extracts a tar archive from standard input into a directory of a container. */
+export async function copyTarTo(engine: Engine, id: string, folder: string): Promise<void> {
+  await engine.putFiles(archive(id, folder), process.stdin);
+}
+
+/** Writes a file or directory of a container to standard output as a tar archive. */
+export async function copyTarFrom(engine: Engine, id: string, path: string): Promise<void> {
+  await pipeline(await engine.stream(archive(id, path)), process.stdout);
+}
+
+/** Stats a path in a container. Like Docker, it follows a symbolic link once. */
+async function lookAt(
+  engine: Engine,
+  id: string,
+  path: string,
+): Promise<{ path: string; there: PathStat | undefined }> {
+  const look = async (at: string): Promise<PathStat | undefined> => {
+    try {
+      const text = await engine.header(archive(id, at), 'x-docker-container-path-stat');
+      return JSON.parse(Buffer.from(text, 'base64').toString()) as PathStat;
+    } catch (error) {
+      if (error instanceof EngineError && error.status === 404) return undefined;
+      throw error;
+    }
+  };
+  const there = await look(path);
+  if (!there?.linkTarget) return { path, there };
+  return { path: there.linkTarget, there: await look(there.linkTarget) };
+}
+
+async function kindOf(path: string): Promise<'folder' | 'file' | undefined> {
+  const found = await stat(path).catch(() => undefined);
+  return found && (found.isDirectory() ? 'folder' : 'file');
+}
+
+/** Adds a path to the archive recursively. If `name` is empty, only the contents of the directory are added. */
+async function addTree(tar: Pack, path: string, name: string): Promise<void> {
+  const file = await lstat(path);
+  if (name !== '') await addEntry(tar, name, path, file);
+  if (!file.isDirectory()) return;
+  for (const each of (await readdir(path)).sort()) {
+    await addTree(tar, join(path, each), name === '' ? each : `${name}/${each}`);
+  }
+}
+
+/** Extracts an archive with the system's `tar`, which prevents entries from escaping the directory. */
+async function unpack(tar: Readable, folder: string): Promise<void> {
+  const child = spawn('tar', ['-x', '-p', '--no-same-owner', '-f', '-', '-C', folder], {
+    stdio: ['pipe', 'ignore', 'inherit'],
+  });
+  const ended = new Promise<number | null>((done, failed) => {
+    child.once('error', failed);
+    child.once('close', done);
+  });
+  const [sent, code] = await Promise.allSettled([pipeline(tar, child.stdin), ended]);
+  if (code.status === 'rejected') throw code.reason;
+  if (code.value !== 0) throw new Error(`tar ended with ${code.value}: not everything was copied`);
+  if (sent.status === 'rejected') throw sent.reason;
+}

@@ -1,0 +1,47 @@
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { NodeJson, TaskJson } from '../../engine/types.ts';
+import { chooseTask, parseTaskReference, type Target } from '../task-reference.ts';
+
+const NOT_FOUND = 404;
+const NO_MANAGER = 503;
+
+/**
+ * Resolves a name to a container. The name can be a task reference such as `web.3` on any node, a task ID, or a
+ * container name or ID as with docker. If the cluster has no leader, the lookup uses the local manager's possibly stale
+ * state. Workers can only resolve their own containers.
+ */
+export async function findTarget(engine: Engine, text: string): Promise<Target> {
+  const refusals: EngineError[] = [];
+  const ask = async <T>(path: string, service?: string): Promise<T | undefined> => {
+    try {
+      return await engine.get<T>(path, service === undefined ? undefined : { service: [service] });
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      if (error.status === NO_MANAGER) refusals.push(error);
+      else if (error.status !== NOT_FOUND) throw error;
+      return undefined;
+    }
+  };
+  const askCluster = async <T>(path: string, service?: string): Promise<T | undefined> => {
+    const found = refusals.length === 0 ? await ask<T>(path, service) : undefined;
+    return refusals.length === 0 ? found : ask<T>(`${path}?stale=1`, service);
+  };
+  const reference = parseTaskReference(text);
+  const tasks = await askCluster<readonly TaskJson[]>('/tasks', reference.service);
+  if (tasks !== undefined && tasks.length > 0) {
+    return chooseTask(reference, tasks, (await askCluster<readonly NodeJson[]>('/nodes')) ?? []);
+  }
+  const path = encodeURIComponent(text);
+  const task = await askCluster<TaskJson>(`/tasks/${path}`);
+  const id = task?.Status.ContainerStatus?.ContainerID;
+  if (id) return { id, name: text };
+  const container = await ask<{ Id: string }>(`/containers/${path}/json`);
+  if (container !== undefined) return { id: container.Id, name: text };
+  const [refusal] = refusals;
+  throw (
+    refusal ??
+    new Error(
+      `there is no service, task or container "${text}": "shoal service ls" and "shoal ps" list them`,
+    )
+  );
+}

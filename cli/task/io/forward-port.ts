@@ -1,0 +1,47 @@
+import { createServer, type Socket } from 'node:net';
+import { pipeline } from 'node:stream/promises';
+import { type Engine, EngineError, type Joined } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
+import type { Target } from '../task-reference.ts';
+import { findTarget } from './find-target.ts';
+
+/** HTTP status codes for a container that was removed or has stopped. */
+const IS_OVER = [404, 409];
+
+type Wanted = Readonly<{ address: string; local: number; name: string; remote: number }>;
+
+/** Listens on a local port until the process exits. Forwards each connection to the task, or to its replacement. */
+export async function forwardPort(
+  engine: Engine,
+  { address, local, name, remote }: Wanted,
+): Promise<{ at: string; to: string }> {
+  let target = await findTarget(engine, name);
+  const link = ({ id }: Target) => engine.join('GET', `/containers/${id}/ports/${remote}`);
+  const linkAgain = async (error: unknown): Promise<Joined> => {
+    if (!(error instanceof EngineError) || !IS_OVER.includes(error.status)) throw error;
+    const next = await findTarget(engine, name);
+    if (next.id === target.id) throw error;
+    target = next;
+    return link(next);
+  };
+  const serve = async (client: Socket) => {
+    const { socket } = await link(target).catch(linkAgain);
+    // Either side can disconnect at any time, which must not affect other connections.
+    await Promise.allSettled([pipeline(client, socket), pipeline(socket, client)]);
+  };
+  const server = createServer({ allowHalfOpen: true }, (client) => {
+    client.on('error', () => undefined);
+    serve(client).catch((error: unknown) => {
+      warn(error instanceof Error ? error.message : String(error));
+      client.destroy();
+    });
+  });
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    server.listen(local, address, resolve);
+  });
+  const bound = server.address();
+  const port = typeof bound === 'object' && bound !== null ? bound.port : local;
+  const host = address.includes(':') ? `[${address}]` : address;
+  return { at: `${host}:${port}`, to: target.name };
+}

@@ -1,0 +1,76 @@
+import { constants } from 'node:os';
+import { pipeline } from 'node:stream/promises';
+import { FrameReader } from '../../../shared/stream-frames.ts';
+import type { Joined } from '../../engine/io/engine.ts';
+
+type Size = Readonly<{ rows: number; columns: number }>;
+
+export type Conversation = Readonly<{
+  /** Whether standard input is forwarded to the remote process. */
+  input: boolean;
+  /** Whether the remote process has a TTY. If so, every key is forwarded to it, including Ctrl-C. */
+  tty: boolean;
+  /** Called with the size of the local terminal, at the start and whenever it changes. */
+  resize: (size: Size) => Promise<unknown>;
+  /** Called for signals such as SIGINT, unless the local terminal is in raw mode and forwards the keys. */
+  signal: (name: string) => Promise<unknown>;
+}>;
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
+
+/** Returns the size of the terminal, or undefined if standard output is not a terminal. */
+export function terminalSize(): Size | undefined {
+  const { isTTY, rows, columns } = process.stdout;
+  return isTTY ? { rows, columns } : undefined;
+}
+
+/** Throws if standard input is not a terminal. */
+export function needTerminal(): void {
+  if (!process.stdin.isTTY) {
+    throw new Error('standard input is no terminal: leave out --tty');
+  }
+}
+
+/** Connects the standard streams of the CLI to a remote process until the connection closes. */
+export async function converse({ socket, isFramed }: Joined, how: Conversation): Promise<void> {
+  const { stdin } = process;
+  const isRaw = how.input && how.tty && stdin.isTTY;
+  const resized = () => {
+    const size = terminalSize();
+    // Ignore errors, because the remote process may be exiting.
+    if (size !== undefined) how.resize(size).catch(() => undefined);
+  };
+  const signalled = (name: NodeJS.Signals) => {
+    how.signal(name).catch(() => undefined);
+    // A second signal terminates the CLI.
+    process.once(name, () => process.exit(128 + constants.signals[name]));
+  };
+  if (how.tty) {
+    process.stdout.on('resize', resized);
+    resized();
+  }
+  if (isRaw) stdin.setRawMode(true);
+  else for (const name of SIGNALS) process.once(name, signalled);
+  // Ignore write errors, because the remote process can exit before it has read all input.
+  if (how.input) pipeline(stdin, socket).catch(() => undefined);
+  try {
+    const frames = new FrameReader();
+    for await (const chunk of socket) {
+      const parts = isFramed ? frames.push(chunk) : [{ stream: 1, data: chunk }];
+      for (const { stream, data } of parts) {
+        await written(stream === 2 ? process.stderr : process.stdout, data);
+      }
+    }
+  } finally {
+    if (isRaw) stdin.setRawMode(false);
+    process.stdout.off('resize', resized);
+    for (const name of SIGNALS) process.removeAllListeners(name);
+    stdin.destroy(); // Otherwise the CLI would wait for the end of input.
+  }
+}
+
+function written(stream: NodeJS.WriteStream, data: Uint8Array): Promise<void> {
+  return new Promise((resolve, reject) => {
+    stream.write(data, (error) => (error ? reject(error) : resolve()));
+  });
+}

@@ -1,0 +1,229 @@
+import { addAbortSignal } from 'node:stream';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../engine/types.ts';
+import { printNote } from '../../output/io/output.ts';
+import {
+  type Asked,
+  checkMove,
+  chooseSource,
+  findNode,
+  hostnameOf,
+  idleServices,
+  servicesUsing,
+  strangers,
+  type VolumeStateJson,
+} from '../volume-move.ts';
+import { counting, TAR } from './volume-file.ts';
+
+/** Time to wait for tasks to stop. Their stop grace period can be long. */
+const STOP_WITHIN_MS = 300_000;
+const POLL_MS = 500;
+const NOT_FOUND = 404;
+/**
+ * Interval for renewing the hold on the tasks. A minute after the last renewal, the cluster resumes them on the source
+ * node.
+ */
+const RENEW_MS = 15_000;
+/** Number of nodes that are queried concurrently to find the volume. */
+const ASKED_AT_ONCE = 16;
+
+export type Move = Readonly<{
+  volume: string;
+  to: string;
+  from: string | undefined;
+  removeSource: boolean;
+}>;
+export type Moved = Readonly<{
+  from: string;
+  to: string;
+  /** Names of the services that resume on the destination node. */
+  services: readonly string[];
+  /** Names of the services that mount the volume but have no tasks. They can later start on any node. */
+  idle: readonly string[];
+}>;
+
+type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson }>;
+
+/**
+ * Copies a volume to another node and restarts the tasks that use it there. If the move fails or `signal` aborts, the
+ * tasks resume on the source node and no data is left on the destination.
+ */
+export async function moveVolume(
+  engine: Engine,
+  { volume, to: toName, from: fromName, removeSource }: Move,
+  progress: (bytes: number) => void,
+  signal: AbortSignal,
+): Promise<Moved> {
+  const nodes = await engine.get<NodeJson[]>('/nodes');
+  const to = findNode(nodes, toName);
+  const from = await sourceOf(engine, nodes, volume, to, fromName);
+  checkMove(volume, from, await ask(engine, volume, to));
+  const tasks = await engine.get<TaskJson[]>('/tasks');
+  const others = from.state ? strangers(from.state, tasks) : [];
+  if (others.length > 0) {
+    throw new Error(
+      `containers on ${hostnameOf(from.node)} use volume ${volume}: stop them first: ${others.join(', ')}`,
+    );
+  }
+  const services = await Promise.all(
+    servicesUsing(volume, from.node.ID, tasks).map((id) =>
+      engine.get<ServiceJson>(`/services/${id}`),
+    ),
+  );
+  for (const service of services) await checkPlace(engine, service, to);
+  const route = { volume, from: from.node, to };
+  await whileHeld(engine, route, services, signal, async (held) => {
+    await untilUnused(engine, route, held);
+    await copy(engine, route, from.state?.Labels ?? {}, progress, held);
+    await checkWhole(engine, route, held);
+  });
+  if (removeSource) await engine.remove(`${pathAt(from.node, volume)}?moved=1`);
+  const all = await engine.get<ServiceJson[]>('/services');
+  return {
+    from: hostnameOf(from.node),
+    to: hostnameOf(to),
+    services: services.map(({ Spec }) => Spec.Name),
+    idle: idleServices(volume, all),
+  };
+}
+
+const pathAt = ({ ID }: NodeJson, volume: string) =>
+  `/nodes/${ID}/volumes/${encodeURIComponent(volume)}`;
+
+async function sourceOf(
+  engine: Engine,
+  nodes: readonly NodeJson[],
+  volume: string,
+  to: NodeJson,
+  name: string | undefined,
+): Promise<Asked> {
+  if (name !== undefined) {
+    const from = findNode(nodes, name);
+    if (from === to) throw new Error(`--from and --to are the same node: ${name}`);
+    return ask(engine, volume, from);
+  }
+  const asked: Asked[] = [];
+  const others = nodes.filter((node) => node !== to);
+  for (let at = 0; at < others.length; at += ASKED_AT_ONCE) {
+    const some = others.slice(at, at + ASKED_AT_ONCE);
+    asked.push(...(await Promise.all(some.map((node) => ask(engine, volume, node)))));
+  }
+  return chooseSource(volume, asked);
+}
+
+async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Asked> {
+  if (node.Status.State !== 'ready') return { node, error: `it is ${node.Status.State}` };
+  try {
+    return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
+  } catch (error) {
+    // A current node does not return 404 for a missing volume, so 404 means that it lacks this endpoint.
+    const isOld = error instanceof EngineError && error.status === NOT_FOUND;
+    if (isOld) return { node, error: 'it runs an earlier version of Shoal' };
+    return { node, error: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+type Explained = Readonly<{ Nodes: readonly Readonly<{ NodeID: string; Refusal?: string }>[] }>;
+
+/**
+ * Throws if the destination node cannot run tasks of the service. They would start on another node, without their data.
+ */
+async function checkPlace(engine: Engine, { ID, Spec }: ServiceJson, to: NodeJson): Promise<void> {
+  const { Nodes } = await engine.get<Explained>(`/services/${ID}/explain`);
+  const refusal = Nodes.find(({ NodeID }) => NodeID === to.ID)?.Refusal;
+  if (refusal === undefined) return;
+  throw new Error(`node ${hostnameOf(to)} takes no task of ${Spec.Name}: ${refusal}`);
+}
+
+/**
+ * Stops the tasks of `services` that use the volume while `copyTo` runs. The tasks then resume on the destination node,
+ * or on the source node if any step failed.
+ */
+async function whileHeld(
+  engine: Engine,
+  { volume, from, to }: Route,
+  services: readonly ServiceJson[],
+  signal: AbortSignal,
+  copyTo: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const query = new URLSearchParams({ volume, from: from.ID, to: to.ID });
+  const step = async (word: string, done: string[] = []) => {
+    for (const { ID } of services) {
+      await engine.post(`/services/${ID}/volume-move?step=${word}&${query}`);
+      done.push(ID);
+    }
+  };
+  const lost = new AbortController();
+  const renewal = setInterval(() => {
+    step('renew').catch((error: unknown) => lost.abort(error));
+  }, RENEW_MS);
+  const placed: string[] = [];
+  let isCopied = false;
+  try {
+    await step('hold');
+    await copyTo(AbortSignal.any([signal, lost.signal]));
+    isCopied = true;
+    clearInterval(renewal);
+    await step('place', placed);
+  } catch (error) {
+    await step('release').catch(() => {
+      printNote('the tasks go on within a minute\n'); // The hold expires automatically.
+    });
+    if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
+    throw error;
+  } finally {
+    clearInterval(renewal);
+  }
+}
+
+async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
+  const end = Date.now() + STOP_WITHIN_MS;
+  for (let isTold = false; ; isTold = true) {
+    const { state, error } = await ask(engine, route.volume, route.from);
+    if (error !== undefined) throw new Error(`node ${hostnameOf(route.from)}: ${error}`);
+    const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
+    if (running.length === 0) return;
+    if (!isTold) printNote(`stopping ${running.join(', ')}\n`);
+    if (Date.now() > end) throw new Error(`${running.join(', ')} did not stop`);
+    await delay(POLL_MS, undefined, { signal });
+  }
+}
+
+/**
+ * Verifies that the copy is consistent. Removes the copy and throws if a container started to use the source volume in
+ * the meantime, or if the move was aborted at the last moment.
+ */
+async function checkWhole(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
+  const { volume, from, to } = route;
+  const { state, error } = await ask(engine, volume, from);
+  const users = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
+  if (error === undefined && users.length === 0 && !signal.aborted) return;
+  await engine.remove(pathAt(to, volume));
+  signal.throwIfAborted();
+  const why = error ?? `${users.join(', ')} began to use it on ${hostnameOf(from)} meanwhile`;
+  throw new Error(`volume ${volume} stays where it was: ${why}`);
+}
+
+async function copy(
+  engine: Engine,
+  route: Route,
+  labels: VolumeStateJson['Labels'],
+  progress: (bytes: number) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const { volume, from, to } = route;
+  const query = new URLSearchParams(
+    Object.entries(labels).map(([key, value]): [string, string] => ['label', `${key}=${value}`]),
+  );
+  const files = await engine.stream(`${pathAt(from, volume)}/archive`);
+  addAbortSignal(signal, files);
+  try {
+    const path = `${pathAt(to, volume)}/archive?${query}`;
+    await engine.send(path, counting(files, progress), TAR);
+  } catch (error) {
+    files.destroy();
+    signal.throwIfAborted();
+    throw error;
+  }
+}

@@ -1,0 +1,65 @@
+import { pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
+import type { Engine } from '../../engine/io/engine.ts';
+import { inputStream } from '../../files/io/input-file.ts';
+import { writeWhole } from '../../files/io/whole-file.ts';
+import { warn } from '../../output/io/output.ts';
+
+type Progress = (bytes: number) => void;
+
+/** The fastest level. It already halves the size of typical compressible data. */
+const GZIP_LEVEL = 1;
+export const TAR = 'application/x-tar';
+
+export const volumePath = (volume: string) => `/volumes/${encodeURIComponent(volume)}/archive`;
+
+/**
+ * Writes the contents of a volume to an archive, which is compressed unless `path` ends in `.tar`. Returns the
+ * uncompressed size in bytes.
+ */
+export async function backupVolume(
+  engine: Engine,
+  volume: string,
+  path: string,
+  pause: boolean,
+  progress: Progress,
+): Promise<number> {
+  return await writeWhole(path, async (file) => {
+    const answer = await engine.stream(`${volumePath(volume)}${pause ? '?pause=1' : ''}`);
+    const users = String(answer.headers['x-shoal-volume-users'] ?? '');
+    if (users !== '' && !pause) {
+      warn(`${users} may write to ${volume} meanwhile: files may not fit together; use --pause`);
+    }
+    const counted = counting(answer, progress);
+    const write = async (source: AsyncIterable<Uint8Array>) => {
+      for await (const chunk of source) await file.writeFile(chunk);
+    };
+    if (path.endsWith('.tar')) await write(counted);
+    else await pipeline(counted, createGzip({ level: GZIP_LEVEL }), write);
+    return counted.bytes();
+  });
+}
+
+/** Creates a volume from an archive that `backupVolume` wrote. */
+export async function restoreVolume(
+  engine: Engine,
+  volume: string,
+  path: string,
+  progress: Progress,
+): Promise<void> {
+  await engine.send(volumePath(volume), counting(await inputStream(path), progress), TAR);
+}
+
+export function counting(source: AsyncIterable<Uint8Array>, progress: Progress) {
+  let total = 0;
+  return {
+    bytes: () => total,
+    async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+      for await (const chunk of source) {
+        total += chunk.length;
+        progress(total);
+        yield chunk;
+      }
+    },
+  };
+}

@@ -1,0 +1,113 @@
+import { byteText } from '../../shared/docker/byte-text.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
+
+/** The response of `GET /nodes/NODE/volumes/NAME/state`. */
+export type VolumeStateJson = Readonly<{
+  Present: boolean;
+  Labels: Readonly<Record<string, string>>;
+  Folder: boolean;
+  Empty: boolean;
+  UsedBytes: number;
+  FreeBytes: number;
+  Users: readonly Readonly<{ ID: string; Name: string; Running: boolean }>[];
+}>;
+
+/** The result of querying a node about a volume. `state` is absent if the node did not respond. */
+export type Asked = Readonly<{ node: NodeJson; state?: VolumeStateJson; error?: string }>;
+
+export const hostnameOf = ({ Description, ID }: NodeJson) => Description.Hostname || ID;
+
+/** Finds a node by ID or hostname. If there is none, throws an Error that lists the cluster's nodes. */
+export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
+  const byId = nodes.find(({ ID }) => ID === reference);
+  const named = nodes.filter((node) => hostnameOf(node) === reference);
+  if (named.length > 1) throw new Error(`several nodes are called ${reference}: give an id`);
+  const found = byId ?? named[0];
+  if (found !== undefined) return found;
+  const known = nodes.map(hostnameOf).sort().slice(0, 10).join(', ');
+  throw new Error(`the cluster has no node ${reference}: it has ${known}`);
+}
+
+/** Returns the node that has the volume. Throws unless exactly one node has it. */
+export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
+  const having = asked.filter(({ state }) => state?.Present);
+  const [first] = having;
+  const silent = asked.flatMap(({ node, error }) =>
+    error === undefined ? [] : [`${hostnameOf(node)} (${error})`],
+  );
+  if (first === undefined) {
+    const but = silent.length === 0 ? '' : `; these did not answer: ${silent.join(', ')}`;
+    throw new Error(`no other node has a volume ${volume}${but}`);
+  }
+  if (having.length === 1) return first;
+  const names = having.map(({ node }) => hostnameOf(node)).join(', ');
+  throw new Error(`several nodes have a volume ${volume}: choose one by --from: ${names}`);
+}
+
+/** Throws an Error with the reason if the volume cannot be moved between the two nodes. */
+export function checkMove(volume: string, from: Asked, to: Asked): void {
+  const [source, target] = [from, to].map(({ node }) => hostnameOf(node));
+  for (const { node, error } of [from, to]) {
+    if (error !== undefined) throw new Error(`node ${hostnameOf(node)} does not answer: ${error}`);
+  }
+  if (!from.state?.Present) throw new Error(`node ${source} has no volume ${volume}`);
+  if (!from.state.Folder) {
+    throw new Error(
+      `the files of volume ${volume} are on a device or with a plugin: move them there`,
+    );
+  }
+  if (to.state === undefined) return;
+  const { Empty, Folder, Users, FreeBytes } = to.state;
+  if (!Empty || !Folder) {
+    throw new Error(`node ${target} has a volume ${volume} with files: remove it there first`);
+  }
+  if (Users.length > 0) {
+    const names = Users.map(({ Name }) => Name).join(', ');
+    throw new Error(`containers on ${target} have a volume ${volume} already: ${names}`);
+  }
+  if (from.state.UsedBytes >= FreeBytes) {
+    const [needed, free] = [from.state.UsedBytes, FreeBytes].map((bytes) => byteText(bytes, ' '));
+    throw new Error(`no room on ${target}: volume ${volume} takes ${needed}, and ${free} are free`);
+  }
+}
+
+type Mounting = TaskJson['Spec'];
+
+function mounts(volume: string, { ContainerSpec }: Mounting): boolean {
+  return (ContainerSpec.Mounts ?? []).some((m) => m.Type === 'volume' && m.Source === volume);
+}
+
+/**
+ * Returns the IDs of the services that mount the volume and have a task on the node or a task that is not yet assigned.
+ */
+export function servicesUsing(
+  volume: string,
+  nodeId: string,
+  tasks: readonly TaskJson[],
+): string[] {
+  const ids = tasks
+    .filter(
+      ({ Spec, NodeID, DesiredState }) =>
+        ['running', 'ready'].includes(DesiredState) &&
+        (!NodeID || NodeID === nodeId) &&
+        mounts(volume, Spec),
+    )
+    .map(({ ServiceID }) => ServiceID);
+  return [...new Set(ids)];
+}
+
+/** Returns the services that mount the volume but have zero replicas. Their next tasks can start on any node. */
+export function idleServices(volume: string, services: readonly ServiceJson[]): string[] {
+  return services
+    .filter(({ Spec }) => Spec.Mode.Replicated?.Replicas === 0 && mounts(volume, Spec.TaskTemplate))
+    .map(({ Spec }) => Spec.Name);
+}
+
+/**
+ * Returns the running containers that use the volume and are not tasks, so that no service would restart them
+ * elsewhere.
+ */
+export function strangers({ Users }: VolumeStateJson, tasks: readonly TaskJson[]): string[] {
+  const ofTasks = new Set(tasks.map(({ Status }) => Status.ContainerStatus?.ContainerID));
+  return Users.filter(({ ID, Running }) => Running && !ofTasks.has(ID)).map(({ Name }) => Name);
+}

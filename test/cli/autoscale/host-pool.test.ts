@@ -1,0 +1,54 @@
+import test from 'ava';
+import { hostPoolText, hostSettings } from '../../../cli/autoscale/host-pool.ts';
+
+test('hostSettings() gives what the flags say, and nothing else', (t) => {
+  t.deepEqual(hostSettings({ host: 'unix:///x' }), {});
+  t.deepEqual(hostSettings({ max: '10', idle: '1m30s', 'join-within': '5m', pack: 'yes' }), {
+    Max: 10,
+    Idle: 90e9,
+    JoinWithin: 300e9,
+    Pack: true,
+  });
+});
+
+for (const [flags, message] of [
+  [{ max: 'ten' }, '--max "ten" is not valid: use a number, for example 3'],
+  [{ min: '-1' }, '--min "-1" is not valid: use a number, for example 3'],
+  [{ idle: '10' }, '--idle "10" is not valid: use a duration, for example 90s'],
+  [{ pack: 'true' }, '--pack "true" is not valid: use yes or no'],
+] as const) {
+  test(`hostSettings() refuses ${JSON.stringify(flags)}`, (t) => {
+    t.throws(() => hostSettings(flags), { message });
+  });
+}
+
+const POOL = { Max: 3, Min: 1, Adding: 2, Note: '', GivenUp: 0, Hosts: [] };
+
+test('hostPoolText() shows each host, and why none is made', (t) => {
+  const host = {
+    Name: 'shoal-1',
+    State: 'adding',
+    Since: '2026-01-01T00:00:00Z',
+    NodeID: '',
+    Reason: 'no room for tasks of web',
+    Error: 'quota exceeded',
+  };
+  const note = 'there are 3 hosts of at most 3';
+  const text = hostPoolText(
+    { ...POOL, Note: note, GivenUp: 2, Hosts: [host] },
+    Date.UTC(2026, 0, 1, 0, 5),
+  );
+  t.is(
+    text,
+    [
+      '1 of at most 3 hosts, at least 1, 2 made at once',
+      note,
+      '2 hosts never joined and were given up',
+      '',
+      'HOST     STATE   FOR        NODE  WHY',
+      'shoal-1  adding  5 minutes        no room for tasks of web; the program failed: quota exceeded',
+      '',
+    ].join('\n'),
+  );
+  t.regex(hostPoolText({ ...POOL, Max: 0 }, 0), /^no hosts are added on demand: set --max/);
+});

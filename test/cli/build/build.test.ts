@@ -1,0 +1,139 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { parseIgnoreFile } from '../../../cli/build/ignore-file.ts';
+import { contextTar } from '../../../cli/build/io/context-tar.ts';
+import { buildsOfCompose } from '../../../cli/stack/compose-file.ts';
+import { loadFiles } from '../../support/compose.ts';
+
+const IGNORED: readonly (readonly [rules: string, ignored: string, kept: string])[] = [
+  ['a', 'a a/b', 'b b/a ab'],
+  ['/a/', 'a a/b', 'b/a'],
+  ['./a/../b', 'b', 'a'],
+  ['*.md\n!README.md', 'a.md', 'README.md b/a.md'],
+  ['**/*.md', 'a.md b/a.md b/c/a.md', 'a.mdx'],
+  ['a/**', 'a/b a/b/c', 'a b'],
+  ['**/node_modules', 'node_modules x/node_modules/y', 'node_modules2'],
+  ['a\n!a/keep', 'a a/b', 'a/keep a/keep/x'],
+  ['*\n!src\nsrc/*.log', 'x src/a.log', 'src src/a'],
+  ['a?c', 'abc', 'a/c ac'],
+  ['a[b-d]e', 'ace', 'aee'],
+  ['a[^b]e', 'ace', 'abe'],
+  ['a.b+c', 'a.b+c', 'axbc'],
+  ['a\\*', 'a*', 'ab'],
+  [' x \r\n#y\n\n!', 'x', '#y y'],
+];
+for (const [rules, ignored, kept] of IGNORED) {
+  test(`.dockerignore: ${JSON.stringify(rules)}`, (t) => {
+    const { ignores } = parseIgnoreFile(rules);
+    t.deepEqual(
+      ignored.split(' ').filter((path) => !ignores(path)),
+      [],
+    );
+    t.deepEqual(kept.split(' ').filter(ignores), []);
+  });
+}
+
+test('a folder is sent without what it ignores, but with its Dockerfile', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'shoal-cli-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  mkdirSync(join(folder, 'deep/er'), { recursive: true });
+  mkdirSync(join(folder, 'docker'));
+  writeFileSync(join(folder, '.dockerignore'), '*\n!deep\ndeep/no\n');
+  writeFileSync(join(folder, 'docker/prod'), 'FROM scratch\n');
+  writeFileSync(join(folder, 'secret'), 'x');
+  writeFileSync(join(folder, 'deep/no'), 'x');
+  writeFileSync(join(folder, 'deep/er/yes'), 'y'.repeat(100_000), { mode: 0o755 });
+  writeFileSync(join(folder, 'deep/empty'), '');
+  symlinkSync('er/yes', join(folder, 'deep/link'));
+  const chunks: Buffer[] = [];
+  for await (const chunk of await contextTar(folder, 'docker/prod')) chunks.push(chunk as Buffer);
+  const list = execFileSync('tar', ['-tvf', '-'], {
+    input: Buffer.concat(chunks),
+    encoding: 'utf8',
+  });
+  const rows = list
+    .trim()
+    .split('\n')
+    .map((row) => row.replace(/ +\d{4}-\d\d-\d\d \d\d:\d\d/, '').replace(/ +/g, ' '));
+  t.deepEqual(rows, [
+    '-rw-r--r-- 0/0 16 .dockerignore',
+    'drwxr-xr-x 0/0 0 deep',
+    '-rw-r--r-- 0/0 0 deep/empty',
+    'drwxr-xr-x 0/0 0 deep/er',
+    '-rwxr-xr-x 0/0 100000 deep/er/yes',
+    'lrwxrwxrwx 0/0 0 deep/link -> er/yes',
+    '-rw-r--r-- 0/0 13 docker/prod',
+  ]);
+});
+
+const variable = (text: string) => `\${${text}}`;
+
+test('buildsOfCompose() reads what services are built from', (t) => {
+  const variables = { TAG: '7', EMPTY: '' };
+  const read = (services: object) => {
+    const { tree, reading } = loadFiles(
+      { 'compose.yaml': JSON.stringify({ services }) },
+      { variables },
+    );
+    return reading(() => buildsOfCompose(tree, 'shop', variables));
+  };
+  const plain = {
+    dockerfile: 'Dockerfile',
+    tags: [],
+    args: {},
+    labels: {},
+    target: '',
+    noCache: false,
+    pull: false,
+  };
+  t.deepEqual(
+    read({
+      db: { image: 'postgres' },
+      web: { build: './web' },
+      api: {
+        image: `reg.example:5000/api:${variable('TAG')}`,
+        build: {
+          context: `/srv/${variable('EMPTY:-api')}`,
+          dockerfile: 'prod.Dockerfile',
+          args: ['A=$$1', 'TAG', 'NONE', `B=${variable('TAG:+set')}`],
+          target: 'run',
+          pull: true,
+        },
+      },
+    }),
+    [
+      {
+        service: 'web',
+        repository: 'shop-web',
+        options: { ...plain, folder: '/srv/web' },
+      },
+      {
+        service: 'api',
+        repository: 'reg.example:5000/api',
+        options: {
+          ...plain,
+          folder: '/srv/api',
+          dockerfile: 'prod.Dockerfile',
+          args: { A: '$1', TAG: '7', NONE: null, B: 'set' },
+          target: 'run',
+          pull: true,
+        },
+      },
+    ],
+  );
+  t.throws(() => read({ web: { build: { ssh: ['default'] } } }), {
+    message: /^compose.yaml:1: services.web.build.ssh: .*"docker compose build"/,
+  });
+  t.throws(() => read({ web: { build: variable('NONE:?name a folder') } }), {
+    message: /NONE is not set: name a/,
+  });
+});
+
+test('an ignore pattern with many wildcards does not backtrack', (t) => {
+  const { ignores } = parseIgnoreFile(`${'*a'.repeat(30)}b`);
+  t.false(ignores('a'.repeat(200)));
+  t.true(ignores(`${'a'.repeat(200)}b`));
+});

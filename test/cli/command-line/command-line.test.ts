@@ -1,0 +1,274 @@
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+import { readCommandLine } from '../../../cli/command-line/io/command-line.ts';
+import { COMMANDS } from '../../../cli/commands/all.ts';
+
+const MAIN = fileURLToPath(new URL('../../../cli/main.ts', import.meta.url));
+
+/**
+ * Every command, flag and short flag of the released versions, with positional arguments after `|`. Never remove a
+ * line.
+ */
+const RELEASED = `
+info
+doctor
+swarm init --advertise-addr=A --listen-addr=A --data-path-port=1
+swarm join --token=T --token-file=F --advertise-addr=A --listen-addr=A | h:2377
+swarm join-token | worker
+swarm unlock-key
+swarm unlock --key-file=F
+swarm leave --force
+node ls --stale
+service create --name=N --replicas=1 --mode=M --max-concurrent=1 --limit-memory=1 --limit-cpu=1 --detach -d | web:1 sh
+service create --network=N --publish=1 -p=1 --env=A=b -e=A=b --env-file=F --label=a=b -l=a=b --constraint=C | web:1
+service ls --stale
+service ps --stale | web
+service scale --detach -d | web=1 api=2
+service update --image=I --detach -d | web
+service update --build=F --file=F --build-arg=A=b --target=S --no-cache --pull | web
+service run-now --detach -d | batch
+service rm | web api
+stack deploy --compose-file=F -c=F --profile=P --prune --resolve-image=never --timeout=1m --detach -d | shop
+stack diff --compose-file=F -c=F --profile=P --prune --resolve-image=never | shop
+stack deploy --with-registry-auth | shop
+stack diff --with-registry-auth | shop
+stack ls
+stack services | shop
+stack ps | shop
+stack rm | shop other
+secret rotate --timeout=1m | key key.txt
+config rotate --timeout=1m | site site.conf
+service logs --follow -f --tail=5 | web
+service explain | web
+service autoscale --min=1 --max=2 --mode=M --cpu=1 --memory=1 --pids=1 --requests=1 --connections=1 --tolerance=1 | web
+service autoscale --warmup=1 --up-stabilize=1 --up-policies=1 --up-select=1 --down-stabilize=1 --down-policies=1 | web
+service autoscale --down-select=1 --fast-window=1 --fast-threshold=1 --cooldown-to-zero=1 --network=N --file=F | web
+service autoscale --redis-list=a=b --redis-stream=a=b --nats=a=b --prometheus=a=b --http=a=b --set=a=b --unset=a | web
+service autoscale --off --replay | web
+network ls --stale
+network create | net
+network rm | a b
+top --no-stream
+ps --all -a
+compose autoscale | compose.yaml
+compose build --project-name=P | compose.yaml
+image ls
+image load | web.tar
+image build --tag=T -t=T --file=F --build-arg=A=b --target=S --no-cache --pull | .
+image sbom | web:1
+image scan --db=F --severity=high | web:1
+image generate-key --output=P --passphrase-file=F
+image sign --key=F --passphrase-file=F | web:1
+image verify --key=F | web:1
+cluster backup --passphrase-file=F | backup
+cluster restore --passphrase-file=F --advertise-addr=A | backup
+cluster policy --signed-by=F --for=R --off
+backup schedule --to=T --passphrase-secret=S --endpoint=U --region=R --credentials-secret=S --ca-secret=S | @daily
+backup schedule --time-zone=Z --keep=1 --keep-days=1 | @daily
+backup now
+backup status
+backup off
+cluster hosts --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes
+service pause | web
+service resume | web
+service promote | web
+service abort --detach -d | web
+service plan --file=F
+service plan | create
+service rebalance --budget=1 --detach -d | web
+node drain --deadline=1m --wait | h2
+user add --role=R --prefix=P --label=a=b -l=a=b --use-hosts --password-file=F | ann
+user ls
+user rm | ann ben
+user role --prefix=P --label=a=b --use-hosts | ann viewer
+user password --password-file=F | ann
+user link | ann
+token create --user=U --role=R --prefix=P --label=a=b --expires=1h | deploy
+token ls
+token rm | deploy
+audit --since=1h --user=U --limit=5
+volume backup --pause | data data.tar.gz
+volume restore | data data.tar.gz
+volume move --to=H2 --from=H1 --remove-source | data
+migrate --from=A --plan --yes -y --service=S --stop-old --live --volumes-copied
+migrate --from=A --rollback
+attach --no-stdin --detach-keys=K | web.1
+cp | web.1:/etc .
+port-forward --address=A | web 8080:80
+`;
+const SHORT: Readonly<Record<string, string>> = {
+  H: 'host',
+  p: 'publish',
+  e: 'env',
+  l: 'label',
+  d: 'detach',
+  f: 'follow',
+  a: 'all',
+  t: 'tag',
+  c: 'compose-file',
+  y: 'yes',
+};
+const MANY = [
+  ...[
+    'network',
+    'publish',
+    'env',
+    'env-file',
+    'label',
+    'prefix',
+    'constraint',
+    'set',
+    'unset',
+    'tag',
+    'build-arg',
+    'signed-by',
+    'for',
+    'compose-file',
+    'profile',
+    'service',
+  ],
+  ...['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'],
+];
+
+for (const line of RELEASED.trim().split('\n')) {
+  const [before = '', after = ''] = line.split(' | ');
+  const words = before.split(' ').filter((word) => !word.startsWith('-'));
+  const typed = before.split(' ').filter((word) => word.startsWith('-'));
+  const rest = after.split(' ').filter(Boolean);
+
+  test(`takes its flags before, between and after its words: ${line}`, (t) => {
+    for (const flag of [...typed, '--host=unix:///x', '-H=unix:///x', '--format=json']) {
+      const [, name = '', value] = /^--?([^=]+)=?(.*)$/.exec(flag) ?? [];
+      const long = flag.startsWith('--') ? name : (SHORT[name] ?? '');
+      const given = value ? [flag.slice(0, flag.indexOf('=')), value] : [flag];
+      const expected = { [long]: value ? (MANY.includes(long) ? [value] : value) : true };
+      const [first = '', ...others] = words;
+      for (const args of [
+        [...words, ...given, ...rest],
+        [...words, ...rest, ...given],
+        [...given, ...words, ...rest],
+        [first, ...given, ...others, ...rest],
+        ...(flag.startsWith('--') ? [[...words, flag, ...rest]] : []),
+      ]) {
+        const request = readCommandLine(args, COMMANDS);
+        if (request.kind !== 'run') return t.fail(`printed a text for ${args.join(' ')}`);
+        t.is(request.command.name, words.at(-1) ?? '', args.join(' '));
+        t.deepEqual({ ...request.flags }, expected, args.join(' '));
+        t.deepEqual(request.rest, rest, args.join(' '));
+      }
+    }
+    return undefined;
+  });
+}
+
+const read = (line: string) => readCommandLine(line.split(' ').filter(Boolean), COMMANDS);
+
+test('switches are grouped, flags repeated, and what follows -- is left alone', (t) => {
+  t.like(read('service create -dp 80 -p81 --name a --name b web:1 -- sh --name -d'), {
+    flags: { detach: true, publish: ['80', '81'], name: 'b' },
+    rest: ['web:1', 'sh', '--name', '-d'],
+  });
+  t.like(read('swarm join --token-file - h:2377'), { flags: { 'token-file': '-' } });
+});
+
+test('what exec runs keeps its own flags', (t) => {
+  for (const [line, flags, rest] of [
+    ['exec -it web sh', { interactive: true, tty: true }, 'web sh'],
+    [
+      'exec web.1 -it -e A=b -e C=d -u www -w /tmp ls -la --host x',
+      { user: 'www' },
+      'web.1 ls -la --host x',
+    ],
+    ['-H unix:///x exec web ls --help -t', { host: 'unix:///x' }, 'web ls --help -t'],
+    ['exec -d web -- ls -t', { detach: true }, 'web ls -t'],
+  ] as const) {
+    const request = read(line);
+    if (request.kind !== 'run') return t.fail(line);
+    t.is(request.command.name, 'exec');
+    t.like(request.flags, flags);
+    t.is(request.rest.join(' '), rest);
+  }
+  t.is(read('exec --help').kind, 'print');
+  t.is(read('help exec').kind, 'print');
+  t.throws(() => read('exec --usr www web ls'), {
+    message: /unknown flag --usr: did you mean --user/,
+  });
+  return undefined;
+});
+
+for (const [line, message] of [
+  ['service create --replicsa 5 web', 'unknown flag --replicsa: did you mean --replicas?'],
+  [
+    'node ls --replicas 5',
+    'unknown flag --replicas for "shoal node ls": it is a flag of "service create"',
+  ],
+  [
+    'node ls -d',
+    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "exec"',
+  ],
+  ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
+  ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],
+  ['image ls --stale', 'unknown flag --stale for "shoal image ls": --stale is for lists only'],
+  ['service create --name --detach web', '--name needs a value: --name=VALUE'],
+  ['service create web --name', '--name needs a value: --name=VALUE'],
+  ['swarm leave --force=yes', '--force takes no value'],
+  ['swarm leave h2', 'this command takes no arguments, not "h2"'],
+  ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
+  ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
+  ['zebra', 'unknown command "zebra"'],
+  ['node', '"shoal node" needs one of its commands: ls, drain'],
+] as const) {
+  test(`refuses "${line}"`, (t) => {
+    t.throws(() => read(line), { message });
+  });
+}
+
+test('help shows the commands of a group, and the flags of one command alone', (t) => {
+  const text = (line: string) => {
+    const request = read(line);
+    return request.kind === 'print' ? request.text : t.fail(`"${line}" is no call for help`);
+  };
+  for (const { name } of COMMANDS) t.true(text('').includes(`\n  ${name} `), name);
+  t.is(text('--help'), text(''));
+  t.is(text('help service ps'), text('service ps --help'));
+  t.is(text('-h service'), text('service --help'));
+  t.regex(text('service --help'), /\n {2}create {2,}Create a service\n/);
+  t.regex(text('service ps -h'), /^Usage: shoal service ps \[flags\] SERVICE\n/);
+  t.regex(text('service ps -h'), /--stale/);
+  t.notRegex(text('service ps -h'), /--replicas/);
+  t.regex(text('node ls --version'), /^shoal \d/);
+});
+
+test('each example of the help is a command line that is accepted', (t) => {
+  const commands = COMMANDS.flatMap((entry) => ('commands' in entry ? entry.commands : [entry]));
+  for (const { name, examples } of commands) {
+    t.true(examples.length > 0, name);
+    for (const example of examples) {
+      const words = example.replace(/ > .*/, '').match(/"[^"]*"|'[^']*'|\S+/g) ?? [];
+      const args = words.map((word) => word.replace(/^(["'])(.*)\1$/, '$2'));
+      if (args[0] === 'sudo') args.shift();
+      if (args.shift() !== 'shoal') continue;
+      // `local` has its own flags, which its shell script parses.
+      if (args[0] !== 'local') t.is(readCommandLine(args, COMMANDS).kind, 'run', example);
+    }
+  }
+});
+
+test('a mistake ends with code 2, a wrong flag with one line', async (t) => {
+  const refusal = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [MAIN, ...args]).then(
+      () => t.fail(),
+      (error) => error,
+    );
+  t.like(await refusal('node', 'ls', '--stal'), {
+    code: 2,
+    stdout: '',
+    stderr: 'shoal: unknown flag --stal: did you mean --stale?\n',
+  });
+  t.like(await refusal('service', 'ps'), {
+    code: 2,
+    stderr: 'shoal: this command takes a service, and nothing more\nSee "shoal --help".\n',
+  });
+});

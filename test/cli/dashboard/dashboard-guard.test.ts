@@ -1,0 +1,66 @@
+import test from 'ava';
+import { type BrowserRequest, type Door, judge } from '../../../cli/dashboard/dashboard-guard.ts';
+
+const DOOR: Door = { port: 4000, token: 't'.repeat(43), room: 'abc123' };
+const OWN = 'http://127.0.0.1:4000';
+const PAGE: BrowserRequest = {
+  method: 'GET',
+  url: '/abc123/',
+  host: '127.0.0.1:4000',
+  origin: undefined,
+  site: 'same-origin',
+  cookie: `other=1; shoal-4000=${DOOR.token}`,
+};
+const CHANGE = { method: 'POST', url: '/abc123/api/services/web/update?version=3', origin: OWN };
+
+const verdictOf = (change: Partial<BrowserRequest>) => {
+  const verdict = judge({ ...PAGE, ...change }, DOOR);
+  return verdict.kind === 'refuse' ? verdict.status : verdict;
+};
+
+for (const [what, change, wanted] of [
+  ['the page', {}, { kind: 'file', name: 'index.html' }],
+  ['a file of it', { url: '/abc123/web/views/a.js' }, { kind: 'file', name: 'web/views/a.js' }],
+  ['a read', { url: '/abc123/api/tasks?a=1?2' }, { kind: 'api', target: '/tasks?a=1?2' }],
+  ['a change', CHANGE, { kind: 'api', target: '/services/web/update?version=3' }],
+  ['who looks at it', { url: '/abc123/session' }, { kind: 'session' }],
+  [
+    'the address that was printed, also from a link elsewhere',
+    { url: `/?token=${DOOR.token}`, cookie: undefined, site: 'cross-site' },
+    { kind: 'enter' },
+  ],
+  ['the name localhost', { host: 'localhost:4000' }, { kind: 'file', name: 'index.html' }],
+] as const) {
+  test(`judge() lets ${what} pass`, (t) => t.deepEqual(verdictOf(change), wanted));
+}
+
+for (const [what, change, status] of [
+  ['a wrong token', { url: `/?token=${'x'.repeat(43)}` }, 403],
+  ['an empty token', { url: '/?token=' }, 403],
+  ['a start of the token', { url: '/?token=ttt' }, 403],
+  ['no cookie', { cookie: undefined }, 403],
+  ['the cookie of another port', { cookie: `shoal-4001=${DOOR.token}` }, 403],
+  ['another name for this machine', { host: 'evil.example:4000' }, 421],
+  ['another port', { host: '127.0.0.1:4001' }, 421],
+  ['no host', { host: undefined }, 421],
+  ['a page of another origin', { ...CHANGE, origin: 'http://127.0.0.1:3000' }, 403],
+  ['a page without an origin', { ...CHANGE, origin: 'null' }, 403],
+  ['a change that names no origin', { ...CHANGE, origin: undefined }, 403],
+  ['a page of another port', { site: 'same-site' }, 403],
+  ['a page of another site', { site: 'cross-site' }, 403],
+  ['a call that the page does not make', { url: '/abc123/api/images/json' }, 403],
+  [
+    'a change that the page does not make',
+    { ...CHANGE, url: '/abc123/api/containers/create' },
+    403,
+  ],
+  ['a way around the list', { ...CHANGE, url: '/abc123/api/services/../update' }, 403],
+  ['another method', { ...CHANGE, method: 'DELETE' }, 403],
+  ['a name of dots', { ...CHANGE, method: 'DELETE', url: '/abc123/api/services/..' }, 403],
+  ['a file that is none of the page', { url: '/abc123/agent/main.js' }, 404],
+  ['a path out of the folder', { url: '/abc123/../../package.json' }, 404],
+  ['a path in disguise', { url: '/abc123/%2e%2e/package.json' }, 404],
+  ['a page elsewhere', { url: '/other/' }, 404],
+] as const) {
+  test(`judge() refuses ${what}`, (t) => t.is(verdictOf(change), status));
+}

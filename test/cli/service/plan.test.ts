@@ -1,0 +1,100 @@
+// Tests `service plan` and `service explain` against the API on a real socket, using the docker CLI.
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import anyTest, { type TestFn } from 'ava';
+import { Engine } from '../../../cli/engine/io/engine.ts';
+import type { TaskJson } from '../../../cli/engine/types.ts';
+import { plansOfDocker } from '../../../cli/service/io/docker-plan.ts';
+import { explainPlacement, placementText, plansOutput } from '../../../cli/service/placement.ts';
+import { dockerArguments, planOfSpec } from '../../../cli/service/plan.ts';
+import { until } from '../../e2e/support/cluster.ts';
+import { EngineHost } from '../../support/engine-host.ts';
+
+const test = anyTest as TestFn<{ host: EngineHost; engine: Engine; folder: string }>;
+const spec = {
+  TaskTemplate: { ContainerSpec: { Image: 'web:1' } },
+  Mode: { Replicated: { Replicas: 2 } },
+};
+
+test.before(async (t) => {
+  const host = await EngineHost.start();
+  const folder = await mkdtemp(join(tmpdir(), 'shoal-cli-plan-'));
+  t.context = { host, engine: new Engine(`unix://${host.socketPath}`), folder };
+  const { engine } = t.context;
+  await engine.post('/services/create', { Name: 'web', ...spec });
+  await until('two tasks that run', async () => {
+    const tasks = await engine.get<readonly TaskJson[]>('/tasks');
+    return tasks.filter(({ Status }) => Status.State === 'running').length === 2;
+  });
+});
+test.after.always(async (t) => {
+  await t.context.host.close();
+  await rm(t.context.folder, { recursive: true, force: true });
+});
+
+test("a plan takes docker's words, and changes nothing", async (t) => {
+  const { engine, host, folder } = t.context;
+  const text = async (...words: string[]) =>
+    plansOutput(await plansOfDocker(engine, dockerArguments(words))).text;
+  t.is(
+    await text('docker', 'service', 'create', '--no-resolve-image', '--name', 'db', 'db:1'),
+    'db: 1 task changes\nTASK  NOW  THEN\ndb.1  -    h1\n',
+  );
+  t.regex(await text('update', '--replicas', '3', 'web'), /^web: 1 task changes, 2 stay\n/);
+  t.regex(await text('scale', 'web=1'), /^web\.2 +h2 +-$/m);
+  t.regex(
+    await text('update', '--constraint-add', 'node.labels.disk==ssd', 'web'),
+    /web\.1 +h1 +waits: no suitable node \(scheduling constraints not satisfied on 2 nodes\)/,
+  );
+  const compose = join(folder, 'compose.yaml');
+  await writeFile(compose, 'services:\n  a:\n    image: a:1\n  b:\n    image: b:1\n');
+  const stack = ['docker', 'stack', 'deploy', '--resolve-image', 'never', '-c', compose, 'shop'];
+  t.deepEqual((await text(...stack)).match(/^shop.*changes$/gm)?.sort(), [
+    'shop_a: 1 task changes',
+    'shop_b: 1 task changes',
+  ]);
+  t.deepEqual(
+    [...host.store.all('service')].map(({ spec: stored }) => stored?.name),
+    ['web'],
+  );
+});
+
+test('a plan is refused as docker would be', async (t) => {
+  const { engine } = t.context;
+  const run = (...words: string[]) => plansOfDocker(engine, dockerArguments(words));
+  await t.throwsAsync(run('update', '--replicas', '3', 'nope'), {
+    message: /service nope not found/,
+  });
+  await t.throwsAsync(run('create', '--what', 'x'), { message: /unknown flag: --what/ });
+  t.throws(() => dockerArguments(['rm', 'web']), { message: /cannot try "rm web": use create/ });
+  t.throws(() => dockerArguments(['docker', 'run', 'web']), {
+    message: /cannot try "docker run web"/,
+  });
+});
+
+test('a plan takes the file that docker prints', async (t) => {
+  const { engine } = t.context;
+  const inspected = await engine.get('/services/web');
+  t.is((await planOfSpec(engine, 'f', [inspected])).ServiceName, 'web');
+  t.is((await planOfSpec(engine, 'f', { Name: 'new', ...spec })).Tasks.length, 2);
+  await t.throwsAsync(planOfSpec(engine, 'f', { services: {} }), {
+    message: /f is not the spec of a service/,
+  });
+});
+
+test('explain shows each node, and where the next task goes', async (t) => {
+  const text = placementText(await explainPlacement(t.context.engine, 'web'));
+  t.is(
+    text,
+    `TASK   STATE    NODE  WHY
+web.1  running  h1    the scheduler would choose this node again
+web.2  running  h2    the scheduler would choose this node again
+
+NODE  TASKS  OF web  TAKES ONE MORE
+h1    1      1       yes, the next one
+h2    1      1       yes
+`,
+  );
+});

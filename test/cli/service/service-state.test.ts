@@ -1,0 +1,66 @@
+import test from 'ava';
+import type { ServiceJson, TaskJson } from '../../../cli/engine/types.ts';
+import { serviceState } from '../../../cli/service/service-state.ts';
+
+const REPLICATED = { Replicated: { Replicas: 2 } };
+const JOB = { ReplicatedJob: { TotalCompletions: 1 } };
+
+function stateOf(
+  Mode: ServiceJson['Spec']['Mode'],
+  states: readonly string[],
+  more: Partial<ServiceJson> = {},
+) {
+  const DesiredTasks = states.filter((state) => !['complete', 'failed'].includes(state)).length;
+  const CompletedTasks = states.filter((state) => state === 'complete').length;
+  const TaskTemplate = { ContainerSpec: { Image: 'web' } };
+  const service = {
+    ID: 's',
+    Version: { Index: 1 },
+    Spec: { Name: 'web', Mode, TaskTemplate },
+    ServiceStatus: { RunningTasks: 0, DesiredTasks, CompletedTasks },
+    ...more,
+  };
+  const tasks = states.map(
+    (State, index): TaskJson => ({
+      ID: String(index),
+      ServiceID: 's',
+      Spec: TaskTemplate,
+      DesiredState: 'running',
+      Status: {
+        State,
+        Timestamp: `2026-01-0${index + 1}`,
+        ...(State === 'failed' && { Err: 'exit 1' }),
+      },
+    }),
+  );
+  return serviceState(service, tasks);
+}
+
+for (const [mode, states, started, healthy, completed] of [
+  [REPLICATED, [], false, false, false],
+  [REPLICATED, ['preparing', 'preparing'], false, false, false],
+  [REPLICATED, ['starting', 'preparing'], true, false, false],
+  [REPLICATED, ['running', 'starting'], true, false, false],
+  [REPLICATED, ['running', 'running'], true, true, false],
+  [REPLICATED, ['complete', 'complete'], true, true, true],
+  [{ Replicated: { Replicas: 0 } }, [], true, true, false],
+  [{ Global: {} }, ['running'], true, true, false],
+  [JOB, ['running'], true, false, false],
+  [JOB, ['complete'], true, true, true],
+  [JOB, ['failed', 'preparing'], false, false, false],
+] as const) {
+  test(`${JSON.stringify(mode)} with tasks ${states.join(', ') || 'none'}`, (t) => {
+    t.deepEqual(stateOf(mode, states).reached, { started, healthy, completed });
+  });
+}
+
+test('a service that cannot go on by itself says why', (t) => {
+  t.is(stateOf(REPLICATED, ['failed', 'starting']).failure, undefined);
+  t.is(stateOf(REPLICATED, ['failed', 'starting']).trouble, 'exit 1');
+  t.regex(stateOf(JOB, ['failed']).failure ?? '', /not tried again: exit 1/);
+  const UpdateStatus = { State: 'paused', Message: 'update paused due to failure' };
+  t.regex(
+    stateOf(REPLICATED, ['starting'], { UpdateStatus }).failure ?? '',
+    /paused due to failure/,
+  );
+});
