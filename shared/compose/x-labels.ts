@@ -11,7 +11,7 @@ export function labelsOfService(service: unknown): Readonly<Record<string, strin
 
 /**
  * Converts `x-cron` to labels. It is a schedule such as `"0 3 * * *"`, or a mapping with `schedule` and the other
- * settings in `docs/jobs.md`.
+ * settings in `docs/guides/jobs.md`.
  */
 function cronLabels(cron: unknown): Readonly<Record<string, string>> {
   if (cron === undefined || cron === null) return {};

@@ -31,7 +31,7 @@ export type Scenario = (engine: Engine) => Promise<void>;
 export type SuiteOptions = Readonly<{
   /** Up to three characters, unique among the test files. */
   name: string;
-  /** The section of docs/compatibility.md that this file owns. A full run fails if a pattern there matches nothing. */
+  /** The section of docs/reference/compatibility.md that this file owns. A full run fails if a pattern there matches nothing. */
   section?: string;
   /** Whether each engine starts as the manager of a new cluster. */
   swarm?: boolean;
@@ -45,7 +45,7 @@ export type SuiteOptions = Readonly<{
 
 /**
  * Starts dockerd and Shoal on hosts of their own for one test file. Returns a function that declares a test: it runs a scenario
- * on all engines at once, and fails on each difference between their observations that docs/compatibility.md does not list.
+ * on all engines at once, and fails on each difference between their observations that docs/reference/compatibility.md does not list.
  */
 export function differentialSuite(options: SuiteOptions): (title: string, run: Scenario) => void {
   if (!REFERENCE_VERSION.test(execFileSync(DOCKERD, ['--version']).toString())) {
@@ -97,7 +97,7 @@ export function differentialSuite(options: SuiteOptions): (title: string, run: S
       }
       const lines = [...unlisted.values()];
       if (lines.length > 0) t.log(lines.join('\n'));
-      t.is(lines.length, 0, 'differences that docs/compatibility.md does not list');
+      t.is(lines.length, 0, 'differences that docs/reference/compatibility.md does not list');
     });
   };
 }
