@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { Access, accessDeps } from '../../autoscaler/sources/io/access.ts';
+import { Access, accessDeps } from '../../outbound/io/dialer.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenBackupStore } from '../backup-store.ts';
 import { FolderStore } from './folder-store.ts';

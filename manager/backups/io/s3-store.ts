@@ -7,12 +7,12 @@ import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
-import type { Credentials } from '../../autoscaler/sources/credentials.ts';
-import { type Access, sourceError } from '../../autoscaler/sources/io/access.ts';
-import { tlsOptions } from '../../autoscaler/sources/io/tls.ts';
 import { addressOf } from '../../model/address.ts';
 import type { BackupTarget } from '../../model/backup-target.ts';
 import { s3Keys } from '../../model/s3-keys.ts';
+import type { Credentials } from '../../outbound/credentials.ts';
+import { type Access, sourceError } from '../../outbound/io/dialer.ts';
+import { tlsOptions } from '../../outbound/io/tls.ts';
 import type { BackupStore, StoreSecrets } from '../backup-store.ts';
 import { errorText, isLocked, listKeys, type S3Query, type S3Response } from '../s3-responses.ts';
 

@@ -5,7 +5,6 @@ import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/a
 import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import { PROVIDER_LABEL, parseProvider } from '../../access/provider.ts';
-import { resolveAddress, type ServiceLookup } from '../../autoscaler/sources/resolve.ts';
 import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
 import {
   type Address,
@@ -15,6 +14,7 @@ import {
   parseNatsUrls,
   parseRedisAddresses,
 } from '../../model/address.ts';
+import { resolveAddress, type ServiceLookup } from '../../outbound/resolve.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hasScopePrefix } from './other-teams.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';

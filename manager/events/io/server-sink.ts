@@ -1,7 +1,7 @@
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import type { Credentials } from '../../autoscaler/sources/credentials.ts';
-import { type Access, sourceError } from '../../autoscaler/sources/io/access.ts';
 import type { Dial, Server } from '../../model/address.ts';
+import type { Credentials } from '../../outbound/credentials.ts';
+import { type Access, sourceError } from '../../outbound/io/dialer.ts';
 import type { CloudEvent } from '../cloud-event.ts';
 import type { Sink } from '../sink.ts';
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { Access, accessDeps } from '../../autoscaler/sources/io/access.ts';
 import { parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
+import { Access, accessDeps } from '../../outbound/io/dialer.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenSink } from '../sink.ts';
 import { natsPublisher } from './nats.ts';

@@ -7,13 +7,13 @@ import type {
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { addressOf, type Dial, parseHttpUrl } from '../../../model/address.ts';
 import { numberAt, parseJsonPath } from '../../../model/json-path.ts';
+import type { Credentials } from '../../../outbound/credentials.ts';
+import { type Access, fingerprint, sourceError } from '../../../outbound/io/dialer.ts';
+import { tlsOptions } from '../../../outbound/io/tls.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { Credentials } from '../credentials.ts';
 import type { Source } from '../follower.ts';
 import { READ_WITHIN_MS } from '../pace.ts';
 import { queryPath, valueOfAnswer } from '../prometheus.ts';
-import { type Access, fingerprint, sourceError } from './access.ts';
-import { tlsOptions } from './tls.ts';
 
 /** Maximum response size. Valid responses are small, and an endless one must not exhaust the leader's memory. */
 const MAX_ANSWER_BYTES = 1024 * 1024;

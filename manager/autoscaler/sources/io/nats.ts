@@ -8,13 +8,13 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import { type Dial, parseNatsUrls, type Server } from '../../../model/address.ts';
+import type { Credentials } from '../../../outbound/credentials.ts';
+import { type Access, fingerprint, sourceError } from '../../../outbound/io/dialer.ts';
+import { greetingOf } from '../../../outbound/io/nats-greeting.ts';
+import { tlsOptions } from '../../../outbound/io/tls.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { Credentials } from '../credentials.ts';
 import type { Source } from '../follower.ts';
 import { READ_WITHIN_MS } from '../pace.ts';
-import { type Access, fingerprint, sourceError } from './access.ts';
-import { greetingOf } from './nats-greeting.ts';
-import { tlsOptions } from './tls.ts';
 
 /** Ping interval. An unresponsive server is detected after two intervals. */
 const PING_EVERY_MS = 5_000;

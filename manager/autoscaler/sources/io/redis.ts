@@ -12,8 +12,10 @@ import {
   SENTINEL_PORT,
   type Server,
 } from '../../../model/address.ts';
+import type { Credentials } from '../../../outbound/credentials.ts';
+import { type Access, fingerprint, sourceError } from '../../../outbound/io/dialer.ts';
+import { tlsOptions } from '../../../outbound/io/tls.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { Credentials } from '../credentials.ts';
 import type { Source } from '../follower.ts';
 import { READ_WITHIN_MS } from '../pace.ts';
 import {
@@ -24,8 +26,6 @@ import {
   movedTo,
   type RedisCall,
 } from '../redis.ts';
-import { type Access, fingerprint, sourceError } from './access.ts';
-import { tlsOptions } from './tls.ts';
 
 type RedisMetric = RedisListMetric | RedisStreamMetric;
 

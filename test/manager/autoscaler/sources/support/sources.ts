@@ -1,6 +1,6 @@
 import type { Source } from '../../../../../manager/autoscaler/sources/follower.ts';
-import { Access } from '../../../../../manager/autoscaler/sources/io/access.ts';
-import { Names } from '../../../../../manager/autoscaler/sources/io/names.ts';
+import { Access } from '../../../../../manager/outbound/io/dialer.ts';
+import { Names } from '../../../../../manager/outbound/io/dns-cache.ts';
 import { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 

@@ -3,8 +3,8 @@ import {
   type Resolution,
   resolveAddress,
   type ServiceLookup,
-} from '../../../../manager/autoscaler/sources/resolve.ts';
-import { type PortConfig, Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../manager/outbound/resolve.ts';
+import { type PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 
 type Ports = Partial<PortConfig>[];
 

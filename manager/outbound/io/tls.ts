@@ -6,7 +6,7 @@ import {
   type PeerCertificate,
   type SecureContext,
 } from 'node:tls';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import type { Credentials } from '../credentials.ts';
 
 /** Size of the context cache. A context holds all parsed roots, and sources use only a few distinct ones. */

@@ -1,15 +1,15 @@
 import { createHmac, randomBytes } from 'node:crypto';
-import type { Clock } from '../../../../shared/clock.ts';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
-import { redact } from '../../../../shared/redact.ts';
-import type { Address, Dial } from '../../../model/address.ts';
-import { secretData } from '../../../model/secret-data.ts';
-import type { ReadView } from '../../../store/types.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import { redact } from '../../../shared/redact.ts';
+import type { Address, Dial } from '../../model/address.ts';
+import { secretData } from '../../model/secret-data.ts';
+import type { ReadView } from '../../store/types.ts';
 import { type Credentials, credentialsOf, hiddenOf, type SecretLookup } from '../credentials.ts';
 import { resolveAddress, type ServiceLookup } from '../resolve.ts';
-import { Names } from './names.ts';
+import { Names } from './dns-cache.ts';
 
 export type AccessDeps = Readonly<{
   services: ServiceLookup;

@@ -1,5 +1,5 @@
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Address } from '../../model/address.ts';
+import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Address } from '../model/address.ts';
 
 /** Set by `docker stack deploy`. */
 const STACK_LABEL = 'com.docker.stack.namespace';

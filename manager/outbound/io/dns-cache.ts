@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import type { Clock } from '../../../../shared/clock.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 
 const KEEP_MS = 10_000;
 /** Maximum concurrent lookups. Each occupies one of the four libuv threads, which file I/O also needs. */
