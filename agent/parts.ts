@@ -12,6 +12,7 @@ import { newId } from '../shared/ids.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
 import { LIB_FOLDER } from '../shared/io/lib-folder.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
+import { SERVICE_ID_LABEL } from '../shared/labels/names.ts';
 import type { Log } from '../shared/log.ts';
 import { isHttpLogDriver } from '../shared/model/logging/http-log-options.ts';
 import { TaskServer } from './api/relay/io/task-server.ts';
@@ -26,7 +27,6 @@ import { describeBy, endTasks, type HostParts } from './cluster/node/io/host-wor
 import { NodeStore } from './cluster/node/io/node-store.ts';
 import { startSide } from './cluster/node/io/start-side.ts';
 import { NodeMembership } from './cluster/node/membership.ts';
-import { SERVICE_ID_LABEL } from './cluster/task/container-config.ts';
 import { HealthBook } from './containers/common/health-book.ts';
 import { hostNameFiles } from './containers/common/io/name-files.ts';
 import { VolumeClaims } from './containers/common/volume-claims.ts';

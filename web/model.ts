@@ -1,3 +1,4 @@
+import { STACK_LABEL } from '../shared/labels/names.ts';
 import type { NodeJson, NodeLoadJson, PortJson, ServiceJson, TaskJson } from './types.ts';
 
 /** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
@@ -70,9 +71,6 @@ export type Cluster = Readonly<{
   /** Service and node names by ID, for displaying tasks. */
   names: ReadonlyMap<string, string>;
 }>;
-
-/** The label on every object that `docker stack deploy` creates. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
 const FAILED = new Set(['failed', 'rejected', 'orphaned']);

@@ -1,4 +1,5 @@
-import { imageName, type Level, STACK_LABEL } from './model.ts';
+import { COMPOSE_PROJECT_LABEL, STACK_LABEL, TASK_ID_LABEL } from '../shared/labels/names.ts';
+import { imageName, type Level } from './model.ts';
 import type { ContainerJson, FileJson, NetworkJson, VolumeJson } from './types.ts';
 
 /** A row in the list of networks, volumes, secrets, configs or containers. */
@@ -95,7 +96,7 @@ const LEVELS: Readonly<Record<string, Level>> = {
 /** Returns rows for the standalone containers on this host. Task containers are shown with their services instead. */
 export function containerRows(containers: readonly ContainerJson[]): readonly ObjectRow[] {
   return containers
-    .filter(({ Labels }) => Labels?.['com.docker.swarm.task.id'] === undefined)
+    .filter(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined)
     .map((container): ObjectRow => {
       const ports = (container.Ports ?? []).flatMap(({ PublicPort, PrivatePort }) =>
         PublicPort ? `${PublicPort}:${PrivatePort}` : [],
@@ -106,7 +107,7 @@ export function containerRows(containers: readonly ContainerJson[]): readonly Ob
         kind: container.State,
         level: LEVELS[container.State] ?? 'off',
         details: [imageName(container.Image), container.Status, ...new Set(ports)].join(' · '),
-        stack: container.Labels?.['com.docker.compose.project'] ?? '',
+        stack: container.Labels?.[COMPOSE_PROJECT_LABEL] ?? '',
         atMs: container.Created * 1000,
         isFixed: false,
       };

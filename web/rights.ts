@@ -1,6 +1,6 @@
 import type { Caller } from '../shared/access/caller.ts';
 import { can, missingRight } from '../shared/access/can.ts';
-import { STACK_LABEL } from './model.ts';
+import { STACK_LABEL } from '../shared/labels/names.ts';
 
 export type OtherManager = Readonly<{ nodeId: string; url: string }>;
 

@@ -17,8 +17,6 @@ export type NamedImage = Readonly<{
   pulled: boolean;
 }>;
 
-/** Label for a name whose image was pulled from or pushed to the registry in that name. */
-export const PULLED_LABEL = 'shoal.pulled';
 const DANGLING = 'dangling@';
 
 /** Returns the placeholder name that keeps an untagged image from being garbage collected until it is removed. */

@@ -1,10 +1,5 @@
 import type { Descriptor, Index, Manifest } from './manifest.ts';
 
-/**
- * Label for a manifest that was created on this host. No registry has published its digest, so a push may change it.
- */
-export const MADE_LABEL = 'shoal.made';
-
 /** Returns the label that links a configuration to its snapshot for containerd's garbage collector. */
 export function configLabels(snapshotter: string, chainId: string): Record<string, string> {
   // Without this label, the unpacked layers are collected as soon as their lease ends.

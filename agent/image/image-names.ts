@@ -1,7 +1,8 @@
 import type { Clock } from '../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
+import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
-import { danglingName, isDangling, type NamedImage, PULLED_LABEL } from './catalog.ts';
+import { danglingName, isDangling, type NamedImage } from './catalog.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
 import type { Descriptor } from './manifest.ts';
 import { parseReference } from './reference.ts';

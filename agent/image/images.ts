@@ -1,5 +1,6 @@
 import type { Clock } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { digestOfName } from '../../shared/model/image/image-digest.ts';
@@ -13,7 +14,6 @@ import {
   type NamedImage,
   namesOf,
   noSuchImage,
-  PULLED_LABEL,
   planRemoval,
   savedNames,
 } from './catalog.ts';

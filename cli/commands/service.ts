@@ -1,3 +1,4 @@
+import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import { BUILD_FLAGS, buildFor, buildOptions } from '../build/build.ts';
 import { one, some, UsageError } from '../command-line/arguments.ts';
@@ -93,7 +94,9 @@ const create = command({
     printLine(ID);
     Warnings?.forEach(warn);
     // A scheduled job does not start tasks yet, so there is nothing to wait for.
-    const hasToRun = !(flags.label ?? []).some((label) => label.startsWith('cron.schedule='));
+    const hasToRun = !(flags.label ?? []).some((label) =>
+      label.startsWith(`${CRON_SCHEDULE_LABEL}=`),
+    );
     if (!flags.detach && hasToRun) await converge(engine, ID);
   },
 });

@@ -1,5 +1,5 @@
 import { removeStack } from '../../shared/compose/apply.ts';
-import { STACK_LABEL } from '../../shared/compose/spec.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { one, some, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { WAITING, withinMs } from '../command-line/waiting.ts';

@@ -1,25 +1,24 @@
 import { nextForceUpdate } from '../../shared/json-integers.ts';
+import { CRON_SCHEDULE_LABEL, CRON_TIME_ZONE_LABEL } from '../../shared/labels/names.ts';
 import type { ServiceJson, ServiceSpecJson } from '../engine/types.ts';
 import { ageText } from '../terminal/table.ts';
 import { modeText, replicasText } from './job-progress.ts';
 
-const LABEL = 'cron.schedule';
-
 /** Reports whether the service is a job that runs on a schedule. */
 export function hasSchedule({ Spec }: ServiceJson): boolean {
   const isJob = (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
-  return isJob && Spec.Labels?.[LABEL] !== undefined;
+  return isJob && Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
 }
 
 /** Formats the output of `service explain NAME` for a scheduled job. */
 export function cronText(service: ServiceJson, nowMs: number): string {
   const { Spec, JobStatus } = service;
-  const zone = Spec.Labels?.['cron.time-zone'] ?? 'UTC';
+  const zone = Spec.Labels?.[CRON_TIME_ZONE_LABEL] ?? 'UTC';
   const last = JobStatus?.LastExecution;
   const next = JobStatus?.NextExecution;
   return [
     `${Spec.Name}: ${modeText(service)}, ${replicasText(service)}`,
-    `Schedule: ${Spec.Labels?.[LABEL]} (${zone})`,
+    `Schedule: ${Spec.Labels?.[CRON_SCHEDULE_LABEL]} (${zone})`,
     last === undefined
       ? 'Last run: none yet'
       : `Last run: ${last}, ${ageText(nowMs - Date.parse(last))} ago`,

@@ -1,6 +1,6 @@
+import { MIGRATE_SOURCE_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { convertMounts } from './convert-mounts.ts';
 import type { Container, Endpoint, Labels } from './docker-types.ts';
-import { SOURCE } from './marks.ts';
 
 export type ConvertedContainer = Readonly<{
   name: string;
@@ -11,7 +11,7 @@ export type ConvertedContainer = Readonly<{
 
 /** Reports whether a container is a Swarm task. Tasks are migrated through their services. */
 export function isTask({ Config }: Container): boolean {
-  return Config.Labels?.['com.docker.swarm.task.id'] !== undefined;
+  return Config.Labels?.[TASK_ID_LABEL] !== undefined;
 }
 
 export const nameOf = ({ Name }: Pick<Container, 'Name'>): string => Name.replace(/^\//, '');
@@ -93,7 +93,7 @@ export function convertContainer(
       Entrypoint: Config.Entrypoint?.length ? Config.Entrypoint : [''],
       // Inspect lists the image's exposed ports, but a create request cannot combine them with this network mode.
       ...(joinsContainer && { ExposedPorts: {} }),
-      Labels: { ...Config.Labels, [SOURCE]: Id },
+      Labels: { ...Config.Labels, [MIGRATE_SOURCE_LABEL]: Id },
       HostConfig: {
         ...kept,
         ...(MaskedPaths && !isDefaultMask(MaskedPaths) && { MaskedPaths }),

@@ -1,6 +1,7 @@
 import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
+import { MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
 import type { Mount, ServiceSpec } from './docker-types.ts';
-import { restarted, SOURCE } from './marks.ts';
+import { restarted } from './marks.ts';
 
 /** Lookup tables for resolving the references in a service spec. */
 export type ServiceNames = Readonly<{
@@ -52,7 +53,7 @@ export function convertService(
   const Constraints = isHeld ? [...own, `node.hostname==${home}`] : own;
   const body: ServiceSpec = {
     ...spec,
-    Labels: { ...spec.Labels, [SOURCE]: digest },
+    Labels: { ...spec.Labels, [MIGRATE_SOURCE_LABEL]: digest },
     TaskTemplate: {
       ...task,
       ...(Constraints.length > 0 && { Placement: { ...task.Placement, Constraints } }),

@@ -1,28 +1,10 @@
+import { MIGRATE_BEFORE_LABEL, MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
 import type { Labels, Service, ServiceSpec } from './docker-types.ts';
 
-/**
- * Labels that record the progress of a migration. The state is stored in the objects themselves, so a migration can be
- * resumed or rolled back from any host.
- */
+// The `shoal.migrate.*` labels record the progress of a migration. The state is stored in the objects themselves, so a
+// migration can be resumed or rolled back from any host.
 
-/** Identifies the original of a migrated object: a digest of the spec for a service, or the ID for a container. */
-export const SOURCE = 'shoal.migrate.source';
-/** Set on copied volumes. The value is `whole`, or `in-use` if the files could change during the copy. */
-export const COPY = 'shoal.migrate.copy';
-/**
- * Set on copied volumes. The value is a comma-separated list of the running containers that were stopped for the copy.
- */
-export const STOPPED = 'shoal.migrate.stopped';
-/**
- * Set on migrated containers that should run because their originals did. A run can be interrupted before it starts
- * them.
- */
-export const STARTS = 'shoal.migrate.starts';
-/** Set on Swarm services that the migration stopped. The value records how they ran before. */
-export const BEFORE = 'shoal.migrate.before';
-/** Set on the temporary helper objects that the migration creates in Docker. */
-export const HELPER = 'shoal.migrate.helper';
-/** The value of `SOURCE` on services that a rollback stopped. */
+/** The value of `MIGRATE_SOURCE_LABEL` on services that a rollback stopped. */
 export const PARKED = 'parked';
 
 /** The state of a Swarm service before the migration stopped it. */
@@ -36,16 +18,19 @@ export type Before = Readonly<{
 const NOWHERE = 'node.id==stopped-by-shoal-migrate';
 
 export function beforeOf({ Labels }: ServiceSpec): Before | undefined {
-  const text = Labels?.[BEFORE];
+  const text = Labels?.[MIGRATE_BEFORE_LABEL];
   return text === undefined ? undefined : (JSON.parse(text) as Before);
 }
 
-/** Returns a spec that runs no tasks, with the previous state recorded in the `BEFORE` label. */
+/** Returns a spec that runs no tasks, with the previous state recorded in `MIGRATE_BEFORE_LABEL`. */
 export function stopped(spec: ServiceSpec, hosts: readonly string[]): ServiceSpec {
   if (beforeOf(spec) !== undefined) return spec;
   const replicas = spec.Mode?.Replicated === undefined ? {} : { replicas: replicasOf(spec) };
   const before: Before = { ...replicas, hosts };
-  const marked = { ...spec, Labels: { ...spec.Labels, [BEFORE]: JSON.stringify(before) } };
+  const marked = {
+    ...spec,
+    Labels: { ...spec.Labels, [MIGRATE_BEFORE_LABEL]: JSON.stringify(before) },
+  };
   return withoutTasks(marked);
 }
 
@@ -57,7 +42,7 @@ export function restarted(spec: ServiceSpec): ServiceSpec {
   const constraints = (Placement?.Constraints ?? []).filter((each) => each !== NOWHERE);
   return {
     ...spec,
-    Labels: without(spec.Labels, BEFORE),
+    Labels: without(spec.Labels, MIGRATE_BEFORE_LABEL),
     ...(before.replicas !== undefined && { Mode: { Replicated: { Replicas: before.replicas } } }),
     TaskTemplate: {
       ...spec.TaskTemplate,
@@ -70,7 +55,7 @@ export function restarted(spec: ServiceSpec): ServiceSpec {
 export function parked(spec: ServiceSpec): ServiceSpec {
   return withoutTasks({
     ...spec,
-    Labels: { ...spec.Labels, [SOURCE]: PARKED },
+    Labels: { ...spec.Labels, [MIGRATE_SOURCE_LABEL]: PARKED },
     EndpointSpec: { ...spec.EndpointSpec, Ports: [] },
   });
 }

@@ -1,3 +1,9 @@
+import {
+  MIGRATE_SOURCE_LABEL,
+  MIGRATE_STARTS_LABEL,
+  MIGRATE_STOPPED_LABEL,
+  SERVICE_NAME_LABEL,
+} from '../../shared/labels/names.ts';
 import { canonical } from './canonical.ts';
 import {
   type ConvertedContainer,
@@ -12,7 +18,7 @@ import { type ConvertedService, convertService, localVolumes } from './convert-s
 import type { Container, Service } from './docker-types.ts';
 import type { Sharing } from './groups.ts';
 import { isCalled } from './image-names.ts';
-import { beforeOf, isMeantToRun, restarted, SOURCE, STARTS, STOPPED } from './marks.ts';
+import { beforeOf, isMeantToRun, restarted } from './marks.ts';
 import type { Options } from './plan-types.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
 
@@ -141,11 +147,14 @@ export function containerMember(
       HostPort ? [`port ${HostPort}/${port.split('/')[1] ?? 'tcp'}`] : [],
     ),
   );
-  const successor = successors.find(({ Config }) => Config.Labels?.[SOURCE] === old.Id);
+  const successor = successors.find(
+    ({ Config }) => Config.Labels?.[MIGRATE_SOURCE_LABEL] === old.Id,
+  );
   const wasStopped =
     successor === undefined
       ? wasStoppedForCopy(old, here)
-      : successor.State.Status === 'created' && successor.Config.Labels?.[STARTS] !== undefined;
+      : successor.State.Status === 'created' &&
+        successor.Config.Labels?.[MIGRATE_STARTS_LABEL] !== undefined;
   return {
     kind: 'container',
     name: containerKey(converted.name),
@@ -170,7 +179,7 @@ export function containerMember(
 /** Whether a run of this command stopped the container to copy its volumes. */
 export function wasStoppedForCopy(old: Container, here: NewWorld['volumes']): boolean {
   return volumesOf(old).some((name) =>
-    here.get(name)?.labels[STOPPED]?.split(',').includes(nameOf(old)),
+    here.get(name)?.labels[MIGRATE_STOPPED_LABEL]?.split(',').includes(nameOf(old)),
   );
 }
 
@@ -179,7 +188,7 @@ export function usersOf(volume: string, containers: readonly Container[]): strin
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))
     .map((one) => {
-      const service = one.Config.Labels?.['com.docker.swarm.service.name'];
+      const service = one.Config.Labels?.[SERVICE_NAME_LABEL];
       return isTask(one) && service ? serviceKey(service) : containerKey(nameOf(one));
     });
 }
@@ -194,7 +203,7 @@ export function standing(member: Member, now: NewWorld): 'none' | 'same' | 'chan
       ? now.services.find(({ Spec }) => Spec.Name === member.title)?.Spec.Labels
       : now.containers.find((one) => nameOf(one) === member.title)?.Config.Labels;
   if (labels === undefined) return 'none';
-  const source = labels?.[SOURCE];
+  const source = labels?.[MIGRATE_SOURCE_LABEL];
   if (source === undefined) return 'foreign';
   return source === (member.kind === 'service' ? member.digest : member.old.Id)
     ? 'same'

@@ -1,5 +1,5 @@
+import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { groupsOf } from './groups.ts';
-import { STARTS } from './marks.ts';
 import { type ContainerMember, type Member, type ServiceMember, standing } from './members.ts';
 import type { ContainerJob, Group, Item, ServiceJob } from './plan-types.ts';
 import { type Block, blockedVolumes, type Context, planVolume } from './plan-volumes.ts';
@@ -40,8 +40,7 @@ export function planGroups(
   const context: MemberContext = { ...shared, stopping };
   const volumes = old.volumes
     .filter(({ Name, Labels }) => {
-      const isAnonymous =
-        /^[0-9a-f]{64}$/.test(Name) || Labels?.['com.docker.volume.anonymous'] === '';
+      const isAnonymous = /^[0-9a-f]{64}$/.test(Name) || Labels?.[ANONYMOUS_VOLUME_LABEL] === '';
       return (isAll && !isAnonymous) || members.some((one) => one.volumes.includes(Name));
     })
     .map((volume) => planVolume(volume, context, members, blocked.get(volume.Name)));
@@ -148,7 +147,9 @@ function planContainer(
     ...(starts ? [] : ['is not started: the old one does not run']),
   ];
   const { body } = member.converted;
-  const marked = starts ? { ...body, Labels: { ...body.Labels, [STARTS]: '' } } : body;
+  const marked = starts
+    ? { ...body, Labels: { ...body.Labels, [MIGRATE_STARTS_LABEL]: '' } }
+    : body;
   return {
     ...item,
     verdict: 'make',

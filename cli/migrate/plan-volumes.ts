@@ -1,6 +1,6 @@
+import { MIGRATE_COPY_LABEL, MIGRATE_STOPPED_LABEL } from '../../shared/labels/names.ts';
 import { volumesOf } from './convert-container.ts';
 import type { Container, Volume } from './docker-types.ts';
-import { COPY, STOPPED } from './marks.ts';
 import { type Member, usersOf } from './members.ts';
 import type { Item, Options, VolumeJob } from './plan-types.ts';
 import type { NewVolume, NewWorld, OldWorld } from './worlds.ts';
@@ -63,8 +63,8 @@ export function planVolume(
           : [],
       );
       const marks = {
-        ...(copies && { [COPY]: busy === '' ? 'whole' : 'in-use' }),
-        ...(stopped.length > 0 && { [STOPPED]: stopped.join(',') }),
+        ...(copies && { [MIGRATE_COPY_LABEL]: busy === '' ? 'whole' : 'in-use' }),
+        ...(stopped.length > 0 && { [MIGRATE_STOPPED_LABEL]: stopped.join(',') }),
       };
       const here = now.volumes.get(Name);
       const notes = [
@@ -94,7 +94,7 @@ function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
   if (!isFolder(volume)) return here === undefined ? 'make' : 'there';
   const isBusy = busyUsers(volume, context).length > 0;
   if (here !== undefined && !here.isEmpty) {
-    const copy = here.labels[COPY];
+    const copy = here.labels[MIGRATE_COPY_LABEL];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
     // This copy was left by a rollback. A replacement must not start on it while the original has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';

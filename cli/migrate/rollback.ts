@@ -1,5 +1,6 @@
+import { MIGRATE_SOURCE_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { nameOf } from './convert-container.ts';
-import { beforeOf, SOURCE, STARTS } from './marks.ts';
+import { beforeOf } from './marks.ts';
 import { wasStoppedForCopy } from './members.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
 
@@ -20,18 +21,21 @@ export function rollback(old: OldWorld, now: NewWorld, only: readonly string[]):
     .filter(({ Spec }) => beforeOf(Spec) !== undefined)
     .map(({ ID, Spec }): Return => {
       const here = now.services.find((one) => one.Spec.Name === Spec.Name);
-      const isOurs = here?.Spec.Labels?.[SOURCE] !== undefined;
+      const isOurs = here?.Spec.Labels?.[MIGRATE_SOURCE_LABEL] !== undefined;
       return { kind: 'service', name: Spec.Name, old: ID, here: isOurs ? here.ID : undefined };
     });
   const containers = old.containers.flatMap((source): Return[] => {
     if (source.State.Running) return [];
     const item = { kind: 'container', name: nameOf(source), old: source.Id } as const;
-    const here = now.containers.find(({ Config }) => Config.Labels?.[SOURCE] === source.Id);
+    const here = now.containers.find(
+      ({ Config }) => Config.Labels?.[MIGRATE_SOURCE_LABEL] === source.Id,
+    );
     if (here === undefined) {
       return wasStoppedForCopy(source, now.volumes) ? [{ ...item, here: undefined }] : [];
     }
     // Also roll back a replacement that failed or never started.
-    const isMeantToRun = here.State.Running || here.Config.Labels?.[STARTS] !== undefined;
+    const isMeantToRun =
+      here.State.Running || here.Config.Labels?.[MIGRATE_STARTS_LABEL] !== undefined;
     const { RestartPolicy: restartPolicy = {} } = here.HostConfig;
     return isMeantToRun ? [{ ...item, here: here.Id, restartPolicy }] : [];
   });

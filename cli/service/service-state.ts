@@ -1,4 +1,5 @@
 import type { Wait } from '../../shared/compose/stack.ts';
+import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import type { ServiceJson, TaskJson } from '../engine/types.ts';
 import { completions } from '../jobs/job-progress.ts';
 
@@ -39,7 +40,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const isDone = job
     ? job.total > 0 && job.done >= job.total
     : states.includes('complete') && hasEnded;
-  const hasSchedule = Spec.Labels?.['cron.schedule'] !== undefined;
+  const hasSchedule = Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
   const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
   const isReady = job
     ? isDone || hasSchedule

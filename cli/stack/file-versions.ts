@@ -1,5 +1,5 @@
 import type { FileBody } from '../../shared/compose/plan.ts';
-import { FIRST_NAME_LABEL } from '../../shared/model/container/named-files.ts';
+import { VERSION_LABEL, VERSION_OF_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { contentVersion } from './io/content-version.ts';
@@ -19,17 +19,11 @@ export type FileObject = Readonly<{
   }>;
 }>;
 
-/**
- * Secrets and configs are immutable, so new content is stored as a new object named `NAME.VERSION`. This label holds
- * the version, and `FIRST_NAME_LABEL` holds the original name.
- */
-const VERSION_LABEL = 'shoal.version';
-
-export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[FIRST_NAME_LABEL] ?? Spec.Name;
+export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
 
 /** Returns the user-defined labels of an object, without the versioning labels. */
 export function ownLabels({ Spec }: Pick<FileObject, 'Spec'>): Readonly<Record<string, string>> {
-  const { [VERSION_LABEL]: _version, [FIRST_NAME_LABEL]: _first, ...labels } = Spec.Labels ?? {};
+  const { [VERSION_LABEL]: _version, [VERSION_OF_LABEL]: _first, ...labels } = Spec.Labels ?? {};
   return labels;
 }
 
@@ -83,7 +77,7 @@ export async function fileVersion(
       Labels: {
         ...labels,
         [VERSION_LABEL]: version,
-        ...(own !== name && { [FIRST_NAME_LABEL]: name }),
+        ...(own !== name && { [VERSION_OF_LABEL]: name }),
       },
       Data,
       ...(driver && { Driver: driver }),

@@ -5,10 +5,11 @@ import { loadCompose } from '../../shared/compose/load.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
 import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
-import { IMAGE_LABEL, type ServiceSpec, STACK_LABEL } from '../../shared/compose/spec.ts';
+import type { ServiceSpec } from '../../shared/compose/spec.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import { isSameImageName } from '../../shared/model/image/image-digest.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
@@ -141,7 +142,7 @@ function presentImages(
   stack: string,
   specs: readonly ServiceSpec[],
 ): ReadonlyMap<string, string> {
-  const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[IMAGE_LABEL]]));
+  const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[STACK_IMAGE_LABEL]]));
   return new Map(
     reading(() => buildsOfCompose(tree, stack, variables)).map(({ service, repository }) => [
       service,
@@ -276,7 +277,9 @@ function runsAgain(
   return after.services
     .filter(({ Name, Mode, Labels }) => {
       const isJob = Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined;
-      return isJob && there.has(Name) && !done.has(Name) && Labels?.['cron.schedule'] === undefined;
+      return (
+        isJob && there.has(Name) && !done.has(Name) && Labels?.[CRON_SCHEDULE_LABEL] === undefined
+      );
     })
     .map(({ Name }) => ({ kind: 'update', name: Name, replaces: true, change: (spec) => spec }));
 }

@@ -2,6 +2,7 @@ import { exact, flag, list, text, texts } from '../../shared/codec.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/access.ts';
 import type { ProviderAccount, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL } from '../../shared/labels/names.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { precondition } from '../model/refuse.ts';
 import { secretData } from '../model/secret-data.ts';
@@ -9,9 +10,6 @@ import type { ReadView } from '../store/types.ts';
 import { CLIENT_AUTH_METHODS, type ClientAuthMethod } from './client-auth.ts';
 import { userBoundTo } from './provider-account.ts';
 import { checkedSpec } from './users.ts';
-
-/** The label that marks the config which holds the OpenID Connect identity provider's settings. */
-export const PROVIDER_LABEL = 'shoal.sign-in';
 
 type GroupRights = Readonly<{ group: string; rights: UserSpec }>;
 
@@ -126,7 +124,7 @@ export class ProviderSignIn {
 
   #settings(): ProviderSettings | undefined {
     const [config] = [...this.#view.all('config')]
-      .filter(({ spec }) => spec?.labels[PROVIDER_LABEL] !== undefined)
+      .filter(({ spec }) => spec?.labels[SIGN_IN_LABEL] !== undefined)
       .sort((a, b) => ((a.spec?.name ?? '') < (b.spec?.name ?? '') ? -1 : 1));
     return config?.spec && parseProvider(config.spec.data);
   }

@@ -6,11 +6,11 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { PARTITION_LABEL } from '../../shared/model/service/partition.ts';
+import { PARTITION_LABEL, REBALANCE_AFTER_LABEL } from '../../shared/labels/names.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { displayName, find } from '../model/find.ts';
-import { REBALANCE_LABEL, rebalancePolicyOf } from '../model/rebalance-labels.ts';
+import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { judge, type RebalanceView } from '../rebalancer/judge.ts';
@@ -66,7 +66,7 @@ function explainRebalancing(view: RebalanceView, service: Service): string {
   if (verdict.kind === 'held') return `no task moves by itself now: ${verdict.reason}`;
   const { length } = verdict.moves;
   if (length === 0) return 'it is as even as the room on the nodes allows';
-  const after = service.spec?.labels[REBALANCE_LABEL];
+  const after = service.spec?.labels[REBALANCE_AFTER_LABEL];
   return `${length} ${length === 1 ? 'task moves' : 'tasks move'} once nodes and tasks are quiet for ${after}`;
 }
 

@@ -1,13 +1,14 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { Config, ConfigSpec, Secret, SecretSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
+import { EVENT_SINK_LABEL, SIGN_IN_LABEL } from '../../shared/labels/names.ts';
 import { SECRET_DRIVERS_FEATURE } from '../../shared/model/cluster/features.ts';
 import { MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { PLUGIN_NAME } from '../../shared/plugins/plugin-file.ts';
-import { PROVIDER_LABEL, parseProvider } from '../access/provider.ts';
-import { parseSink, SINK_LABEL } from '../events/settings.ts';
+import { parseProvider } from '../access/provider.ts';
+import { parseSink } from '../events/settings.ts';
 import { requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { invalid, outOfSequence } from '../model/refuse.ts';
@@ -112,8 +113,8 @@ function checkFileSpec(kind: FileKind, spec: FileSpec): void {
  */
 function checkSettings(kind: FileKind, { labels, data }: Pick<FileSpec, 'labels' | 'data'>): void {
   if (kind !== 'config') return;
-  if (labels[SINK_LABEL] !== undefined) parseSink(data);
-  if (labels[PROVIDER_LABEL] !== undefined) parseProvider(data);
+  if (labels[EVENT_SINK_LABEL] !== undefined) parseSink(data);
+  if (labels[SIGN_IN_LABEL] !== undefined) parseProvider(data);
 }
 
 function servicesUsing(view: ReadView, kind: FileKind, id: string, name: string): string[] {

@@ -7,11 +7,11 @@ import type {
   Service,
   ServiceSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { ALLOW_FROM_LABEL } from '../../shared/labels/names.ts';
 import { metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
-import { ALLOW_FROM_LABEL } from '../../shared/model/service/allow-from.ts';
 import { invalid, precondition } from '../model/refuse.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';

@@ -2,7 +2,8 @@ import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type JsonFields, textOf } from '../../shared/json-fields.ts';
-import { FIRST_NAME_LABEL, MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
+import { VERSION_OF_LABEL } from '../../shared/labels/names.ts';
+import { MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isHeld } from '../model/items.ts';
@@ -86,7 +87,7 @@ function requestOf(view: ReadView, { name, labels }: SecretSpec, task: Task): Js
   const endpoint = view.get('service', task.serviceId)?.spec?.endpoint;
   return {
     // Drivers look up values by name, so use the original name, not the versioned one that a stack generates.
-    SecretName: labels[FIRST_NAME_LABEL] ?? name,
+    SecretName: labels[VERSION_OF_LABEL] ?? name,
     SecretLabels: labels,
     ServiceID: task.serviceId,
     ServiceName: task.serviceName,

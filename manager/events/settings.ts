@@ -1,11 +1,9 @@
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { SourceAuth } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
+import { EVENT_SINK_LABEL } from '../../shared/labels/names.ts';
 import { decodeJsonText } from '../../shared/text.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../model/address.ts';
-
-/** A config with this label declares an event sink. */
-export const SINK_LABEL = 'shoal.event-sink';
 
 export type SinkTarget =
   | Readonly<{ kind: 'webhook'; url: string; signatureSecret: string }>
@@ -34,7 +32,7 @@ const KEYS: Readonly<Record<SinkTarget['kind'], readonly string[]>> = {
 };
 
 export function isSink(config: Config | undefined): boolean {
-  return config?.spec?.labels[SINK_LABEL] !== undefined;
+  return config?.spec?.labels[EVENT_SINK_LABEL] !== undefined;
 }
 
 /** Parses a sink config. Throws ShoalError `invalid-argument` with the name of the invalid key. */

@@ -7,7 +7,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL } from '../../shared/model/cluster/host-pool.ts';
+import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { type ClusterView, type Group, groupKey, plan } from '../scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../scheduler/usage.ts';
 

@@ -10,7 +10,7 @@ import {
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { POOL_HOST_LABEL } from '../../shared/model/cluster/host-pool.ts';
+import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { newJoinSecret } from '../../shared/pki/join-token.ts';
 import {

@@ -1,4 +1,5 @@
 import type { ClusterSpec, NetworkSpec, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { ALLOW_FROM_LABEL, PARTITION_LABEL } from '../../shared/labels/names.ts';
 import {
   BRIDGED_FEATURE,
   ENCRYPTION_FEATURE,
@@ -19,7 +20,6 @@ import { S3_OPTIONS, usesS3Options } from '../../shared/model/cluster/s3-options
 import { isBridgedToo } from '../../shared/model/network/bridged.ts';
 import { isEncrypted } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
-import { ALLOW_FROM_LABEL } from '../../shared/model/service/allow-from.ts';
 import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './refuse.ts';
@@ -33,7 +33,7 @@ const NAMES: Readonly<Record<string, string>> = {
   [IPV6_FEATURE]: 'networks with IPv6',
   [ENCRYPTION_FEATURE]: 'encrypted networks',
   [POLICIES_FEATURE]: 'policies between services',
-  [PARTITION_FEATURE]: 'shoal.partition',
+  [PARTITION_FEATURE]: PARTITION_LABEL,
   [NODE_LOCAL_FEATURE]: 'bridge, macvlan and ipvlan networks of the cluster',
   [BRIDGED_FEATURE]: 'network bridge beside others',
   [TASK_OPTIONS_FEATURE]: TASK_OPTIONS,

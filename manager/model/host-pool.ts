@@ -4,7 +4,7 @@ import {
   type Node,
   type PoolHost,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL } from '../../shared/model/cluster/host-pool.ts';
+import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { sameSecret } from '../../shared/pki/join-token.ts';
 
 /**

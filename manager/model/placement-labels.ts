@@ -1,8 +1,6 @@
+import { PLACE_PREFIX } from '../../shared/labels/names.ts';
 import { parseSpreadSubject, type Subject } from '../../shared/model/service/constraint.ts';
 import { nearest } from '../../shared/nearest.ts';
-
-/** The prefix of the service labels that extend the placement settings of Docker's API. */
-const PREFIX = 'shoal.place-';
 
 const MOST_PRIORITY = 1000;
 const MOST_DISPLACED = 100;
@@ -63,13 +61,13 @@ const WORDS: Words = {
 /** Returns an error message for each invalid placement label. */
 export function placementErrors(labels: Labels): string[] {
   return Object.entries(labels).flatMap(([label, text]) => {
-    if (!label.startsWith(PREFIX)) return [];
-    const key = label.slice(PREFIX.length);
+    if (!label.startsWith(PLACE_PREFIX)) return [];
+    const key = label.slice(PLACE_PREFIX.length);
     if (!isWord(key)) {
       const meant = nearest(key, Object.keys(WORDS));
-      const known = Object.keys(WORDS).map((word) => `${PREFIX}${word}`);
+      const known = Object.keys(WORDS).map((word) => `${PLACE_PREFIX}${word}`);
       const advice =
-        meant === undefined ? `use ${known.join(', ')}` : `did you mean ${PREFIX}${meant}?`;
+        meant === undefined ? `use ${known.join(', ')}` : `did you mean ${PLACE_PREFIX}${meant}?`;
       return [`${label} is unknown: ${advice}`];
     }
     if (WORDS[key].read(text.trim()) !== undefined) return [];
@@ -82,9 +80,9 @@ export function placementErrors(labels: Labels): string[] {
  * when the service is created or updated.
  */
 export function placementOf(labels: Labels): PlacementRules | undefined {
-  if (!Object.keys(labels).some((label) => label.startsWith(PREFIX))) return undefined;
+  if (!Object.keys(labels).some((label) => label.startsWith(PLACE_PREFIX))) return undefined;
   const read = <K extends keyof PlacementRules>(key: K): PlacementRules[K] => {
-    const text = labels[`${PREFIX}${key}`];
+    const text = labels[`${PLACE_PREFIX}${key}`];
     const word: Words[K] = WORDS[key];
     return (text === undefined ? undefined : word.read(text.trim())) ?? word.otherwise;
   };

@@ -1,9 +1,10 @@
 import { parseDuration } from '../../shared/docker/duration.ts';
+import {
+  REBALANCE_AFTER_LABEL,
+  REBALANCE_BUDGET_LABEL,
+  REBALANCE_PREFIX,
+} from '../../shared/labels/names.ts';
 import { nearest } from '../../shared/nearest.ts';
-
-/** The prefix of the service labels that enable automatic rebalancing of tasks across nodes. */
-const PREFIX = 'shoal.rebalance-';
-export const REBALANCE_LABEL = `${PREFIX}after`;
 
 const LEAST_MS = 5_000;
 const MOST_MS = 24 * 3_600_000;
@@ -38,26 +39,28 @@ const WORDS = {
   },
 } as const;
 type Word = keyof typeof WORDS;
-export type RebalanceLabel = `${typeof PREFIX}${Word}`;
+export type RebalanceLabel = `${typeof REBALANCE_PREFIX}${Word}`;
 
 /** Returns an error message for each invalid rebalancing label. */
 export function rebalanceErrors(labels: Labels): string[] {
   const errors = Object.entries(labels).flatMap(([label, text]) => {
-    if (!label.startsWith(PREFIX)) return [];
-    const key = label.slice(PREFIX.length);
+    if (!label.startsWith(REBALANCE_PREFIX)) return [];
+    const key = label.slice(REBALANCE_PREFIX.length);
     if (!isWord(key)) {
       const meant = nearest(key, Object.keys(WORDS));
       const advice =
         meant === undefined
-          ? `use ${PREFIX}after or ${PREFIX}budget`
-          : `did you mean ${PREFIX}${meant}?`;
+          ? `use ${REBALANCE_AFTER_LABEL} or ${REBALANCE_BUDGET_LABEL}`
+          : `did you mean ${REBALANCE_PREFIX}${meant}?`;
       return [`${label} is unknown: ${advice}`];
     }
     if (WORDS[key].read(text.trim()) !== undefined) return [];
     return [`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`];
   });
-  if (labels[`${PREFIX}budget`] !== undefined && labels[REBALANCE_LABEL] === undefined) {
-    errors.push(`${PREFIX}budget needs ${REBALANCE_LABEL}, for example ${REBALANCE_LABEL}=5m`);
+  if (labels[REBALANCE_BUDGET_LABEL] !== undefined && labels[REBALANCE_AFTER_LABEL] === undefined) {
+    errors.push(
+      `${REBALANCE_BUDGET_LABEL} needs ${REBALANCE_AFTER_LABEL}, for example ${REBALANCE_AFTER_LABEL}=5m`,
+    );
   }
   return errors;
 }
@@ -68,7 +71,7 @@ export function rebalanceErrors(labels: Labels): string[] {
  */
 export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
   const read = (key: Word) => {
-    const text = labels[`${PREFIX}${key}`];
+    const text = labels[`${REBALANCE_PREFIX}${key}`];
     return text === undefined ? undefined : WORDS[key].read(text.trim());
   };
   const afterMs = read('after');

@@ -1,5 +1,5 @@
 import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL } from '../../shared/model/cluster/host-pool.ts';
+import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';

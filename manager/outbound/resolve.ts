@@ -1,8 +1,6 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import type { Address } from '../model/address.ts';
-
-/** Set by `docker stack deploy`. */
-const STACK_LABEL = 'com.docker.stack.namespace';
 
 /** The service lookups that address resolution needs from the store. */
 export interface ServiceLookup {

@@ -5,6 +5,7 @@ import {
   type Platform,
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { PARTITION_LABEL } from '../../shared/labels/names.ts';
 import {
   PARTITION_FEATURE,
   SECRET_DRIVERS_FEATURE,
@@ -17,7 +18,7 @@ import {
   meetsConstraints,
   parseConstraints,
 } from '../../shared/model/service/constraint.ts';
-import { PARTITION_LABEL, partitionPolicyOf } from '../../shared/model/service/partition.ts';
+import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import { missingFeature } from '../model/network-needs.ts';
 import { TASK_OPTIONS, usesTaskOptions } from '../model/task-options.ts';
 import type { Filter, Seen } from './filter.ts';

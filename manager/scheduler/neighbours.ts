@@ -1,4 +1,4 @@
-import { STACK_LABEL } from '../../shared/compose/spec.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { type Subject, subjectValue } from '../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
 import type { ReadView } from '../store/types.ts';

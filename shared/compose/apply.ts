@@ -1,5 +1,6 @@
+import { STACK_LABEL } from '../labels/names.ts';
 import type { Step } from './plan.ts';
-import { type ServiceSpec, STACK_LABEL } from './spec.ts';
+import type { ServiceSpec } from './spec.ts';
 
 /** The subset of the Engine API that stack operations use. */
 export interface ClusterApi {

@@ -1,4 +1,5 @@
 import { messageOf } from '../errors.ts';
+import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { withTag } from '../model/image/image-digest.ts';
 import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
@@ -6,15 +7,13 @@ import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { Entry, filled, isFilled, PlaceError, wrong } from './reader.ts';
-import {
-  type ContainerSpec,
-  type FileReference,
-  IMAGE_LABEL,
-  type PortSpec,
-  type ResourcesSpec,
-  type ServiceSpec,
-  STACK_LABEL,
-  type UpdateSpec,
+import type {
+  ContainerSpec,
+  FileReference,
+  PortSpec,
+  ResourcesSpec,
+  ServiceSpec,
+  UpdateSpec,
 } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 import { labelsOfService } from './x-labels.ts';
@@ -27,7 +26,7 @@ export function readService(name: string, service: Entry, around: Surroundings):
   const image = service.at('image');
   if (!image.isGiven) throw wrong(image.path, 'the name of an image');
   const own = ownLabels(service);
-  const mode = modeOf(service, around.isAwaited(name) || 'cron.schedule' in own);
+  const mode = modeOf(service, around.isAwaited(name) || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
   const limits = {
     ...service.at('cpus').as('NanoCPUs', nanoCpus),
@@ -46,7 +45,7 @@ export function readService(name: string, service: Entry, around: Surroundings):
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
       ...ofStack,
-      ...(stack !== '' && { [IMAGE_LABEL]: image.text }),
+      ...(stack !== '' && { [STACK_IMAGE_LABEL]: image.text }),
     },
     Mode: mode,
     TaskTemplate: {

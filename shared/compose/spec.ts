@@ -169,8 +169,3 @@ export type ServiceSpec = Readonly<{
   RollbackConfig?: UpdateSpec;
   EndpointSpec?: Readonly<{ Mode?: string; Ports?: readonly PortSpec[] }>;
 }>;
-
-/** The label on every object that belongs to a stack. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
-/** The label that holds the image name as written in the Compose file. The image in the spec may also have a digest. */
-export const IMAGE_LABEL = 'com.docker.stack.image';

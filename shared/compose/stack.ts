@@ -1,6 +1,7 @@
+import { STACK_LABEL } from '../labels/names.ts';
 import { readService } from './read-service.ts';
 import { Entry, isTree, type Tree, wrong } from './reader.ts';
-import { type MountSpec, type ServiceSpec, STACK_LABEL, type Words } from './spec.ts';
+import type { MountSpec, ServiceSpec, Words } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 
 /** The body of `POST /networks/create`. */

@@ -1,3 +1,4 @@
+import { STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { isSameImageName, withTag } from '../model/image/image-digest.ts';
 import { escaped } from './interpolate.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
@@ -7,12 +8,10 @@ import {
   type ContainerSpec,
   type FileReference,
   hasTmpfsOptions,
-  IMAGE_LABEL,
   type MountSpec,
   type PortSpec,
   type ResourcesSpec,
   type ServiceSpec,
-  STACK_LABEL,
   type UpdateSpec,
   type Words,
 } from './spec.ts';
@@ -121,7 +120,7 @@ function serviceTree(
 
 /** Returns the image name as written in the original Compose file, unless the image has been changed since. */
 function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
-  const named = Labels?.[IMAGE_LABEL];
+  const named = Labels?.[STACK_IMAGE_LABEL];
   const live = TaskTemplate.ContainerSpec?.Image?.replace(/@sha256:.*$/, '');
   const isSame =
     named !== undefined && isSameImageName(withTag(named).replace(/@sha256:.*$/, ''), live ?? '');
@@ -130,7 +129,7 @@ function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
 
 function withoutOwn(labels: Words = {}): Words {
   return Object.fromEntries(
-    Object.entries(labels).filter(([key]) => key !== STACK_LABEL && key !== IMAGE_LABEL),
+    Object.entries(labels).filter(([key]) => key !== STACK_LABEL && key !== STACK_IMAGE_LABEL),
   );
 }
 

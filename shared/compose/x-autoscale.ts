@@ -1,3 +1,5 @@
+import { AUTOSCALE_PREFIX } from '../labels/names.ts';
+
 /** The extension key of a Compose service or its `deploy` section. It holds the `autoscale.*` settings as a tree. */
 const KEY = 'x-autoscale';
 
@@ -49,7 +51,10 @@ export function labelsOfCompose(file: unknown): Record<string, Record<string, st
     const tree = service[KEY] ?? deploy[KEY];
     if (tree === undefined) continue;
     found[name] = Object.fromEntries(
-      Object.entries(settingsOfTree(tree)).map(([key, value]) => [`autoscale.${key}`, value]),
+      Object.entries(settingsOfTree(tree)).map(([key, value]) => [
+        `${AUTOSCALE_PREFIX}${key}`,
+        value,
+      ]),
     );
   }
   return found;

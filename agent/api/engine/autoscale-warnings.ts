@@ -1,7 +1,7 @@
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { AUTOSCALE_PREFIX } from '../../../shared/labels/names.ts';
 import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import {
-  AUTOSCALE_PREFIX,
   effectiveAutoscale,
   followsLoad,
   parseAutoscaleLabels,

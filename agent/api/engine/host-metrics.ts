@@ -1,4 +1,11 @@
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
+import {
+  COMPOSE_PROJECT_LABEL,
+  COMPOSE_SERVICE_LABEL,
+  SERVICE_NAME_LABEL,
+  STACK_LABEL,
+  TASK_NAME_LABEL,
+} from '../../../shared/labels/names.ts';
 import { counter, gauge } from '../../../shared/metrics.ts';
 import type { Container, ContainerStats } from '../../containers/runtime/types.ts';
 import type { HostFacts, NodeStanding } from './types.ts';
@@ -11,11 +18,11 @@ export type MeasuredContainer = Readonly<{
 
 /** Labels that dashboards group containers by. Other labels are omitted to keep the response small. */
 const SHOWN_LABELS = [
-  'com.docker.swarm.service.name',
-  'com.docker.swarm.task.name',
-  'com.docker.stack.namespace',
-  'com.docker.compose.project',
-  'com.docker.compose.service',
+  SERVICE_NAME_LABEL,
+  TASK_NAME_LABEL,
+  STACK_LABEL,
+  COMPOSE_PROJECT_LABEL,
+  COMPOSE_SERVICE_LABEL,
 ];
 
 const CONTAINER_STATES = ['running', 'paused', 'stopped'] as const;

@@ -1,10 +1,9 @@
 // Terraform's Docker provider compares a service's image with the string that it sent, and plans an update if Shoal added a digest.
 // The provider identifies itself only by Go's default user agent, so all such clients read back the name that they sent.
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { REQUESTED_IMAGE_LABEL } from '../../../shared/labels/names.ts';
 import { withTag } from '../../../shared/model/image/image-digest.ts';
 import type { Call } from './http.ts';
-
-const LABEL = 'io.shoal.requested-image';
 
 /** Reports whether the client expects to read back the image name that it sent. */
 export function comparesImages({ headers }: Pick<Call, 'headers'>): boolean {
@@ -14,20 +13,21 @@ export function comparesImages({ headers }: Pick<Call, 'headers'>): boolean {
 /** Records the name that the client sent, if `pinned` has another one. */
 export function withRequestedImage(pinned: ServiceSpec, requested: string): ServiceSpec {
   if (pinned.task?.container?.image === requested) return pinned;
-  return { ...pinned, labels: { ...pinned.labels, [LABEL]: requested } };
+  return { ...pinned, labels: { ...pinned.labels, [REQUESTED_IMAGE_LABEL]: requested } };
 }
 
 /** Returns the recorded name, unless another client has changed the image since. */
 export function requestedImage({ labels, task }: ServiceSpec): string | undefined {
-  const name = labels[LABEL];
+  const name = labels[REQUESTED_IMAGE_LABEL];
   return name && task?.container?.image.startsWith(`${withTag(name)}@`) ? name : undefined;
 }
 
 /** Returns the service with the recorded name in place of the pinned image and of the label. */
 export function asRequested(service: Service): Service {
   const { spec } = service;
-  if (spec?.task?.container === undefined || spec.labels[LABEL] === undefined) return service;
-  const { [LABEL]: _, ...labels } = spec.labels;
+  if (spec?.task?.container === undefined || spec.labels[REQUESTED_IMAGE_LABEL] === undefined)
+    return service;
+  const { [REQUESTED_IMAGE_LABEL]: _, ...labels } = spec.labels;
   const container = {
     ...spec.task.container,
     image: requestedImage(spec) ?? spec.task.container.image,

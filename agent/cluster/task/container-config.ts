@@ -7,6 +7,14 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
+  NODE_ID_LABEL,
+  SERVICE_ID_LABEL,
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+  TASK_LABEL,
+  TASK_NAME_LABEL,
+} from '../../../shared/labels/names.ts';
+import {
   checkMergedLogOptions,
   isLogDriver,
   logKept,
@@ -36,10 +44,6 @@ import { interfaceNames, interfaceSysctls } from './interfaces.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
 
-const LABEL_PREFIX = 'com.docker.swarm';
-export const TASK_ID_LABEL = `${LABEL_PREFIX}.task.id`;
-export const SERVICE_ID_LABEL = `${LABEL_PREFIX}.service.id`;
-export const SERVICE_NAME_LABEL = `${LABEL_PREFIX}.service.name`;
 const DEFAULT_STOP_GRACE_NS = 10_000_000_000; // Docker's --stop-grace-period
 
 /** A local volume that has been created for a task. */
@@ -236,12 +240,12 @@ function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
 
 function swarmLabels(task: Task, nodeId: string): Record<string, string> {
   return {
-    [`${LABEL_PREFIX}.node.id`]: nodeId,
+    [NODE_ID_LABEL]: nodeId,
     [SERVICE_ID_LABEL]: task.serviceId,
     [SERVICE_NAME_LABEL]: task.serviceName,
-    [`${LABEL_PREFIX}.task`]: '',
+    [TASK_LABEL]: '',
     [TASK_ID_LABEL]: task.id,
-    [`${LABEL_PREFIX}.task.name`]: taskName(task),
+    [TASK_NAME_LABEL]: taskName(task),
   };
 }
 

@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
@@ -15,7 +16,7 @@ import {
 import type { Container } from '../../containers/runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { AssignmentSet } from './assignment-set.ts';
-import { localTask, TASK_ID_LABEL } from './container-config.ts';
+import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { OwnTables } from './own-tables.ts';
 import { PartitionGuard } from './partition-guard.ts';

@@ -4,6 +4,11 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
+import {
+  SERVICE_ID_LABEL,
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+} from '../../../shared/labels/names.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { isLocalDriver } from '../../../shared/model/network/node-local.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
@@ -18,12 +23,7 @@ import type {
 } from '../../network/bridge/types.ts';
 import { EGRESS_NETWORK, taskNamespace } from '../../network/model/names.ts';
 import type { DataPlane, LocalTask, Wiring } from '../../network/model/types.ts';
-import {
-  localTask,
-  SERVICE_ID_LABEL,
-  SERVICE_NAME_LABEL,
-  TASK_ID_LABEL,
-} from './container-config.ts';
+import { localTask } from './container-config.ts';
 
 export type WiringDeps = Readonly<{
   dataPlane: DataPlane;

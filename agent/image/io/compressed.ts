@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { pipeline, Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
+import { LOCAL_MANIFEST_LABEL } from '../../../shared/labels/names.ts';
 import type { Limiter } from '../../../shared/limiter.ts';
-import { indexLabels, MADE_LABEL, manifestLabels } from '../gc-labels.ts';
+import { indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   type Descriptor,
   isIndexDocument,
@@ -38,7 +39,7 @@ export async function compressedImage(
 ): Promise<ImageContent> {
   const { content } = store;
   const { target } = image;
-  if ((await content.labelsOf(target.digest))[MADE_LABEL] === undefined) return image;
+  if ((await content.labelsOf(target.digest))[LOCAL_MANIFEST_LABEL] === undefined) return image;
   const document = parseManifest(await content.document(target.digest));
   if (!isIndexDocument(document)) {
     const { manifest, descriptor } = await compressedManifest(target, document, store, work);

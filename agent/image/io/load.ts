@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { LOCAL_MANIFEST_LABEL } from '../../../shared/labels/names.ts';
 import {
   type LegacyStep,
   legacyConfig,
@@ -7,7 +8,7 @@ import {
   parseLegacyStep,
   parseRepositories,
 } from '../docker-archive.ts';
-import { configLabels, indexLabels, MADE_LABEL, manifestLabels } from '../gc-labels.ts';
+import { configLabels, indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   choosePlatform,
   type Descriptor,
@@ -248,7 +249,7 @@ export async function storeManifest(
   const { bytes, digest } = manifestDocument(manifest);
   await store.content.writeBytes(bytes, { lease: options.lease, digest });
   await finish(manifest, digest, store, options);
-  await store.content.label(digest, { [MADE_LABEL]: 'true' });
+  await store.content.label(digest, { [LOCAL_MANIFEST_LABEL]: 'true' });
   return { mediaType: OCI_MANIFEST, digest, size: bytes.length };
 }
 
@@ -260,7 +261,7 @@ export async function storeIndex(
 ): Promise<Descriptor> {
   const { bytes, digest } = indexDocument(index);
   await content.writeBytes(bytes, { lease, digest, labels: indexLabels(index) });
-  await content.label(digest, { [MADE_LABEL]: 'true' });
+  await content.label(digest, { [LOCAL_MANIFEST_LABEL]: 'true' });
   return { mediaType: OCI_INDEX, digest, size: bytes.length };
 }
 

@@ -1,5 +1,5 @@
+import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { HELPER } from '../marks.ts';
 import { IMAGE_NAME } from './helper-image.ts';
 
 /**
@@ -7,7 +7,7 @@ import { IMAGE_NAME } from './helper-image.ts';
  * swarm manager, helper services are removed too.
  */
 export async function removeHelpers(from: Engine, isManager: boolean): Promise<void> {
-  const labelled = { label: [HELPER] };
+  const labelled = { label: [MIGRATE_HELPER_LABEL] };
   const services = isManager ? await from.get<{ ID: string }[]>('/services', labelled) : [];
   for (const { ID } of services) await from.remove(`/services/${ID}`);
   const containers = await from.get<{ Id: string }[]>('/containers/json?all=1', labelled);

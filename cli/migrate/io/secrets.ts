@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import { FrameReader } from '../../../shared/stream-frames.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { Task } from '../docker-types.ts';
-import { HELPER } from '../marks.ts';
 import { CAT, SLEEP } from './helper-image.ts';
 
 export type Secret = Readonly<{ id: string; name: string }>;
@@ -27,13 +27,13 @@ export async function readSecrets(
 ): Promise<ReadonlyMap<string, Buffer>> {
   const { ID } = await from.post<{ ID: string }>('/services/create', {
     Name: `shoal-migrate-${process.pid}`,
-    Labels: { [HELPER]: 'secrets' },
+    Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' },
     Mode: { Replicated: { Replicas: 1 } },
     TaskTemplate: {
       ContainerSpec: {
         Image: image,
         Command: [SLEEP, String(LIFE_S)],
-        Labels: { [HELPER]: 'secrets' },
+        Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' },
         StopSignal: 'SIGKILL',
         Secrets: secrets.map(({ id, name }, index) => ({
           SecretID: id,

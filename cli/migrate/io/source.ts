@@ -1,3 +1,4 @@
+import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { EngineError } from '../../engine/io/engine.ts';
 import type {
@@ -11,13 +12,12 @@ import type {
   Task,
   Volume,
 } from '../docker-types.ts';
-import { HELPER } from '../marks.ts';
 import type { OldWorld } from '../worlds.ts';
 
 type SwarmAnswer = Readonly<{ DefaultAddrPool?: readonly string[] | null; SubnetSize?: number }>;
 
 const isHelper = (labels: Readonly<Record<string, string>> | null | undefined) =>
-  labels?.[HELPER] !== undefined;
+  labels?.[MIGRATE_HELPER_LABEL] !== undefined;
 
 /** Reads everything that can be migrated from Docker, without changing anything. */
 export async function readOld(from: Engine): Promise<OldWorld> {

@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { MIGRATE_SOURCE_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { canonical } from '../canonical.ts';
 import { type ContainerBody, containerDifferences, serviceDifferences } from '../differences.ts';
 import type { Container, Network, Service, ServiceSpec } from '../docker-types.ts';
-import { SOURCE } from '../marks.ts';
 
 /** Maximum number of differences that an error message lists. */
 const MAX_LISTED = 10;
@@ -26,7 +26,9 @@ export async function verifyContainer(
   id: string,
   body: ContainerBody,
 ): Promise<void> {
-  const original = await from.get<Container>(`/containers/${body.Labels?.[SOURCE]}/json`);
+  const original = await from.get<Container>(
+    `/containers/${body.Labels?.[MIGRATE_SOURCE_LABEL]}/json`,
+  );
   const successor = await engine.get<Container>(`/containers/${id}/json`);
   const differences = containerDifferences(original, body, successor);
   // With the containerd image store, Docker has another ID for the same image.

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { addAbortSignal, PassThrough } from 'node:stream';
+import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { counting, TAR, volumePath } from '../../volume/io/volume-file.ts';
-import { HELPER } from '../marks.ts';
 import { changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';
 import { MismatchError } from './verify.ts';
@@ -27,7 +27,7 @@ export async function copyVolume(
   const { Id } = await from.post<{ Id: string }>('/containers/create', {
     Image: image,
     Cmd: [SLEEP, '0'],
-    Labels: { [HELPER]: 'volume' },
+    Labels: { [MIGRATE_HELPER_LABEL]: 'volume' },
     HostConfig: {
       NetworkMode: 'none',
       Mounts: [

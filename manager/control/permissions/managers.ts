@@ -1,10 +1,10 @@
 // Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
-import { STACK_LABEL } from '../../../shared/compose/spec.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
-import { PROVIDER_LABEL, parseProvider } from '../../access/provider.ts';
+import { parseProvider } from '../../access/provider.ts';
 import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
 import {
   type Address,
@@ -94,7 +94,7 @@ export function clusterSecret(name: string, { view }: Context): string[] {
     if ([...secretsIn(auth), ...signature].includes(name)) uses.push('an event sink');
   }
   for (const { spec } of view.all('config')) {
-    if (spec?.labels[PROVIDER_LABEL] === undefined) continue;
+    if (spec?.labels[SIGN_IN_LABEL] === undefined) continue;
     if (ifValid(() => [parseProvider(spec.data).clientSecret]).includes(name)) uses.push('sign-in');
   }
   return name === ''

@@ -1,7 +1,7 @@
 // A service's name, aliases and hostname become DNS names for every container on its networks. On a network that is shared with
 // another team, such a name could attract that team's connections.
-import { STACK_LABEL } from '../../../shared/compose/spec.ts';
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { findNetwork } from './references.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 

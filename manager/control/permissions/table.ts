@@ -1,7 +1,6 @@
 // Classifies every field and label of services, networks, secrets and configs. A field that is added to the protocol does not
 // compile until it has a rule here. Labels in Shoal's namespaces and options without a rule require the admin role.
 import type { Named } from '../../../shared/access/scope.ts';
-import { IMAGE_LABEL, STACK_LABEL } from '../../../shared/compose/spec.ts';
 import type {
   AutoscaleSpec,
   ExternalTarget,
@@ -20,9 +19,42 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  ALLOW_FROM_LABEL,
+  CRON_CATCH_UP_LABEL,
+  CRON_CONCURRENCY_LABEL,
+  CRON_KEEP_COMPLETED_LABEL,
+  CRON_KEEP_FAILED_LABEL,
+  CRON_PREFIX,
+  CRON_SCHEDULE_LABEL,
+  CRON_SUSPEND_LABEL,
+  CRON_TIME_ZONE_LABEL,
+  DRAIN_DELAY_LABEL,
+  EVENT_SINK_LABEL,
+  MIGRATE_BEFORE_LABEL,
+  MIGRATE_SOURCE_LABEL,
+  PARTITION_LABEL,
+  PLACE_APART_LABEL,
+  PLACE_DISPLACES_LABEL,
+  PLACE_NEAR_LABEL,
+  PLACE_ORDER_LABEL,
+  type PLACE_PREFIX,
+  PLACE_PRIORITY_LABEL,
+  PLACE_VOLUME_LABEL,
+  PRE_STOP_LABEL,
+  REBALANCE_AFTER_LABEL,
+  REBALANCE_BUDGET_LABEL,
+  REQUESTED_IMAGE_LABEL,
+  SIGN_IN_LABEL,
+  STACK_IMAGE_LABEL,
+  STACK_LABEL,
+  UPDATE_CANARY_LABEL,
+  UPDATE_DEADLINE_LABEL,
+  VERSION_LABEL,
+  VERSION_OF_LABEL,
+} from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
-import { FIRST_NAME_LABEL } from '../../../shared/model/container/named-files.ts';
-import { CRON_PREFIX, type CronLabel } from '../../../shared/model/jobs/cron-labels.ts';
+import type { CronLabel } from '../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import {
   INTERFACE_OPTION,
@@ -34,12 +66,7 @@ import {
   optionEffect,
   VXLAN_OPTION,
 } from '../../../shared/model/network/network-options.ts';
-import { ALLOW_FROM_LABEL } from '../../../shared/model/service/allow-from.ts';
-import { DRAIN_DELAY_LABEL } from '../../../shared/model/service/drain-delay.ts';
-import { PARTITION_LABEL } from '../../../shared/model/service/partition.ts';
-import { PRE_STOP_LABEL, type RolloutLabel } from '../../../shared/model/service/rollout-labels.ts';
-import { PROVIDER_LABEL } from '../../access/provider.ts';
-import { SINK_LABEL } from '../../events/settings.ts';
+import type { RolloutLabel } from '../../../shared/model/service/rollout-labels.ts';
 import type { PlacementRules } from '../../model/placement-labels.ts';
 import type { RebalanceLabel } from '../../model/rebalance-labels.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
@@ -77,34 +104,34 @@ const SHOAL_LABEL = /^(io\.)?shoal\./;
 const SERVICE_LABELS: KeyRules<ServiceSpec> &
   KeyRules<
     ServiceSpec,
-    `shoal.place-${keyof PlacementRules}` | RolloutLabel | RebalanceLabel | CronLabel
+    `${typeof PLACE_PREFIX}${keyof PlacementRules}` | RolloutLabel | RebalanceLabel | CronLabel
   > = {
   [STACK_LABEL]: stack,
-  [IMAGE_LABEL]: own,
-  'io.shoal.requested-image': own,
+  [STACK_IMAGE_LABEL]: own,
+  [REQUESTED_IMAGE_LABEL]: own,
   [ALLOW_FROM_LABEL]: own,
   [DRAIN_DELAY_LABEL]: own,
   [PARTITION_LABEL]: own,
   [PRE_STOP_LABEL]: workload,
-  'shoal.place-near': own,
-  'shoal.place-apart': antiAffinity,
-  'shoal.place-order': own,
-  'shoal.place-priority': preemption,
-  'shoal.place-displaces': preemption,
-  'shoal.place-volume': own,
-  'shoal.update-deadline': own,
-  'shoal.update-canary': own,
-  'shoal.rebalance-after': own,
-  'shoal.rebalance-budget': own,
-  'cron.schedule': own,
-  'cron.time-zone': own,
-  'cron.concurrency': own,
-  'cron.catch-up': own,
-  'cron.keep-completed': own,
-  'cron.keep-failed': own,
-  'cron.suspend': own,
-  'shoal.migrate.source': migrationMark,
-  'shoal.migrate.before': migrationMark,
+  [PLACE_NEAR_LABEL]: own,
+  [PLACE_APART_LABEL]: antiAffinity,
+  [PLACE_ORDER_LABEL]: own,
+  [PLACE_PRIORITY_LABEL]: preemption,
+  [PLACE_DISPLACES_LABEL]: preemption,
+  [PLACE_VOLUME_LABEL]: own,
+  [UPDATE_DEADLINE_LABEL]: own,
+  [UPDATE_CANARY_LABEL]: own,
+  [REBALANCE_AFTER_LABEL]: own,
+  [REBALANCE_BUDGET_LABEL]: own,
+  [CRON_SCHEDULE_LABEL]: own,
+  [CRON_TIME_ZONE_LABEL]: own,
+  [CRON_CONCURRENCY_LABEL]: own,
+  [CRON_CATCH_UP_LABEL]: own,
+  [CRON_KEEP_COMPLETED_LABEL]: own,
+  [CRON_KEEP_FAILED_LABEL]: own,
+  [CRON_SUSPEND_LABEL]: own,
+  [MIGRATE_SOURCE_LABEL]: migrationMark,
+  [MIGRATE_BEFORE_LABEL]: migrationMark,
   // The labels autoscale.* and swarm.autoscaler* are parsed into a spec, which AUTOSCALE classifies.
 };
 
@@ -117,14 +144,14 @@ const NETWORK_LABELS: KeyRules<NetworkSpec> = { [STACK_LABEL]: stack, [ALLOW_FRO
 
 const FILE_LABELS: KeyRules<Named> = {
   [STACK_LABEL]: stack,
-  'shoal.version': own,
-  [FIRST_NAME_LABEL]: versionOf,
+  [VERSION_LABEL]: own,
+  [VERSION_OF_LABEL]: versionOf,
 };
 
 const CONFIG_LABELS: KeyRules<Named> = {
   ...FILE_LABELS,
-  [SINK_LABEL]: () => [wholeObject('admin', "the cluster's events")],
-  [PROVIDER_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in")],
+  [EVENT_SINK_LABEL]: () => [wholeObject('admin', "the cluster's events")],
+  [SIGN_IN_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in")],
 };
 
 // ---- services -------------------------------------------------------------------------------

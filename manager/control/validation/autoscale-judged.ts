@@ -1,5 +1,5 @@
 import { NS_PER_SECOND } from '../../../shared/docker/units.ts';
-import { AUTOSCALE_PREFIX } from '../../../shared/model/autoscale/labels.ts';
+import { AUTOSCALE_PREFIX } from '../../../shared/labels/names.ts';
 
 /** Identifies an autoscaling setting by its API field path and by its label key. */
 export type Where = readonly [path: string, key: string];

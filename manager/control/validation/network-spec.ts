@@ -1,4 +1,5 @@
 import type { IpamConfig, NetworkSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ALLOW_FROM_LABEL } from '../../../shared/labels/names.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import {
   type Cidr,
@@ -17,7 +18,7 @@ import {
   VXLAN_OPTION,
 } from '../../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
-import { ALLOW_FROM_LABEL, checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
+import { checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkNetworkName } from './names.ts';
 

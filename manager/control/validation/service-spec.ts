@@ -5,6 +5,12 @@ import {
   type ServiceSpec,
   type TaskSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CRON_SCHEDULE_LABEL,
+  DRAIN_DELAY_LABEL,
+  PARTITION_LABEL,
+  REBALANCE_AFTER_LABEL,
+} from '../../../shared/labels/names.ts';
 import { parseCronLabels } from '../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
@@ -16,16 +22,12 @@ import {
 } from '../../../shared/model/network/endpoint-options.ts';
 import { checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
 import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/service/constraint.ts';
-import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
-import {
-  PARTITION_LABEL,
-  partitionError,
-  partitionPolicyOf,
-} from '../../../shared/model/service/partition.ts';
+import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
+import { partitionError, partitionPolicyOf } from '../../../shared/model/service/partition.ts';
 import { rolloutErrors } from '../../../shared/model/service/rollout-labels.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { placementErrors } from '../../model/placement-labels.ts';
-import { REBALANCE_LABEL, rebalanceErrors } from '../../model/rebalance-labels.ts';
+import { rebalanceErrors } from '../../model/rebalance-labels.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkAutoscale } from './autoscale.ts';
 import { checkContainerSpec } from './container-spec.ts';
@@ -72,8 +74,10 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     ...placementErrors(spec.labels),
     ...rebalanceErrors(spec.labels),
   ];
-  if (spec.labels[REBALANCE_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
-    wrong.push(`${REBALANCE_LABEL} is for replicated services: where tasks of others run is fixed`);
+  if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
+    wrong.push(
+      `${REBALANCE_AFTER_LABEL} is for replicated services: where tasks of others run is fixed`,
+    );
   }
   const partition = partitionError(spec.labels);
   if (partition !== undefined) wrong.push(partition);
@@ -104,7 +108,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
  */
 function checkCron(spec: ServiceSpec): void {
   if (!isJob(spec)) {
-    if (spec.labels['cron.schedule'] === undefined) return;
+    if (spec.labels[CRON_SCHEDULE_LABEL] === undefined) return;
     throw invalid('labels: cron.schedule needs a job: use mode replicated-job or global-job');
   }
   const result = parseCronLabels(spec.labels);

@@ -1,18 +1,16 @@
 import type { AutoscaleSpec } from '../../gen/shoal/v1/autoscale.ts';
 import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
+import {
+  AUTOSCALE_PREFIX,
+  SWARM_AUTOSCALER_LABEL,
+  SWARM_AUTOSCALER_MAXIMUM_LABEL,
+  SWARM_AUTOSCALER_MINIMUM_LABEL,
+} from '../../labels/names.ts';
 import { parseSettings, type Settings } from './settings.ts';
 
-/**
- * The prefix of autoscaling labels, such as `autoscale.max=20`. Labels are used because unmodified Docker clients can
- * set them.
- */
-export const AUTOSCALE_PREFIX = 'autoscale.';
-
-/** The label that third-party autoscaling scripts for Swarm use. */
-const ALIAS = 'swarm.autoscaler';
 const ALIAS_SETTINGS: Readonly<Record<string, string>> = {
-  [`${ALIAS}.minimum`]: 'min',
-  [`${ALIAS}.maximum`]: 'max',
+  [SWARM_AUTOSCALER_MINIMUM_LABEL]: 'min',
+  [SWARM_AUTOSCALER_MAXIMUM_LABEL]: 'max',
 };
 /**
  * The CPU target used for the alias. The scripts add a task above 85% and remove one below 25%, which no single target
@@ -37,16 +35,17 @@ export function parseAutoscaleLabels(labels: Labels): LabelsResult | undefined {
     const pick = (label: string) => [label.slice(AUTOSCALE_PREFIX.length), labels[label] ?? ''];
     return read(Object.fromEntries(own.map(pick)), (key) => `${AUTOSCALE_PREFIX}${key}`, []);
   }
-  if (labels[ALIAS] !== 'true') return undefined;
+  if (labels[SWARM_AUTOSCALER_LABEL] !== 'true') return undefined;
   const settings: Record<string, string> = { min: '1', cpu: ALIAS_CPU };
   for (const [label, key] of Object.entries(ALIAS_SETTINGS)) {
     const value = labels[label];
     if (value !== undefined) settings[key] = value;
   }
   const label = (key: string) =>
-    Object.keys(ALIAS_SETTINGS).find((alias) => ALIAS_SETTINGS[alias] === key) ?? ALIAS;
+    Object.keys(ALIAS_SETTINGS).find((alias) => ALIAS_SETTINGS[alias] === key) ??
+    SWARM_AUTOSCALER_LABEL;
   return read(settings, label, [
-    `${ALIAS}=true is read as autoscale.cpu=${ALIAS_CPU}: the count follows the mean CPU of its tasks instead of going one up above 85 % and one down below 25 %; give autoscale.* labels to choose`,
+    `${SWARM_AUTOSCALER_LABEL}=true is read as autoscale.cpu=${ALIAS_CPU}: the count follows the mean CPU of its tasks instead of going one up above 85 % and one down below 25 %; give autoscale.* labels to choose`,
   ]);
 }
 

@@ -2,12 +2,6 @@ import { NS_PER_SECOND } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import type { HostPoolSpec } from '../../gen/shoal/v1/objects.ts';
 
-/**
- * The label on a node that the operator's host program provisioned. Its value is the name by which the program
- * identifies the host.
- */
-export const POOL_HOST_LABEL = 'shoal.pool-host';
-
 export const POOL_HOST_STATES = ['adding', 'joined', 'draining', 'removing'] as const;
 export type PoolHostState = (typeof POOL_HOST_STATES)[number];
 

@@ -6,6 +6,3 @@ import { KIB } from '../../docker/units.ts';
  * chunk.
  */
 export const MAX_DATA_BYTES = { secret: 500 * KIB, config: 1000 * KIB } as const;
-
-/** The label on a rotated secret or config named `NAME.VERSION`. Its value is the original name. */
-export const FIRST_NAME_LABEL = 'shoal.version-of';

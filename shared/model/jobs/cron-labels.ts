@@ -1,15 +1,10 @@
 import { parseDuration } from '../../docker/duration.ts';
 import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
+import { CRON_PREFIX, CRON_SCHEDULE_LABEL } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
 import { nextTime, parseCron, type ZonedCron } from './cron.ts';
 import { isJob } from './jobs.ts';
 import { isTimeZone } from './time-zone.ts';
-
-/**
- * The prefix of a job's schedule labels, such as `cron.schedule=0 3 * * *`. Labels are used because unmodified Docker
- * clients can set them.
- */
-export const CRON_PREFIX = 'cron.';
 
 const CONCURRENCY = ['allow', 'forbid', 'replace'] as const;
 const MINUTE_MS = 60_000;
@@ -95,7 +90,7 @@ export function parseCronLabels(labels: Labels): CronResult | undefined {
     return value ?? words.otherwise;
   };
   const timezone = read('time-zone', WORDS['time-zone']);
-  const cron = readSchedule(labels[`${CRON_PREFIX}schedule`], errors);
+  const cron = readSchedule(labels[CRON_SCHEDULE_LABEL], errors);
   const settings = {
     timezone,
     concurrency: read('concurrency', WORDS.concurrency),

@@ -1,12 +1,5 @@
 import { ShoalError } from '../../errors.ts';
-
-/**
- * The label that lists the services whose tasks can connect to a service. On a network, it is the default for all
- * attached services that lack the label. Docker's API has no field for this.
- */
-export const ALLOW_FROM_LABEL = 'shoal.allow-from';
-/** The label that names a service's stack. The stack name is also the prefix of the service name. */
-const STACK_LABEL = 'com.docker.stack.namespace';
+import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,10 +1,5 @@
 import { parseDuration } from '../../docker/duration.ts';
-
-/**
- * The service label that sets the delay between the last new connection to a task and its stop signal. It helps clients
- * with long-lived connections or slow requests. Docker's API has no field for this.
- */
-export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
+import { DRAIN_DELAY_LABEL } from '../../labels/names.ts';
 
 /** The maximum is one hour. For longer shutdowns, use the stop grace period of the process. */
 const MOST_MS = 3_600_000;

@@ -1,7 +1,5 @@
 import { parseDuration } from '../../docker/duration.ts';
-
-/** The service label that controls what happens to its tasks on a node that cannot reach any manager. */
-export const PARTITION_LABEL = 'shoal.partition';
+import { PARTITION_LABEL } from '../../labels/names.ts';
 
 /**
  * The policy for a partitioned node:

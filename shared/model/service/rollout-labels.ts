@@ -1,9 +1,11 @@
 import { parseDuration } from '../../docker/duration.ts';
+import {
+  PRE_STOP_LABEL,
+  UPDATE_CANARY_LABEL,
+  UPDATE_DEADLINE_LABEL,
+  UPDATE_PREFIX,
+} from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
-
-/** The prefix of the service labels that extend the update settings of Docker's API. */
-const PREFIX = 'shoal.update-';
-export const PRE_STOP_LABEL = 'shoal.pre-stop';
 
 const SECOND_MS = 1000;
 const DAY_MS = 24 * 3600 * SECOND_MS;
@@ -35,7 +37,7 @@ const WORDS = {
   },
 } as const;
 type Word = keyof typeof WORDS;
-export type RolloutLabel = `${typeof PREFIX}${Word}`;
+export type RolloutLabel = `${typeof UPDATE_PREFIX}${Word}`;
 
 /** Returns an error message for each invalid rollout or pre-stop label. */
 export function rolloutErrors(labels: Labels): string[] {
@@ -44,12 +46,12 @@ export function rolloutErrors(labels: Labels): string[] {
     if (label === PRE_STOP_LABEL && preStopOf(labels) === undefined) {
       errors.push(`${label} is not valid: use a command, or a JSON list of its words`);
     }
-    if (!label.startsWith(PREFIX)) continue;
-    const key = label.slice(PREFIX.length);
+    if (!label.startsWith(UPDATE_PREFIX)) continue;
+    const key = label.slice(UPDATE_PREFIX.length);
     if (!isWord(key)) {
       const meant = nearest(key, Object.keys(WORDS));
       errors.push(
-        `${label} is unknown: ${meant === undefined ? `use ${PREFIX}deadline or ${PREFIX}canary` : `did you mean ${PREFIX}${meant}?`}`,
+        `${label} is unknown: ${meant === undefined ? `use ${UPDATE_DEADLINE_LABEL} or ${UPDATE_CANARY_LABEL}` : `did you mean ${UPDATE_PREFIX}${meant}?`}`,
       );
     } else if (WORDS[key].read(text.trim()) === undefined) {
       errors.push(`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`);
@@ -61,7 +63,7 @@ export function rolloutErrors(labels: Labels): string[] {
 /** Returns the rollout settings of a service. Invalid labels are rejected when the service is created or updated. */
 export function rolloutOf(labels: Labels): Rollout {
   const read = (key: Word) => {
-    const text = labels[`${PREFIX}${key}`];
+    const text = labels[`${UPDATE_PREFIX}${key}`];
     return text === undefined ? undefined : WORDS[key].read(text.trim());
   };
   return { deadlineMs: read('deadline'), canary: read('canary') ?? 0 };

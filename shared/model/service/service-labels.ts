@@ -1,12 +1,17 @@
+import {
+  ALLOW_FROM_LABEL,
+  DRAIN_DELAY_LABEL,
+  PARTITION_LABEL,
+  PLACE_PREFIX,
+  PRE_STOP_LABEL,
+  REBALANCE_PREFIX,
+  UPDATE_PREFIX,
+} from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
-import { ALLOW_FROM_LABEL } from './allow-from.ts';
-import { DRAIN_DELAY_LABEL } from './drain-delay.ts';
-import { PARTITION_LABEL } from './partition.ts';
-import { PRE_STOP_LABEL } from './rollout-labels.ts';
 
 /** Labels that are not part of a family such as `shoal.place-*`. Unknown members of a family are already rejected. */
 const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
-const FAMILIES = /^shoal\.(place|update|rebalance)-/;
+const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX];
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -23,7 +28,9 @@ export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): stri
   });
   const misplaced = Object.keys(ofContainer)
     .filter(
-      (label) => (SINGLE_LABELS.includes(label) || FAMILIES.test(label)) && !(label in ofService),
+      (label) =>
+        (SINGLE_LABELS.includes(label) || FAMILIES.some((prefix) => label.startsWith(prefix))) &&
+        !(label in ofService),
     )
     .map(
       (label) =>

@@ -4,7 +4,8 @@ import { convertContainer } from '../../../cli/migrate/convert-container.ts';
 import { convertNetwork } from '../../../cli/migrate/convert-network.ts';
 import { convertService, localVolumes } from '../../../cli/migrate/convert-service.ts';
 import { groupsOf } from '../../../cli/migrate/groups.ts';
-import { beforeOf, isMeantToRun, restarted, SOURCE, stopped } from '../../../cli/migrate/marks.ts';
+import { beforeOf, isMeantToRun, restarted, stopped } from '../../../cli/migrate/marks.ts';
+import { MIGRATE_SOURCE_LABEL } from '../../../shared/labels/names.ts';
 import { container, network, OLD, service, volumeMount } from './worlds.ts';
 
 const HOST = { hostname: 'h1', containers: [], networks: [], securityOptions: [] };
@@ -30,7 +31,7 @@ test('a service refers to others by name', (t) => {
   );
   const { body, problems, notes } = convertService(Spec, NAMES, 'd1');
   t.deepEqual([problems, notes], [[], []]);
-  t.deepEqual(body.Labels, { [SOURCE]: 'd1' });
+  t.deepEqual(body.Labels, { [MIGRATE_SOURCE_LABEL]: 'd1' });
   t.deepEqual(body.TaskTemplate, {
     ContainerSpec: {
       Image: 'web:1',
@@ -162,7 +163,7 @@ test('a container comes with its anonymous volumes, and without what Docker wrot
     Image: 'web:1',
     Hostname: 'app-00000000',
     Entrypoint: [''],
-    Labels: { [SOURCE]: old.Id },
+    Labels: { [MIGRATE_SOURCE_LABEL]: old.Id },
     HostConfig: {
       NetworkMode: 'front',
       Binds: ['named:/named', '/etc/app:/etc/app:ro'],

@@ -1,10 +1,15 @@
 import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
 import type { ServiceSpec } from '../../../cli/migrate/docker-types.ts';
-import { COPY, SOURCE, STOPPED, stopped } from '../../../cli/migrate/marks.ts';
+import { stopped } from '../../../cli/migrate/marks.ts';
 import { plan } from '../../../cli/migrate/plan.ts';
 import { itemsOf, type Options, type VolumeJob } from '../../../cli/migrate/plan-types.ts';
 import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
+import {
+  MIGRATE_COPY_LABEL,
+  MIGRATE_SOURCE_LABEL,
+  MIGRATE_STOPPED_LABEL,
+} from '../../../shared/labels/names.ts';
 import {
   container,
   mounted,
@@ -36,7 +41,7 @@ function planned(
 /** Returns the service as an earlier migration would have created it in Shoal. */
 function taken(one: ReturnType<typeof service>, source?: string): NewWorld['services'][number] {
   const digest = source ?? OPTIONS.digest(canonical(one.Spec));
-  const spec: ServiceSpec = { ...one.Spec, Labels: { [SOURCE]: digest } };
+  const spec: ServiceSpec = { ...one.Spec, Labels: { [MIGRATE_SOURCE_LABEL]: digest } };
   return { ...one, ID: `new-${one.Spec.Name}`, Spec: spec };
 }
 
@@ -167,7 +172,11 @@ for (const [title, old, now, options, expected] of [
   [
     'a copy of a volume that rests is left alone',
     { volumes: [volume('data')] },
-    { volumes: new Map([['data', { labels: { [COPY]: 'whole' }, isEmpty: false, isUsed: true }]]) },
+    {
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_COPY_LABEL]: 'whole' }, isEmpty: false, isUsed: true }],
+      ]),
+    },
     STOP,
     ['volume data there'],
   ],
@@ -175,7 +184,9 @@ for (const [title, old, now, options, expected] of [
     'after a rollback nothing starts on the outdated copy',
     dbWorld,
     {
-      volumes: new Map([['data', { labels: { [COPY]: 'whole' }, isEmpty: false, isUsed: false }]]),
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_COPY_LABEL]: 'whole' }, isEmpty: false, isUsed: false }],
+      ]),
     },
     {},
     [
@@ -186,7 +197,11 @@ for (const [title, old, now, options, expected] of [
   [
     'a copy that was begun is made again',
     { volumes: [volume('data')] },
-    { volumes: new Map([['data', { labels: { [COPY]: 'whole' }, isEmpty: true, isUsed: false }]]) },
+    {
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_COPY_LABEL]: 'whole' }, isEmpty: true, isUsed: false }],
+      ]),
+    },
     {},
     ['volume data make'],
   ],
@@ -194,7 +209,9 @@ for (const [title, old, now, options, expected] of [
     'a copy made while it was in use is replaced by one that fits together',
     dbWorld,
     {
-      volumes: new Map([['data', { labels: { [COPY]: 'in-use' }, isEmpty: false, isUsed: false }]]),
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_COPY_LABEL]: 'in-use' }, isEmpty: false, isUsed: false }],
+      ]),
     },
     STOP,
     [
@@ -206,7 +223,9 @@ for (const [title, old, now, options, expected] of [
     'but not under containers that use it here',
     dbWorld,
     {
-      volumes: new Map([['data', { labels: { [COPY]: 'in-use' }, isEmpty: false, isUsed: true }]]),
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_COPY_LABEL]: 'in-use' }, isEmpty: false, isUsed: true }],
+      ]),
     },
     STOP,
     [
@@ -233,7 +252,7 @@ for (const [title, old, now, options, expected] of [
         [
           'data',
           {
-            labels: { [COPY]: 'whole' },
+            labels: { [MIGRATE_COPY_LABEL]: 'whole' },
             isEmpty: false,
             isUsed: false,
             createdAt: '2026-01-01T00:00:00Z',
@@ -358,7 +377,9 @@ for (const [title, old, now, options, expected] of [
     },
     {
       images: new Set(['web:1', 'sha256:web']),
-      volumes: new Map([['data', { labels: { [STOPPED]: 'app' }, isEmpty: true, isUsed: false }]]),
+      volumes: new Map([
+        ['data', { labels: { [MIGRATE_STOPPED_LABEL]: 'app' }, isEmpty: true, isUsed: false }],
+      ]),
     },
     {},
     ['image web:1 there', 'volume data make', 'container app make'],
@@ -405,7 +426,7 @@ test('a volume remembers whom it was copied from', (t) => {
   };
   const [group] = plan(old, NEW, { ...OPTIONS, ...STOP }).groups;
   const job = group?.volumes[0]?.job as VolumeJob;
-  t.deepEqual(job.spec.Labels, { [COPY]: 'whole', [STOPPED]: 'app' });
+  t.deepEqual(job.spec.Labels, { [MIGRATE_COPY_LABEL]: 'whole', [MIGRATE_STOPPED_LABEL]: 'app' });
 });
 
 test('an unknown name is refused', (t) => {

@@ -4,8 +4,12 @@ import { Engine } from '../../../cli/engine/io/engine.ts';
 import type { Container } from '../../../cli/migrate/docker-types.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
 import { runRollback } from '../../../cli/migrate/io/run-rollback.ts';
-import { SOURCE, STARTS, STOPPED } from '../../../cli/migrate/marks.ts';
 import { rollback } from '../../../cli/migrate/rollback.ts';
+import {
+  MIGRATE_SOURCE_LABEL,
+  MIGRATE_STARTS_LABEL,
+  MIGRATE_STOPPED_LABEL,
+} from '../../../shared/labels/names.ts';
 import { FakeDocker } from '../../support/fake-docker.ts';
 import { container, mounted, NEW, OLD } from './worlds.ts';
 
@@ -14,18 +18,18 @@ const stopped = (name: string) =>
 const successor = (old: Container, isRunning: boolean, labels = {}) =>
   container('here', {
     State: { Running: isRunning },
-    Config: { Image: 'web:1', Labels: { [SOURCE]: old.Id, ...labels } },
+    Config: { Image: 'web:1', Labels: { [MIGRATE_SOURCE_LABEL]: old.Id, ...labels } },
   });
 
 test('containers go back that were stopped for one here, whether that runs or not', (t) => {
   const [runs, failed, never, copying, own] = ['runs', 'failed', 'never', 'copying', 'own'].map(
     stopped,
   ) as [Container, Container, Container, Container, Container];
-  const labels = { [STOPPED]: 'copying' };
+  const labels = { [MIGRATE_STOPPED_LABEL]: 'copying' };
   const volumes = new Map([['data', { labels, isEmpty: true, isUsed: false }]]);
   const containers = [
     successor(runs, true),
-    successor(failed, false, { [STARTS]: '' }),
+    successor(failed, false, { [MIGRATE_STARTS_LABEL]: '' }),
     successor(never, false),
   ];
   const old = { ...OLD, containers: [runs, failed, never, copying, own] };

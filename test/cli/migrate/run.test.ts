@@ -9,8 +9,8 @@ import { Engine } from '../../../cli/engine/io/engine.ts';
 import type { NamedFile, Service } from '../../../cli/migrate/docker-types.ts';
 import { openMigration } from '../../../cli/migrate/io/open.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
-import { HELPER } from '../../../cli/migrate/marks.ts';
 import { itemsOf } from '../../../cli/migrate/plan-types.ts';
+import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { FakeDocker } from '../../support/fake-docker.ts';
 
@@ -58,7 +58,7 @@ const STANDS_STILL = { Replicated: { Replicas: 0 } };
 
 test('a service moves with its volume and its secret, and back', async (t) => {
   const { host, docker, engine, open, left } = await setUp(t);
-  docker.addService('killed', { Labels: { [HELPER]: 'secrets' } });
+  docker.addService('killed', { Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' } });
   const migration = await open();
   await migration.run(migration.plan(STOP));
   const [service] = await engine.get<Service[]>('/services');

@@ -2,7 +2,7 @@ import test from 'ava';
 import { AccessControl } from '../../../manager/access/access-control.ts';
 import { callerOf } from '../../../manager/access/callers.ts';
 import type { Secrets } from '../../../manager/access/deps.ts';
-import { PROVIDER_LABEL, ProviderSignIn } from '../../../manager/access/provider.ts';
+import { ProviderSignIn } from '../../../manager/access/provider.ts';
 import { unknownFeature } from '../../../manager/model/features.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Claim } from '../../../shared/access/claim.ts';
@@ -13,6 +13,7 @@ import {
   type SignInRequest,
 } from '../../../shared/gen/shoal/v1/access.ts';
 import { NodeRole, type UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
 import { configFixture, nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
@@ -188,7 +189,7 @@ test('groups of the provider make users, and say at each sign-in what they may',
   ];
   const settings = { issuer: 'https://login.example', 'client-id': 'shoal', claim: 'sub', groups };
   const data = Buffer.from(JSON.stringify(settings));
-  const spec = { name: 'p', labels: { [PROVIDER_LABEL]: '' }, data };
+  const spec = { name: 'p', labels: { [SIGN_IN_LABEL]: '' }, data };
   await the.writer.write([createAction('config', configFixture({ id: 'p', spec }))]);
   const enter = async (claims: Record<string, unknown>) => {
     the.claims.now = { sub: 'ann', ...claims };
@@ -212,7 +213,7 @@ async function withProvider(features: string[], more: object = {}) {
   const the = await setUp(features);
   const settings = { issuer: 'https://a.example', 'client-id': 'shoal', claim: 'name', ...more };
   const data = Buffer.from(JSON.stringify(settings));
-  const spec = { name: 'p', labels: { [PROVIDER_LABEL]: '' }, data };
+  const spec = { name: 'p', labels: { [SIGN_IN_LABEL]: '' }, data };
   await the.writer.write([createAction('config', configFixture({ id: 'p', spec }))]);
   await the.add('ann');
   const enter = (claims: object) => {

@@ -1,9 +1,10 @@
 // Tests OpenID Connect sign-in against a certified provider on loopback.
 import test, { type ExecutionContext } from 'ava';
 import { oidcClient } from '../../../manager/access/io/oidc-client.ts';
-import { PROVIDER_LABEL, ProviderSignIn, parseProvider } from '../../../manager/access/provider.ts';
+import { ProviderSignIn, parseProvider } from '../../../manager/access/provider.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { User } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
 import { configFixture, secretFixture } from '../../support/objects.ts';
 import {
   CLIENT,
@@ -18,7 +19,7 @@ async function setUp(issuer: string, more: object = {}) {
   const data = Buffer.from(JSON.stringify(settings));
   const user = (name: string) => User.fromPartial({ id: name, spec: { name, role: 'viewer' } });
   const { store } = await storeFixture({
-    config: [configFixture({ spec: { name: 'p', labels: { [PROVIDER_LABEL]: '' }, data } })],
+    config: [configFixture({ spec: { name: 'p', labels: { [SIGN_IN_LABEL]: '' }, data } })],
     secret: [secretFixture({ spec: { name: 'oidc', data: Buffer.from(`${CLIENT.secret}\n`) } })],
     user: [user('ann@example.org'), user('ben')],
   });

@@ -2,7 +2,6 @@ import test from 'ava';
 import { crashLoop, pendingTasks, quorumAtRisk } from '../../../manager/events/alert-rules.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
 import { eventsOf } from '../../../manager/events/cloud-event.ts';
-import { SINK_LABEL } from '../../../manager/events/settings.ts';
 import {
   createAction,
   removeAction,
@@ -15,6 +14,7 @@ import {
   TaskState,
   TaskStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import {
   clusterFixture,
@@ -27,7 +27,7 @@ import { storeFixture } from '../../support/store.ts';
 
 const sinkConfig = (settings: object = {}) => {
   const data = Buffer.from(JSON.stringify({ type: 'redis', url: 'redis:6379', ...settings }));
-  return configFixture({ spec: { name: 'sink', labels: { [SINK_LABEL]: '' }, data } });
+  return configFixture({ spec: { name: 'sink', labels: { [EVENT_SINK_LABEL]: '' }, data } });
 };
 const member = (active: boolean, learner = false) => ({
   member: { raftId: '', nodeId: '', address: '', raftAddress: '' },

@@ -4,11 +4,11 @@
 import test from 'ava';
 import { type CloudEvent, eventsOf } from '../../../manager/events/cloud-event.ts';
 import { runEvents } from '../../../manager/events/runner.ts';
-import { SINK_LABEL } from '../../../manager/events/settings.ts';
 import type { Sink } from '../../../manager/events/sink.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { StoreWriter } from '../../../manager/store/writer.ts';
+import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { randomInt } from '../../../shared/random.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -25,7 +25,7 @@ const SINKS = ['first', 'second'];
 
 function sinkConfig(name: string) {
   const data = Buffer.from(JSON.stringify({ type: 'webhook', url: `http://${name}/` }));
-  return configFixture({ spec: { name, labels: { [SINK_LABEL]: '' }, data } });
+  return configFixture({ spec: { name, labels: { [EVENT_SINK_LABEL]: '' }, data } });
 }
 
 class World {

@@ -1,6 +1,7 @@
 import test from 'ava';
-import { parseSink, SINK_LABEL } from '../../../manager/events/settings.ts';
+import { parseSink } from '../../../manager/events/settings.ts';
 import { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { controlFixture } from '../../support/control.ts';
 
 const parse = (value: unknown) => parseSink(Buffer.from(JSON.stringify(value)));
@@ -54,6 +55,6 @@ test('a config that declares a sink is judged when it is made, others are not', 
         kind: { $case: 'config', value: { spec: { name: 'c', labels, data: Buffer.from(data) } } },
       }),
     );
-  await t.throwsAsync(config({ [SINK_LABEL]: '' }, '{}'), { message: /event sink: type/ });
+  await t.throwsAsync(config({ [EVENT_SINK_LABEL]: '' }, '{}'), { message: /event sink: type/ });
   await t.notThrowsAsync(config({}, '{}'));
 });

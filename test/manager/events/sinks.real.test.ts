@@ -11,9 +11,10 @@ import { Redis } from 'ioredis';
 import { type CloudEvent, eventsOf } from '../../../manager/events/cloud-event.ts';
 import { sinkOpener } from '../../../manager/events/io/sinks.ts';
 import { runEvents } from '../../../manager/events/runner.ts';
-import { parseSink, SINK_LABEL } from '../../../manager/events/settings.ts';
+import { parseSink } from '../../../manager/events/settings.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { systemClock } from '../../../shared/io/system.ts';
+import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import {
   clusterFixture,
@@ -50,7 +51,9 @@ test('events go from the store to a webhook, signed, and again until it answers 
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook?a=b`;
   const data = Buffer.from(JSON.stringify({ type: 'webhook', url, 'signature-secret': 'key' }));
-  const config = configFixture({ spec: { name: 'hook', labels: { [SINK_LABEL]: '' }, data } });
+  const config = configFixture({
+    spec: { name: 'hook', labels: { [EVENT_SINK_LABEL]: '' }, data },
+  });
   const { store, writer, random } = await storeFixture({
     cluster: [clusterFixture()],
     secret: [KEY],

@@ -1,7 +1,7 @@
-import { TASK_ID_LABEL } from '../../../agent/cluster/task/container-config.ts';
 import type { Container, Runtime } from '../../../agent/containers/runtime/types.ts';
 import { sleep } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import { SIGKILL } from '../../../shared/model/container/signal.ts';
 import { stateOf } from '../../agent/cluster/task/fakes.ts';
 import type { Process, World } from './world.ts';

@@ -5,7 +5,8 @@ import { type Codec, exact, flag, maybe, text, uint32, uint64 } from '../../../.
 import { msToNs } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { CRON_PREFIX, cronOf, parseCronLabels } from '../../../../shared/model/jobs/cron-labels.ts';
+import { CRON_PREFIX, CRON_SCHEDULE_LABEL } from '../../../../shared/labels/names.ts';
+import { cronOf, parseCronLabels } from '../../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 
 /** JSON fields, keyed by label name without the `cron.` prefix. */
@@ -54,7 +55,7 @@ export function cronJson(spec: ServiceSpec): unknown {
   const cron = cronOf(spec);
   if (cron === undefined) return undefined;
   return settings.encode({
-    schedule: spec.labels[`${CRON_PREFIX}schedule`] ?? '',
+    schedule: spec.labels[CRON_SCHEDULE_LABEL] ?? '',
     'time-zone': cron.timezone || 'UTC',
     concurrency: cron.concurrency,
     'catch-up': msToNs(cron.catchUpMs),
@@ -65,7 +66,7 @@ export function cronJson(spec: ServiceSpec): unknown {
 }
 
 function labelsOf({ schedule, 'catch-up': catchUpNs, ...rest }: Cron): Record<string, string> {
-  const labels: Record<string, string> = { [`${CRON_PREFIX}schedule`]: schedule };
+  const labels: Record<string, string> = { [CRON_SCHEDULE_LABEL]: schedule };
   const catchUp = catchUpNs % 1e9 === 0 ? `${catchUpNs / 1e9}s` : `${catchUpNs}ns`;
   for (const [key, value] of Object.entries({ ...rest, 'catch-up': catchUpNs > 0 && catchUp })) {
     // Go clients send "" and false for unset fields.

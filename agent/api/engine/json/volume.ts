@@ -1,10 +1,11 @@
+import { ANONYMOUS_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { rfc3339 } from './meta.ts';
 
 /** Returns the labels that clients see. Docker marks anonymous volumes with one. */
 export function volumeLabels({ labels, anonymous }: Volume): Volume['labels'] {
-  return anonymous ? { ...labels, 'com.docker.volume.anonymous': '' } : labels;
+  return anonymous ? { ...labels, [ANONYMOUS_VOLUME_LABEL]: '' } : labels;
 }
 
 export function volumeJson(volume: Volume) {

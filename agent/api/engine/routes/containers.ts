@@ -1,3 +1,4 @@
+import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { isUp } from '../../../containers/standalone/lifecycle.ts';
 import type { Image } from '../../../image/types.ts';
@@ -157,7 +158,7 @@ function matches(
         ),
     ) &&
     anyOf(filters, 'health', (wanted) => health === wanted) &&
-    (isTask === undefined || isTask === Object.hasOwn(config.labels, 'com.docker.swarm.task.id'))
+    (isTask === undefined || isTask === Object.hasOwn(config.labels, TASK_ID_LABEL))
   );
 }
 

@@ -1,5 +1,6 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
+import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { frame } from '../../../../shared/stream-frames.ts';
 import { detailsOf } from '../../../containers/log-drivers/origin.ts';
 import type { LogLine, LogQuery } from '../../../containers/runtime/types.ts';
@@ -173,9 +174,9 @@ async function* clusterChunks(
  */
 export function messageDetails(message: LogMessage): string {
   return [
-    `com.docker.swarm.node.id=${encodeURIComponent(message.nodeId)}`,
-    `com.docker.swarm.service.id=${encodeURIComponent(message.serviceId)}`,
-    `com.docker.swarm.task.id=${encodeURIComponent(message.taskId)}`,
+    `${NODE_ID_LABEL}=${encodeURIComponent(message.nodeId)}`,
+    `${SERVICE_ID_LABEL}=${encodeURIComponent(message.serviceId)}`,
+    `${TASK_ID_LABEL}=${encodeURIComponent(message.taskId)}`,
   ].join(',');
 }
 

@@ -1,7 +1,7 @@
 // `docker network connect` and `disconnect` for the container of a task. As in Swarm, the change affects this container only, and
 // the task's replacement does not inherit it.
 
-import { TASK_ID_LABEL } from '../../../cluster/task/container-config.ts';
+import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type {
   Container,
   ContainerConfig,

@@ -1,8 +1,4 @@
 import test from 'ava';
-import {
-  SERVICE_ID_LABEL,
-  TASK_ID_LABEL,
-} from '../../../../agent/cluster/task/container-config.ts';
 import { TaskManager } from '../../../../agent/cluster/task/manager.ts';
 import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
@@ -11,6 +7,7 @@ import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane, LocalTask } from '../../../../agent/network/model/types.ts';
 import { type AssignmentChange, Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';

@@ -1,5 +1,4 @@
 import test from 'ava';
-import { TASK_ID_LABEL } from '../../../../agent/cluster/task/container-config.ts';
 import { type RunnerDeps, TaskRunner } from '../../../../agent/cluster/task/runner.ts';
 import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
@@ -8,6 +7,7 @@ import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane } from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';

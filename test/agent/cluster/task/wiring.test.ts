@@ -1,15 +1,12 @@
 import test from 'ava';
 import {
-  SERVICE_NAME_LABEL,
-  TASK_ID_LABEL,
-} from '../../../../agent/cluster/task/container-config.ts';
-import {
   isOnNodeLocalAlone,
   nodeLocalAttachment,
   wiredTask,
 } from '../../../../agent/cluster/task/wiring.ts';
 import type { ContainerConfig } from '../../../../agent/containers/runtime/types.ts';
 import { taskNamespace } from '../../../../agent/network/model/names.ts';
+import { SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 
 const OVERLAY = { networkId: 'app', address: '10.0.1.5/24', address6: 'fd00::5/64' };
 const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };

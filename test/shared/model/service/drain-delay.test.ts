@@ -1,5 +1,6 @@
 import test from 'ava';
-import { DRAIN_DELAY_LABEL, drainDelayMs } from '../../../../shared/model/service/drain-delay.ts';
+import { DRAIN_DELAY_LABEL } from '../../../../shared/labels/names.ts';
+import { drainDelayMs } from '../../../../shared/model/service/drain-delay.ts';
 
 const CASES: readonly (readonly [string, number | undefined])[] = [
   ['5s', 5_000],

@@ -1,0 +1,67 @@
+// The name of every label that Shoal reads or writes. `table.ts` describes each label, and does not compile until a new
+// name has an entry there. The descriptions are a separate file so that the daemons and the dashboard do not load them.
+
+export const ALLOW_FROM_LABEL = 'shoal.allow-from';
+export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
+export const PARTITION_LABEL = 'shoal.partition';
+export const PRE_STOP_LABEL = 'shoal.pre-stop';
+
+export const UPDATE_PREFIX = 'shoal.update-';
+export const UPDATE_DEADLINE_LABEL = 'shoal.update-deadline';
+export const UPDATE_CANARY_LABEL = 'shoal.update-canary';
+
+export const PLACE_PREFIX = 'shoal.place-';
+export const PLACE_NEAR_LABEL = 'shoal.place-near';
+export const PLACE_APART_LABEL = 'shoal.place-apart';
+export const PLACE_ORDER_LABEL = 'shoal.place-order';
+export const PLACE_PRIORITY_LABEL = 'shoal.place-priority';
+export const PLACE_DISPLACES_LABEL = 'shoal.place-displaces';
+export const PLACE_VOLUME_LABEL = 'shoal.place-volume';
+
+export const REBALANCE_PREFIX = 'shoal.rebalance-';
+export const REBALANCE_AFTER_LABEL = 'shoal.rebalance-after';
+export const REBALANCE_BUDGET_LABEL = 'shoal.rebalance-budget';
+
+export const CRON_PREFIX = 'cron.';
+export const CRON_SCHEDULE_LABEL = 'cron.schedule';
+export const CRON_TIME_ZONE_LABEL = 'cron.time-zone';
+export const CRON_CONCURRENCY_LABEL = 'cron.concurrency';
+export const CRON_CATCH_UP_LABEL = 'cron.catch-up';
+export const CRON_KEEP_COMPLETED_LABEL = 'cron.keep-completed';
+export const CRON_KEEP_FAILED_LABEL = 'cron.keep-failed';
+export const CRON_SUSPEND_LABEL = 'cron.suspend';
+
+/** The rest of an autoscaling label is a setting key, which `model/autoscale/keys.ts` defines. */
+export const AUTOSCALE_PREFIX = 'autoscale.';
+export const SWARM_AUTOSCALER_LABEL = 'swarm.autoscaler';
+export const SWARM_AUTOSCALER_MINIMUM_LABEL = 'swarm.autoscaler.minimum';
+export const SWARM_AUTOSCALER_MAXIMUM_LABEL = 'swarm.autoscaler.maximum';
+
+export const EVENT_SINK_LABEL = 'shoal.event-sink';
+export const SIGN_IN_LABEL = 'shoal.sign-in';
+export const VERSION_LABEL = 'shoal.version';
+export const VERSION_OF_LABEL = 'shoal.version-of';
+
+export const POOL_HOST_LABEL = 'shoal.pool-host';
+export const REQUESTED_IMAGE_LABEL = 'io.shoal.requested-image';
+export const PULLED_LABEL = 'shoal.pulled';
+export const LOCAL_MANIFEST_LABEL = 'shoal.made';
+
+export const MIGRATE_SOURCE_LABEL = 'shoal.migrate.source';
+export const MIGRATE_COPY_LABEL = 'shoal.migrate.copy';
+export const MIGRATE_STOPPED_LABEL = 'shoal.migrate.stopped';
+export const MIGRATE_STARTS_LABEL = 'shoal.migrate.starts';
+export const MIGRATE_BEFORE_LABEL = 'shoal.migrate.before';
+export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
+
+export const STACK_LABEL = 'com.docker.stack.namespace';
+export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
+export const NODE_ID_LABEL = 'com.docker.swarm.node.id';
+export const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
+export const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name';
+export const TASK_LABEL = 'com.docker.swarm.task';
+export const TASK_ID_LABEL = 'com.docker.swarm.task.id';
+export const TASK_NAME_LABEL = 'com.docker.swarm.task.name';
+export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project';
+export const COMPOSE_SERVICE_LABEL = 'com.docker.compose.service';
+export const ANONYMOUS_VOLUME_LABEL = 'com.docker.volume.anonymous';
