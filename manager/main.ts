@@ -1,21 +1,11 @@
 import { createDirectory } from '../shared/io/disk-sync.ts';
 import 'reflect-metadata'; // tsyringe does not load without it
-import { watch, watchFile } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { container, type InjectionToken, instanceCachingFactory as once } from 'tsyringe';
 import { aborted } from '../shared/abort.ts';
 import { sleep } from '../shared/clock.ts';
-import { isShoalError, messageOf, ShoalError } from '../shared/errors.ts';
-import {
-  type JoinRaftRequest,
-  type JoinRaftResponse,
-  PeerService,
-  type RaftMember,
-} from '../shared/gen/shoal/v1/peer.ts';
-import { StoreTransaction } from '../shared/gen/shoal/v1/store.ts';
-import { newId } from '../shared/ids.ts';
+import { messageOf } from '../shared/errors.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
 import { isLocked } from '../shared/io/folder-lock.ts';
 import { trimWhenIdle } from '../shared/io/idle-trim.ts';
@@ -23,16 +13,10 @@ import { sealBackup } from '../shared/io/sealed-backup.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import type { Log } from '../shared/log.ts';
 import type { ManagerStart } from '../shared/manager-start.ts';
-import { FEATURES } from '../shared/model/cluster/features.ts';
 import { IdentityHolder } from '../shared/pki/identity.ts';
-import {
-  IDENTITY_FILE,
-  isIdentityLockedBy,
-  readIdentity,
-} from '../shared/pki/io/identity-files.ts';
+import { isIdentityLockedBy, readIdentity } from '../shared/pki/io/identity-files.ts';
 import { rootDigest } from '../shared/pki/io/x509.ts';
 import { parseUnlockKey } from '../shared/pki/unlock-key.ts';
-import { clusterCredentials, openChannel, unary } from '../shared/rpc/io/client.ts';
 import { RpcServer } from '../shared/rpc/io/server.ts';
 import { runAllocator } from './allocator/runner.ts';
 import { AuditLog } from './audit/audit-log.ts';
@@ -41,10 +25,8 @@ import { backupStoreOpener } from './backups/io/open-store.ts';
 import { runBackups } from './backups/runner.ts';
 import { localRoots } from './ca/io/roots.ts';
 import { runRootRotation } from './ca/rotation.ts';
-import { type ClusterVersionsDeps, clusterVersions } from './cluster-versions.ts';
-import { bootstrapObjects } from './control/bootstrap.ts';
+import { followCompaction } from './compaction.ts';
 import { Control } from './control/control.ts';
-import { restoredObjects } from './control/restored.ts';
 import { runAlerts } from './events/alerts.ts';
 import { sinkOpener } from './events/io/sinks.ts';
 import { runEvents } from './events/runner.ts';
@@ -58,27 +40,24 @@ import type { LeaderDeps } from './model/loop.ts';
 import { runCron } from './orchestrator/cron-runner.ts';
 import { runOrchestrator } from './orchestrator/runner.ts';
 import type { Consensus } from './raft/client/consensus.ts';
-import type { ConsensusClient } from './raft/client/consensus-client.ts';
-import { logOpens, readLogOwner } from './raft/io/log-owner.ts';
-import { type ConsensusStart, startWorkerConsensus } from './raft/io/start.ts';
-import { DEFAULT_COMPACTION } from './raft/node/compaction.ts';
+import { logOpens } from './raft/io/log-owner.ts';
+import { startWorkerConsensus } from './raft/io/start.ts';
 import { runRebalancer } from './rebalancer/runner.ts';
 import { createManagerServices } from './rpc/io/services.ts';
 import { runScheduler } from './scheduler/runner.ts';
+import { followCertificate } from './startup/io/follow-certificate.ts';
+import { joinAt } from './startup/io/join.ts';
+import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
 
-const POLL_CERTIFICATE_MS = 1_000;
-const JOIN_RETRY_MS = 500;
-const JOIN_WITHIN_MS = 20_000;
-const JOIN_PATIENCE_MS = 30_000;
 /**
  * Time for which a removed member keeps responding. The leader that removed it can fail before it has persisted that
  * the removal was committed, and then needs this member's vote again. The leader persists the commit within two ticks.
  */
 const REMOVED_LINGER_MS = 1_000;
-const READY_WITHIN_MS = 10_000;
-const TRANSFER_WITHIN_MS = 2_000;
+const CATCH_UP_TIMEOUT_MS = 10_000;
+const TRANSFER_TIMEOUT_MS = 2_000;
 
 const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // The cast lets resolve() infer T.
 const START = token<ManagerStart>('Start');
@@ -138,138 +117,6 @@ container.register(AUDIT, {
   }),
 });
 
-/** The index of the snapshot with which a new cluster's log starts. */
-const BOOTSTRAP_INDEX = 1;
-
-/** Writes the initial objects of a new cluster to the store, from which the log's first snapshot is taken. */
-function bootstrapStart(start: ManagerStart): ConsensusStart | undefined {
-  if (start.mode.kind !== 'bootstrap') return undefined;
-  const raftId = newId(systemRandom);
-  const actions = bootstrapObjects({
-    start,
-    bootstrap: start.mode.bootstrap,
-    raftId,
-    random: systemRandom,
-  });
-  const transaction = StoreTransaction.fromPartial({
-    id: newId(systemRandom),
-    atMs: systemClock.now(),
-    actions,
-  });
-  container.resolve(STORE).apply(BOOTSTRAP_INDEX, StoreTransaction.encode(transaction).finish());
-  return { kind: 'bootstrap', member: memberOf(start, raftId), index: BOOTSTRAP_INDEX };
-}
-
-/**
- * Loads a backup into the store and starts the log above the backup's index, so that object versions never decrease.
- */
-function restoreStart(start: ManagerStart): ConsensusStart | undefined {
-  if (start.mode.kind !== 'restore') return undefined;
-  const { index, chunks, hostname } = start.mode.restore;
-  const store = container.resolve(STORE);
-  store.restore(
-    index,
-    chunks.map((chunk) => Buffer.from(chunk, 'base64')),
-  );
-  const raftId = newId(systemRandom);
-  const transaction = StoreTransaction.fromPartial({
-    id: newId(systemRandom),
-    atMs: systemClock.now(),
-    actions: restoredObjects(store, start, raftId, hostname),
-  });
-  store.apply(index + 1, StoreTransaction.encode(transaction).finish());
-  return { kind: 'bootstrap', member: memberOf(start, raftId), index: index + 1 };
-}
-
-function memberOf(start: ManagerStart, raftId: string): RaftMember {
-  return {
-    raftId,
-    nodeId: start.nodeId,
-    address: start.advertiseAddress,
-    raftAddress: start.raftAdvertiseAddress,
-  };
-}
-
-/** Determines how this manager starts Raft. If it was removed, its log is deleted and it joins as a new member. */
-async function beginning(
-  start: ManagerStart,
-  folder: string,
-  identity: IdentityHolder,
-  log: Log,
-  signal: AbortSignal,
-): Promise<ConsensusStart> {
-  const owner = readLogOwner(folder);
-  if (start.mode.kind === 'force-new') {
-    if (owner === undefined || owner.removed) {
-      throw new ShoalError(
-        'failed-precondition',
-        'there is no Raft log of a member to go on from: run --force-new-cluster on another manager',
-      );
-    }
-    return { kind: 'force-new', member: memberOf(start, owner.raftId) };
-  }
-  if (owner !== undefined && !owner.removed) return { kind: 'restart' };
-  if (owner !== undefined) {
-    log.warn('this manager was removed: its log is deleted', { raftId: owner.raftId });
-    await rm(folder, { recursive: true });
-  }
-  return (
-    bootstrapStart(start) ?? restoreStart(start) ?? (await joinStart(start, identity, log, signal))
-  );
-}
-
-/**
- * Asks the known managers to add this one until one succeeds. It gives up after `JOIN_PATIENCE_MS`, because a restart
- * may get a newer list of managers.
- */
-async function joinStart(
-  start: ManagerStart,
-  identity: IdentityHolder,
-  log: Log,
-  signal: AbortSignal,
-): Promise<ConsensusStart> {
-  const remotes = start.mode.kind === 'run' ? start.mode.remotes : [];
-  if (remotes.length === 0)
-    throw new Error('there is no Raft log, and no manager is known to join by');
-  const request = {
-    nodeId: start.nodeId,
-    address: start.advertiseAddress,
-    raftAddress: start.raftAdvertiseAddress,
-    raftId: '',
-    features: [...FEATURES],
-  };
-  const untilMs = systemClock.monotonicMs() + JOIN_PATIENCE_MS;
-  while (systemClock.monotonicMs() < untilMs) {
-    for (const target of remotes) {
-      try {
-        const answer = await joinAt(identity, target, request, signal);
-        const members = answer.members.filter(({ raftId }) => raftId !== answer.raftId);
-        return { kind: 'join', member: memberOf(start, answer.raftId), members };
-      } catch (error) {
-        if (!isShoalError(error) || signal.aborted) throw error;
-        log.warn('cannot join the managers yet', { manager: target, error: messageOf(error) });
-      }
-    }
-    await sleep(systemClock, JOIN_RETRY_MS, signal);
-  }
-  throw new ShoalError('unavailable', `none of the managers added this one: ${remotes.join(', ')}`);
-}
-
-async function joinAt(
-  identity: IdentityHolder,
-  target: string,
-  request: JoinRaftRequest,
-  signal: AbortSignal,
-): Promise<JoinRaftResponse> {
-  const channel = openChannel(target, clusterCredentials(identity));
-  try {
-    const options = { signal, deadlineMs: JOIN_WITHIN_MS };
-    return await unary(channel, PeerService.joinRaft, request, options);
-  } finally {
-    channel.close();
-  }
-}
-
 async function main(): Promise<void> {
   const stop = new AbortController();
   for (const name of ['SIGTERM', 'SIGINT'] as const)
@@ -280,19 +127,20 @@ async function main(): Promise<void> {
   const kek = start.unlockKey === undefined ? undefined : parseUnlockKey(start.unlockKey);
   const identity = new IdentityHolder(await readIdentity(start.certificateDir, kek));
   container.register(IDENTITY, { useValue: identity });
-  followCertificate(start.certificateDir, identity, kek, log);
+  const store = container.resolve(STORE);
+  followCertificate({ identity, store, log }, start.certificateDir, kek);
 
   await using cleanup = new AsyncDisposableStack();
-  const store = container.resolve(STORE);
-  const folder = join(start.stateDir, 'raft');
-  await createDirectory(folder, 0o700);
+  const raftDir = join(start.stateDir, 'raft');
+  await createDirectory(raftDir, 0o700);
+  const startup = { store, identity, clock: systemClock, random: systemRandom, log };
   const consensus = await startWorkerConsensus({
-    folder,
+    folder: raftDir,
     ...(kek === undefined ? {} : { kek }),
     listen: start.raftListenAddress,
     advertise: start.raftAdvertiseAddress,
     identity,
-    start: await beginning(start, folder, identity, log, stop.signal),
+    start: await prepareRaftStart(startup, start, raftDir, stop.signal),
     stateMachine: store,
     log: log.with({ part: 'raft' }),
     fatal: die,
@@ -302,20 +150,20 @@ async function main(): Promise<void> {
   consensus.onStatus(({ removed }) => {
     // Exit when removed. After a restart, the manager deletes its log and rejoins if its node still has the manager
     // role.
-    if (removed) stop.abort(new Error('removed from the managers'));
+    if (removed) stop.abort(new Error('this manager was removed from the cluster'));
   });
 
   const writer = container.resolve(WRITER);
   // The RPC services read from this replica, so let it catch up with the cluster first.
   await consensus
-    .readBarrier(AbortSignal.any([stop.signal, AbortSignal.timeout(READY_WITHIN_MS)]))
+    .readBarrier(AbortSignal.any([stop.signal, AbortSignal.timeout(CATCH_UP_TIMEOUT_MS)]))
     .catch((error) => {
-      log.warn('no leader yet', { error: messageOf(error) });
+      log.warn('starting without a Raft leader', { error: messageOf(error) });
     });
   const logLock = new LogLock(
     { store, consensus, clock: systemClock },
     {
-      logOpens: (key) => logOpens(folder, key),
+      logOpens: (key) => logOpens(raftDir, key),
       setKek: (key) => consensus.setKek(key),
       isTlsLockedBy: (key) => isIdentityLockedBy(start.certificateDir, key),
     },
@@ -344,8 +192,8 @@ async function main(): Promise<void> {
   const mayRecover = (certificatePem: string) => services.authority.mayRecover(certificatePem);
   const server = new RpcServer({ identity, log, mayRecover });
   services.register(server);
-  const ending = new AbortController();
-  const running = services.run(ending.signal);
+  const shutdown = new AbortController();
+  const running = services.run(shutdown.signal);
   const deps: LeaderDeps = { store, writer, clock: systemClock, random: systemRandom, log };
   const program = start.hostProgram === undefined ? undefined : hostProgram(start.hostProgram, log);
   const leading = superviseLeadership(
@@ -381,7 +229,7 @@ async function main(): Promise<void> {
     ],
     systemClock,
     log,
-    ending.signal,
+    shutdown.signal,
   );
   const announcing = announceAddresses(
     {
@@ -395,11 +243,11 @@ async function main(): Promise<void> {
       clock: systemClock,
       log,
     },
-    ending.signal,
+    shutdown.signal,
   );
   const following = Promise.all([
-    followCompaction({ store, consensus, clock: systemClock }, consensus, ending.signal),
-    logLock.run(ending.signal),
+    followCompaction({ store, consensus, clock: systemClock }, consensus, shutdown.signal),
+    logLock.run(shutdown.signal),
   ]);
   await server.listen(start.listenAddress);
   await server.listenLocal(start.socketPath);
@@ -407,64 +255,20 @@ async function main(): Promise<void> {
   log.info('manager is up', { address: start.advertiseAddress });
 
   await aborted(stop.signal);
-  log.info('manager stops');
+  log.info('manager is shutting down');
   // Transfer leadership, so that the other managers do not have to wait for an election timeout.
   if (consensus.status().isLeader && consensus.status().members.length > 1) {
     await consensus
-      .transferLeadership(undefined, AbortSignal.timeout(TRANSFER_WITHIN_MS))
+      .transferLeadership(undefined, AbortSignal.timeout(TRANSFER_TIMEOUT_MS))
       .catch((error) => {
-        log.warn('cannot hand over leadership', { error: messageOf(error) });
+        log.warn('failed to transfer Raft leadership', { error: messageOf(error) });
       });
   }
-  ending.abort(new Error('the manager stops'));
+  shutdown.abort(new Error('the manager is shutting down'));
   await Promise.all([leading, running, announcing, following]);
   await server.close();
   await container.resolve(AUDIT).close();
   if (consensus.status().removed) await sleep(systemClock, REMOVED_LINGER_MS);
-}
-
-/** Applies the cluster's log compaction settings whenever they change. */
-async function followCompaction(
-  deps: ClusterVersionsDeps,
-  consensus: ConsensusClient,
-  signal: AbortSignal,
-): Promise<void> {
-  try {
-    for await (const { spec } of clusterVersions(deps, signal)) {
-      if (spec === undefined) continue;
-      consensus.setCompaction({
-        snapshotEveryEntries: spec.snapshotInterval || DEFAULT_COMPACTION.snapshotEveryEntries,
-        trailingEntries: spec.logEntriesForSlowFollowers,
-      });
-    }
-  } catch (error) {
-    if (!signal.aborted) throw error;
-  }
-}
-
-/** Reloads the certificate when the agent renews it. New connections then use the new certificate. */
-function followCertificate(
-  dir: string,
-  identity: IdentityHolder,
-  kek: Uint8Array | undefined,
-  log: Log,
-): void {
-  const read = () => {
-    const current = container.resolve(STORE).cluster()?.unlockKey;
-    readIdentity(dir, current !== undefined && current.length > 0 ? current : kek).then(
-      (fresh) => identity.replace(fresh),
-      (error) => log.error('cannot read the new certificate', { error: messageOf(error) }),
-    );
-  };
-  try {
-    watch(dir, { persistent: false }, (_event, file) => {
-      if (file === IDENTITY_FILE) read();
-    });
-  } catch (error) {
-    // Fall back to polling, because the kernel's inotify limits are shared by all processes of a user.
-    log.warn('the certificate is looked at each second', { error: messageOf(error) });
-    watchFile(join(dir, IDENTITY_FILE), { interval: POLL_CERTIFICATE_MS }, read);
-  }
 }
 
 function die(error: Error): never {

@@ -413,7 +413,7 @@ test('a manager cannot speak for another one', async (t) => {
         features: [],
       }),
   ]) {
-    t.regex(await refusal(t, call), /^permission-denied: .*cannot speak for/);
+    t.regex(await refusal(t, call), /^permission-denied: .*cannot act on behalf of/);
   }
 });
 

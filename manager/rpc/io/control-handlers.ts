@@ -1,0 +1,179 @@
+import { ControlService } from '../../../shared/gen/shoal/v1/control.ts';
+import { processMetrics } from '../../../shared/io/process-metrics.ts';
+import { handleServerStream, handleUnary, type RpcServer } from '../../../shared/rpc/io/server.ts';
+import type { AuditLog } from '../../audit/audit-log.ts';
+import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
+import type { CertificateAuthority } from '../../ca/authority.ts';
+import { type BackupDeps, backup } from '../../control/backup.ts';
+import type { Control } from '../../control/control.ts';
+import type { JudgedControl } from '../../control/judged-control.ts';
+import { autoscaleMetrics, managerMetrics } from '../../control/metrics.ts';
+import { findTaskContainer } from '../../control/task-container.ts';
+import { findVolumeHost } from '../../control/volume-host.ts';
+import type { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
+import type { LogBroker } from '../../logs/broker.ts';
+import { toMessages } from '../../logs/wire.ts';
+import type { Consensus } from '../../raft/client/consensus.ts';
+import type { Admitted } from '../guard.ts';
+import type { Methods } from './methods.ts';
+
+/**
+ * The server's definition of the Control service. It has the same wire format, but `list` yields pre-encoded messages.
+ */
+export const CONTROL_ON_SERVER = {
+  ...ControlService,
+  list: {
+    ...ControlService.list,
+    responseSerialize: (bytes: Buffer): Buffer => bytes,
+    responseDeserialize: (bytes: Buffer): Buffer => bytes,
+  },
+} as const;
+
+type ControlHandlerDeps = BackupDeps &
+  Readonly<{
+    control: Control;
+    /** Returns the control API restricted to the caller's permissions. */
+    controlFor: (caller: Admitted) => JudgedControl;
+    hostnameOf: (nodeId: string) => string;
+    autoscaler: Autoscaler;
+    logs: LogBroker;
+    liveness: LeaderLiveness;
+    authority: CertificateAuthority;
+    consensus: Consensus;
+    audit: AuditLog;
+    tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
+  }>;
+
+/** The wire representation of "no unlock key". */
+const NO_KEY = new Uint8Array(0);
+
+/** Returns the handlers of the Control service, which reads and changes the cluster's objects. */
+export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
+  const { control, controlFor, hostnameOf, autoscaler, logs, liveness, authority } = deps;
+  const path = {
+    get: ControlService.get.path,
+    list: ControlService.list.path,
+    getCluster: ControlService.getCluster.path,
+    getUnlockKey: ControlService.getUnlockKey.path,
+    watch: ControlService.watch.path,
+    serviceLogs: ControlService.serviceLogs.path,
+  };
+  return {
+    get: handleUnary(
+      methods.here(path.get, (request, signal, caller) => controlFor(caller).get(request, signal)),
+    ),
+    list: handleServerStream(
+      methods.stream(path.list, async function* (request, signal, caller) {
+        yield* await controlFor(caller).listChunks(request, signal);
+      }),
+    ),
+    create: handleUnary(
+      methods.onLeader(ControlService.create, (request, signal, caller) =>
+        controlFor(caller).create(request, signal),
+      ),
+    ),
+    update: handleUnary(
+      methods.onLeader(ControlService.update, (request, signal, caller) =>
+        controlFor(caller).update(request, signal),
+      ),
+    ),
+    remove: handleUnary(
+      methods.onLeader(ControlService.remove, async (request, signal, caller) => {
+        await controlFor(caller).remove(request, signal);
+        return {};
+      }),
+    ),
+    getCluster: handleUnary(
+      methods.here(path.getCluster, (request, signal, caller) =>
+        controlFor(caller).getCluster(request, signal),
+      ),
+    ),
+    updateCluster: handleUnary(
+      methods.onLeader(ControlService.updateCluster, (request, signal, caller) =>
+        controlFor(caller).updateCluster(request, signal),
+      ),
+    ),
+    getUnlockKey: handleUnary(
+      methods.here(path.getUnlockKey, (_request, signal) => control.getUnlockKey(signal)),
+    ),
+    followUnlockKey: handleServerStream(
+      methods.stream(ControlService.followUnlockKey.path, async function* (_request, signal) {
+        for await (const key of deps.tlsKeys(signal)) yield { key: Buffer.from(key ?? NO_KEY) };
+      }),
+    ),
+    watch: handleServerStream(
+      methods.stream(path.watch, (request, signal, caller) =>
+        controlFor(caller).watch(request, signal),
+      ),
+    ),
+    getAutoscaling: handleUnary(
+      methods.onLeader(ControlService.getAutoscaling, async (request, signal, caller) => {
+        await deps.consensus.readBarrier(signal);
+        return controlFor(caller).autoscaling(autoscaler.describe(request));
+      }),
+    ),
+    explainService: handleUnary(
+      methods.here(ControlService.explainService.path, (request, signal, caller) =>
+        controlFor(caller).explainService(request, signal),
+      ),
+    ),
+    planService: handleUnary(
+      methods.here(ControlService.planService.path, (request, signal, caller) =>
+        controlFor(caller).planService(request, signal),
+      ),
+    ),
+    serviceLogs: handleServerStream(
+      methods.stream(path.serviceLogs, async function* (request, signal, caller) {
+        await deps.consensus.readBarrier(signal);
+        const batches = controlFor(caller).logs(request, signal, (...args) =>
+          logs.subscribe(...args),
+        );
+        yield* toMessages(batches, request.batched);
+      }),
+    ),
+    backup: handleServerStream(
+      methods.stream(ControlService.backup.path, (_request, signal) => backup(deps, signal)),
+    ),
+    getMetrics: handleUnary(
+      methods.here(ControlService.getMetrics.path, () => {
+        const { store, consensus, clock } = deps;
+        const status = consensus.status();
+        const now = { wallMs: clock.now(), monotonicMs: clock.monotonicMs() };
+        const all = { services: [], records: false, replay: false };
+        return {
+          metrics: [
+            ...managerMetrics(store, status, now),
+            ...(autoscaler.isLeading ? autoscaleMetrics(autoscaler.describe(all).services) : []),
+            ...processMetrics('shoal-manager'),
+          ],
+        };
+      }),
+    ),
+    getNodeLoads: handleUnary(
+      methods.onLeader(ControlService.getNodeLoads, async () => ({ loads: liveness.loads() })),
+    ),
+    issueServerCertificate: handleUnary(
+      methods.here(ControlService.issueServerCertificate.path, async (request) => ({
+        certificatePem: await authority.issueServer(request),
+      })),
+    ),
+    // This runs locally and works without a leader, because users need to inspect containers when the cluster is
+    // unhealthy.
+    findTaskContainer: handleUnary(
+      methods.here(ControlService.findTaskContainer.path, (request, signal, caller) => {
+        const { store, consensus, audit } = deps;
+        const trail = audit.by(hostnameOf(caller.nodeId));
+        return findTaskContainer({ store, consensus, audit: trail }, caller.user, request, signal);
+      }),
+    ),
+    findVolumeHost: handleUnary(
+      methods.here(ControlService.findVolumeHost.path, (request, _signal, caller) =>
+        findVolumeHost(
+          { store: deps.store, audit: deps.audit.by(hostnameOf(caller.nodeId)) },
+          caller.user,
+          request,
+        ),
+      ),
+    ),
+  } satisfies Parameters<typeof RpcServer.prototype.serve<typeof CONTROL_ON_SERVER>>[1];
+}

@@ -1,0 +1,98 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { DispatcherService } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { IdentitySource } from '../../../shared/pki/identity.ts';
+import { signImageTicket } from '../../../shared/pki/io/image-ticket.ts';
+import type { Random } from '../../../shared/random.ts';
+import { handleBidi, handleUnary, type RpcServer } from '../../../shared/rpc/io/server.ts';
+import type { Control } from '../../control/control.ts';
+import type { Dispatcher } from '../../dispatcher/dispatcher.ts';
+import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
+import { imageSources } from '../../dispatcher/image-sources.ts';
+import { reachesNode } from '../../dispatcher/io/reach-node.ts';
+import type { LogBroker } from '../../logs/broker.ts';
+import type { WatchableStore } from '../../store/types.ts';
+import type { Methods } from './methods.ts';
+
+/**
+ * The server's definition of the Dispatcher service, with the same wire format and two differences. `session` yields
+ * pre-encoded ManagerMessages. `publishLogs` is bidirectional, so that it can respond before the upload ends if the
+ * logs have no subscriber left.
+ */
+export const DISPATCHER_ON_SERVER = {
+  session: {
+    ...DispatcherService.session,
+    responseSerialize: (bytes: Uint8Array): Buffer =>
+      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength),
+    responseDeserialize: (bytes: Buffer): Uint8Array => bytes,
+  },
+  publishLogs: { ...DispatcherService.publishLogs, responseStream: true as const },
+  attachNetwork: DispatcherService.attachNetwork,
+  detachNetwork: DispatcherService.detachNetwork,
+  locateImage: DispatcherService.locateImage,
+  getDriverSecret: DispatcherService.getDriverSecret,
+  checkInbound: DispatcherService.checkInbound,
+} as const;
+
+/**
+ * Lifetime of an image ticket, long enough to transfer a whole image over a slow link. Each task requests a new ticket.
+ */
+const TICKET_LIFETIME_MS = 4 * 3_600_000;
+
+type DispatcherHandlerDeps = Readonly<{
+  control: Control;
+  dispatcher: Dispatcher;
+  logs: LogBroker;
+  store: WatchableStore;
+  identity: IdentitySource;
+  clock: Clock;
+  random: Random;
+  callPlugin: PluginCall;
+}>;
+
+/** Returns the handlers of the Dispatcher service, which agents call. */
+export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps) {
+  const { control, dispatcher, logs, store, identity, clock, random, callPlugin } = deps;
+  const { session, publishLogs, locateImage, getDriverSecret, checkInbound } = DISPATCHER_ON_SERVER;
+  return {
+    checkInbound: handleUnary(
+      methods.here(checkInbound.path, async (request, _signal, { nodeId }) => ({
+        reachable: await reachesNode(nodeId, request, identity.current(), clock),
+      })),
+    ),
+    getDriverSecret: handleUnary(
+      methods.here(getDriverSecret.path, (request, _signal, { nodeId }) =>
+        driverSecret(store, callPlugin, nodeId, request),
+      ),
+    ),
+    locateImage: handleUnary(
+      methods.here(locateImage.path, ({ taskId }, _signal, { nodeId }) => {
+        const { digest, ...sources } = imageSources(store, nodeId, taskId, random);
+        if (digest === undefined) return { ...sources, ticket: undefined };
+        const claim = { nodeId, digest, untilMs: clock.now() + TICKET_LIFETIME_MS };
+        return { ...sources, ticket: signImageTicket(claim, identity.current()) };
+      }),
+    ),
+    session: handleBidi(
+      methods.stream(session.path, (requests, signal, { nodeId }, peer) =>
+        dispatcher.session(nodeId, requests, signal, peer),
+      ),
+    ),
+    publishLogs: handleBidi(
+      methods.stream(publishLogs.path, async function* (publications, _signal, { nodeId }) {
+        await logs.publish(nodeId, publications);
+        yield {};
+      }),
+    ),
+    attachNetwork: handleUnary(
+      methods.onLeader(DispatcherService.attachNetwork, (request, signal, { nodeId }) =>
+        control.attachNetwork(nodeId, request, signal),
+      ),
+    ),
+    detachNetwork: handleUnary(
+      methods.onLeader(DispatcherService.detachNetwork, async (request, signal, { nodeId }) => {
+        await control.detachNetwork(nodeId, request, signal);
+        return {};
+      }),
+    ),
+  } satisfies Parameters<typeof RpcServer.prototype.serve<typeof DISPATCHER_ON_SERVER>>[1];
+}
