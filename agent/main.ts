@@ -315,7 +315,7 @@ async function main(): Promise<void> {
       images: container.resolve(IMAGES),
       settings: flags.imageGarbage,
       users: () => imageUsers(runtime),
-      askedAtMs: (id) => container.resolve(IMAGES).askedAtMs(id),
+      lastUsedAtMs: (id) => container.resolve(IMAGES).lastUsedAtMs(id),
       wanted: () => membership.side?.taskImages() ?? [],
       file: lastUsesFile(join(flags.stateDir, 'image-uses.json')),
       clock: systemClock,

@@ -15,7 +15,7 @@ export type ImageCollectorDeps = Readonly<{
   /** Returns a function that finds a container that uses an image. */
   users(): Promise<(imageId: string) => ImageUser | undefined>;
   /** Returns when the image was last requested, for example as the base image of a build. */
-  askedAtMs(imageId: string): number | undefined;
+  lastUsedAtMs(imageId: string): number | undefined;
   /** Returns the images that local tasks need, including tasks that have no container yet. */
   wanted(): readonly string[];
   file: LastUsesFile;
@@ -54,7 +54,7 @@ export class ImageCollector {
     const inUse = await users();
     const nowMs = clock.now();
     const usedAtMs = ({ id }: Image) =>
-      inUse(id) !== undefined || wanted.has(id) ? nowMs : this.#deps.askedAtMs(id);
+      inUse(id) !== undefined || wanted.has(id) ? nowMs : this.#deps.lastUsedAtMs(id);
     const uses = usesAt(all, usedAtMs, await file.load(), nowMs);
     await file.save(uses);
     for (const image of garbage(all, uses, nowMs, settings)) {

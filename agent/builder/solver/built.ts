@@ -247,7 +247,7 @@ export class BuiltImage implements Built {
     if (this.request.squash || baseContext || own.length < this.#results().length) return undefined;
     const parent = await this.#parent(signal);
     const document = imageConfig(this.#plan, parent?.document, own, platform);
-    return images.namedSo(names, configOf(document).descriptor.digest);
+    return images.findTagged(names, configOf(document).descriptor.digest);
   }
 
   /** Writes the image to the store without tagging it. */

@@ -33,7 +33,7 @@ function start(keepBytes: number, ...images: Image[]) {
     images: host,
     settings: { keepBytes, unusedForMs: 10 * HOUR_MS },
     users: async () => (id) => users.get(id),
-    askedAtMs: (id) => asked.get(id),
+    lastUsedAtMs: (id) => asked.get(id),
     wanted: () => wanted,
     file: {
       load: async () => saved,

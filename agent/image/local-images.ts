@@ -1,0 +1,184 @@
+import type { Clock } from '../../shared/clock.ts';
+import { digestOfName } from '../../shared/model/image/image-digest.ts';
+import { findImage, isMadeHere, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
+import type { FoundImage } from './found-image.ts';
+import type { Catalog, ImageNames } from './image-names.ts';
+import type { ImageContent, ImageStore } from './io/image-store.ts';
+import { completeImages } from './io/push.ts';
+import {
+  type Descriptor,
+  isIndex,
+  isIndexDocument,
+  type Platform,
+  parseManifest,
+  parsePlatform,
+} from './manifest.ts';
+import { normalisedName, parseReference } from './reference.ts';
+import type { Image, ImageIndex } from './types.ts';
+import { matchesPlatform } from './variants.ts';
+
+type LocalImagesDeps = Readonly<{
+  store: ImageStore;
+  names: ImageNames;
+  platform: Platform;
+  clock: Clock;
+}>;
+
+const MAX_TRACKED_USES = 4_096;
+
+/** Looks up the images that are stored on this host. It never changes an image or contacts a registry. */
+export class LocalImages {
+  readonly #store: ImageStore;
+  readonly #names: ImageNames;
+  readonly #platform: Platform;
+  readonly #clock: Clock;
+  readonly #lastUsedAtMs = new Map<string, number>();
+
+  constructor(deps: LocalImagesDeps) {
+    this.#store = deps.store;
+    this.#names = deps.names;
+    this.#platform = deps.platform;
+    this.#clock = deps.clock;
+  }
+
+  async list(): Promise<readonly Image[]> {
+    const { named, contents } = await this.#names.read();
+    const byId = new Map([...contents.values()].map((content) => [content.id, content]));
+    return [...byId.values()].map((content) => imageOf(content, named));
+  }
+
+  async get(nameOrId: string): Promise<Image> {
+    const catalog = await this.#names.read();
+    const found = findImage(nameOrId, catalog.named);
+    if (found === undefined) throw noSuchImage(nameOrId);
+    this.#lastUsedAtMs.delete(found.imageId);
+    this.#lastUsedAtMs.set(found.imageId, this.#clock.now());
+    const [oldest] = this.#lastUsedAtMs.keys();
+    if (this.#lastUsedAtMs.size > MAX_TRACKED_USES && oldest !== undefined)
+      this.#lastUsedAtMs.delete(oldest);
+    return this.#image(found, catalog);
+  }
+
+  /** Returns when `get` last returned the image, or undefined if it has not since the daemon started. */
+  lastUsedAtMs(imageId: string): number | undefined {
+    return this.#lastUsedAtMs.get(imageId);
+  }
+
+  async named(name: string): Promise<FoundImage | undefined> {
+    const { named, contents } = await this.#names.read();
+    const wanted = /^sha256:/.test(name) ? undefined : normalisedName(parseReference(name));
+    const found =
+      named.find((each) => each.name === wanted) ??
+      named.find(({ targetDigest }) => targetDigest === (digestOfName(name) ?? name));
+    const content = found && contents.get(found.targetDigest);
+    if (content === undefined) return undefined;
+    const { digest, mediaType, size: sizeBytes } = content.target;
+    const { architecture, os, createdAt } = content.document.image;
+    const isPulled = found?.pulled === true;
+    return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
+  }
+
+  async index(nameOrId: string): Promise<ImageIndex | undefined> {
+    const { target } = await this.content(nameOrId);
+    if (!isIndex(target.mediaType)) return undefined;
+    const { content } = this.#store;
+    const index = parseManifest(await content.document(target.digest));
+    if (!isIndexDocument(index)) return undefined;
+    const { named } = await this.#names.read();
+    const complete = await completeImages(content, index);
+    const variants = index.manifests.map(async (descriptor) => {
+      const manifest = complete.find((each) => each.descriptor === descriptor)?.manifest;
+      const blobs = manifest && [descriptor, manifest.config, ...manifest.layers];
+      const isImage = manifest !== undefined && descriptor.platform?.os !== 'unknown';
+      const own = isImage ? await this.#store.describe(descriptor) : undefined;
+      const contentBytes = blobs?.reduce((sum, { size }) => sum + size, 0);
+      return { descriptor, contentBytes, image: own && imageOf(own, named) };
+    });
+    const { mediaType, digest, size } = target;
+    return { descriptor: { mediaType, digest, size }, variants: await Promise.all(variants) };
+  }
+
+  /** Returns the single manifest that `target` has for a platform, or undefined if it has none. */
+  async variant(target: Descriptor, platform: Platform): Promise<ImageContent | undefined> {
+    const { content } = this.#store;
+    const document = parseManifest(await content.document(target.digest));
+    const manifests = isIndexDocument(document)
+      ? (await completeImages(content, document)).map(({ descriptor }) => descriptor)
+      : [target];
+    for (const manifest of manifests) {
+      const own = await this.#store.describe(manifest);
+      if (own !== undefined && matchesPlatform(own.document.image, platform)) return own;
+    }
+    return undefined;
+  }
+
+  /** Returns the image that a name refers to for a platform, or undefined if that platform is not available locally. */
+  async forPlatform(
+    name: string,
+    wanted: string,
+  ): Promise<Readonly<{ image: Image; content: ImageContent }> | undefined> {
+    const { named, contents } = await this.#names.read();
+    const found = findImage(name, named);
+    const whole = found && contents.get(found.targetDigest);
+    if (whole === undefined) return undefined;
+    const platform = parsePlatform(wanted, this.#platform);
+    const own = await this.#store.describeFor(whole.target, platform);
+    const { os, architecture } = own?.document.image ?? {};
+    if (own === undefined || os !== platform.os || architecture !== platform.architecture) {
+      return undefined;
+    }
+    return { image: imageOf(own, named), content: own };
+  }
+
+  /** Returns the stored manifest, configuration and layer information of an image. */
+  async content(nameOrId: string): Promise<ImageContent> {
+    const { named, contents } = await this.#names.read();
+    const found = findImage(nameOrId, named);
+    const content = found && contents.get(found.targetDigest);
+    if (content === undefined) throw noSuchImage(nameOrId);
+    return content;
+  }
+
+  /** Returns the image with this id if all of the references already point to it. */
+  async findTagged(references: readonly string[], imageId: string): Promise<Image | undefined> {
+    const catalog = await this.#names.read();
+    const wanted = references.map((reference) => normalisedName(parseReference(reference)));
+    const own = catalog.named.filter((each) => each.imageId === imageId);
+    const [first] = own;
+    if (first === undefined || !wanted.every((name) => own.some((each) => each.name === name))) {
+      return undefined;
+    }
+    return this.#image(first, catalog);
+  }
+
+  /** Returns the image whose manifest or index is `target`. */
+  async byTarget(target: Descriptor): Promise<Image> {
+    const catalog = await this.#names.read();
+    const found = catalog.named.find(({ targetDigest }) => targetDigest === target.digest);
+    if (found === undefined) throw noSuchImage(target.digest);
+    return this.#image(found, catalog);
+  }
+
+  #image(found: NamedImage, { named, contents }: Catalog): Image {
+    const content = contents.get(found.targetDigest);
+    if (content === undefined) throw noSuchImage(found.name);
+    return imageOf(content, named);
+  }
+}
+
+function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
+  const { parent } = content.document;
+  return {
+    id: content.id,
+    // The parent may have been removed, or may only exist on another host.
+    ...(named.some(({ imageId }) => imageId === parent) && { parent }),
+    ...namesOf(content.id, named),
+    isMadeHere: isMadeHere(content.id, named),
+    ...content.document.image,
+    sizeBytes: content.layerBytes.reduce((sum, bytes) => sum + bytes, 0),
+    layerBytes: content.layerBytes,
+    diffIds: content.document.diffIds,
+    chainId: content.chainIds.at(-1) ?? '',
+    targetDigest: content.target.digest,
+  };
+}

@@ -1,0 +1,200 @@
+import type { Clock } from '../../shared/clock.ts';
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { PULLED_LABEL } from '../../shared/labels/names.ts';
+import type { Limiter } from '../../shared/limiter.ts';
+import type { Log } from '../../shared/log.ts';
+import { digestOfName } from '../../shared/model/image/image-digest.ts';
+import { noSuchImage } from './catalog.ts';
+import type { ImageNames } from './image-names.ts';
+import type { ImageStore } from './io/image-store.ts';
+import { pullImage } from './io/pull.ts';
+import type { Repository } from './io/registry.ts';
+import type { LocalImages } from './local-images.ts';
+import { type Descriptor, type Platform, parsePlatform } from './manifest.ts';
+import { ClusterSource } from './peers/cluster-source.ts';
+import type { ImageNeighbours } from './peers/types.ts';
+import { familiarFull, normalisedName, parseReference, type Reference } from './reference.ts';
+import type { Registries } from './registries.ts';
+import { SharedWork } from './shared-work.ts';
+import type { Transits } from './transits.ts';
+import type { Image, ImageProgress, RegistryAuth } from './types.ts';
+import type { ImageUnpacker } from './unpacker.ts';
+
+type ImagePullerDeps = Readonly<{
+  store: ImageStore;
+  names: ImageNames;
+  local: LocalImages;
+  registries: Registries;
+  platform: Platform;
+  clock: Clock;
+  log: Log;
+  transits: Transits;
+  downloads: Limiter | undefined;
+  unpacker: ImageUnpacker;
+}>;
+
+/** Maximum delay that updating a tag adds to the start of a task. */
+const CONFIRM_TAG_MS = 3_000;
+
+/** Pulls images from registries and from other nodes. */
+export class ImagePuller {
+  readonly #store: ImageStore;
+  readonly #names: ImageNames;
+  readonly #local: LocalImages;
+  readonly #registries: Registries;
+  readonly #platform: Platform;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #transits: Transits;
+  readonly #downloads: Limiter | undefined;
+  readonly #unpacker: ImageUnpacker;
+  readonly #pulls = new SharedWork<Image>();
+
+  constructor(deps: ImagePullerDeps) {
+    this.#store = deps.store;
+    this.#names = deps.names;
+    this.#local = deps.local;
+    this.#registries = deps.registries;
+    this.#platform = deps.platform;
+    this.#clock = deps.clock;
+    this.#log = deps.log;
+    this.#transits = deps.transits;
+    this.#downloads = deps.downloads;
+    this.#unpacker = deps.unpacker;
+  }
+
+  /** Returns the local image, pulling it first if it is missing. Concurrent calls for one image share a pull. */
+  async ensure(
+    reference: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+    neighbours?: ImageNeighbours,
+  ): Promise<Image> {
+    const existing = await this.#local.get(reference).catch((error) => {
+      if (isShoalError(error, 'not-found')) return undefined;
+      throw error;
+    });
+    if (existing !== undefined) {
+      await this.#unpacker.unpack(existing, signal);
+      return existing;
+    }
+    if (isId(reference)) throw noSuchImage(reference);
+    const name = normalisedName(parseReference(reference));
+    try {
+      return await this.#pulls.run(
+        name,
+        (shared) =>
+          this.pull(reference, {
+            auth,
+            onProgress: () => undefined,
+            signal: shared,
+            neighbours,
+          }),
+        signal,
+      );
+    } catch (error) {
+      if (!isShoalError(error) || signal.aborted) throw error;
+      this.#log.warn('failed to pull image', { image: reference, error: error.message });
+      const missing = noSuchImage(reference, error);
+      // If other nodes were queried, keep the detailed message, which includes the result of that search.
+      const wasShared = neighbours !== undefined && digestOfName(reference) !== undefined;
+      if (error.code === 'not-found' && !wasShared) throw missing;
+      throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
+    }
+  }
+
+  async pull(
+    raw: string,
+    options: Readonly<{
+      auth?: RegistryAuth | undefined;
+      platform?: string | undefined;
+      onProgress: (line: ImageProgress) => void;
+      signal: AbortSignal;
+      neighbours?: ImageNeighbours | undefined;
+    }>,
+  ): Promise<Image> {
+    const reference = parseReference(raw);
+    const name = normalisedName(reference);
+    const { onProgress, signal, auth, neighbours } = options;
+    const { digest } = reference;
+    const platform = parsePlatform(options.platform, this.#platform);
+    const tag = reference.digest ?? reference.tag ?? 'latest';
+    const before = (await this.#names.read()).named.find((each) => each.name === name);
+    let isUnchanged = false;
+    const onFound = (found: string) => {
+      isUnchanged = found === before?.targetDigest;
+      onProgress({ id: tag, status: `Pulling from ${reference.path}` });
+    };
+    // Docker lists no layers for an image that is up to date.
+    const onLayer = (line: ImageProgress) => {
+      if (!isUnchanged || line.status !== 'Already exists') onProgress(line);
+    };
+    const target = await this.#store.content.withLease('pull', async (lease) => {
+      const registry = await this.#registries.repository(
+        reference,
+        auth,
+        this.#registries.reportingTo(onProgress),
+      );
+      const work = {
+        lease,
+        platform,
+        downloads: this.#downloads,
+        onFound,
+        onProgress: onLayer,
+        signal,
+      };
+      const clock = this.#clock;
+      const pulled =
+        digest === undefined
+          ? await pullImage(registry, this.#store, work)
+          : await this.#transits.during(digest, (transit) => {
+              const source =
+                neighbours === undefined
+                  ? registry
+                  : new ClusterSource({ digest, neighbours, registry, transit, clock });
+              return pullImage(source, this.#store, { ...work, transit });
+            });
+      // The cache may hold a different platform of the same index.
+      this.#store.forget(pulled.target.digest);
+      await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
+      if (neighbours !== undefined)
+        await this.#updateTag(reference, registry, pulled.target, signal);
+      return pulled.target;
+    });
+    await this.#names.dropDangling(target.digest);
+    const image = await this.#local.byTarget(target);
+    const same = before?.targetDigest === target.digest;
+    onProgress({ status: `Digest: ${target.digest}` });
+    onProgress({
+      status: `Status: ${same ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarFull(reference)}`,
+    });
+    return image;
+  }
+
+  /**
+   * Gives the image of a task its tag as well, as a pull of the bare tag would, if the registry confirms the tag. An image that
+   * was built or loaded here keeps its name.
+   */
+  async #updateTag(
+    reference: Reference,
+    registry: Repository,
+    target: Descriptor,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const name = normalisedName({ ...reference, digest: undefined });
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(CONFIRM_TAG_MS)]);
+    const isCurrent = await registry.confirmsTag(limited).catch((error: unknown) => {
+      this.#log.debug('cannot verify the image tag with the registry', {
+        image: name,
+        error: messageOf(error),
+      });
+      return false;
+    });
+    if (!isCurrent || (await this.#local.named(name))?.isPulled === false) return;
+    await this.#names.set(name, target, { [PULLED_LABEL]: 'true' });
+  }
+}
+
+function isId(text: string): boolean {
+  return /^(sha256:)?[0-9a-f]{64}$/.test(text);
+}

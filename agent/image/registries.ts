@@ -1,0 +1,100 @@
+import type { Clock } from '../../shared/clock.ts';
+import { isShoalError } from '../../shared/errors.ts';
+import type { ImageNames } from './image-names.ts';
+import type { ImageStore } from './io/image-store.ts';
+import { login, Repository } from './io/registry.ts';
+import type { RegistryOptions } from './io/registry-host.ts';
+import { searchRegistry } from './io/search.ts';
+import { isIndexDocument, parseConfig, parseManifest } from './manifest.ts';
+import { loginDomain, parseReference, type Reference } from './reference.ts';
+import type { ImageSource } from './source.ts';
+import type { FoundRepository, ImageProgress, Images, RegistryAuth } from './types.ts';
+
+type RegistriesDeps = Readonly<{
+  store: ImageStore;
+  names: ImageNames;
+  clock: Clock;
+  options: RegistryOptions;
+}>;
+
+/** Opens repositories with this host's registry settings, and runs the requests that store nothing locally. */
+export class Registries {
+  readonly #store: ImageStore;
+  readonly #names: ImageNames;
+  readonly #clock: Clock;
+  readonly #options: RegistryOptions;
+
+  constructor(deps: RegistriesDeps) {
+    this.#store = deps.store;
+    this.#names = deps.names;
+    this.#clock = deps.clock;
+    this.#options = deps.options;
+  }
+
+  /** Opens a repository for callers that fetch individual manifests and layers. */
+  source(reference: string, auth: RegistryAuth | undefined): ImageSource {
+    return new Repository(parseReference(reference), auth, this.#options);
+  }
+
+  search(
+    term: string,
+    limit: number,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly FoundRepository[]> {
+    return searchRegistry(term, limit, auth, this.#options, signal);
+  }
+
+  tags(
+    repository: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    return new Repository(parseReference(repository), auth, this.#options).tags(signal);
+  }
+
+  login(address: string, auth: RegistryAuth, signal: AbortSignal): Promise<boolean> {
+    return login(loginDomain(address), auth, this.#options, signal);
+  }
+
+  async resolve(
+    reference: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): ReturnType<Images['resolve']> {
+    const repository = await this.repository(parseReference(reference), auth);
+    const { descriptor, bytes } = await repository.top(signal);
+    const document = parseManifest(bytes);
+    const platforms = isIndexDocument(document)
+      ? document.manifests.flatMap(({ platform }) =>
+          platform === undefined ? [] : [{ architecture: platform.architecture, os: platform.os }],
+        )
+      : [parseConfig(await repository.document(document.config.digest, signal)).image].map(
+          ({ architecture, os }) => ({ architecture, os }),
+        );
+    const { mediaType, digest, size } = descriptor;
+    return { mediaType, digest, sizeBytes: size, platforms };
+  }
+
+  /** Opens a repository. If this host has none of its images, a HEAD request would only cost time and is omitted. */
+  async repository(
+    reference: Reference,
+    auth: RegistryAuth | undefined,
+    options: RegistryOptions = this.#options,
+  ): Promise<Repository> {
+    const { named } = await this.#names.read();
+    const prefixes = [':', '@'].map((mark) => `${reference.domain}/${reference.path}${mark}`);
+    const isKnown = named.some(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)));
+    const stored = (digest: string) =>
+      this.#store.content.document(digest).catch((error: unknown) => {
+        if (isShoalError(error, 'not-found')) return undefined;
+        throw error;
+      });
+    return new Repository(reference, auth, options, isKnown ? stored : undefined);
+  }
+
+  /** Returns the registry settings for a transfer that reports rate limiting in its progress output. */
+  reportingTo(onProgress: (line: ImageProgress) => void): RegistryOptions {
+    return { ...this.#options, throttling: { clock: this.#clock, onProgress } };
+  }
+}
