@@ -40,7 +40,7 @@ module.exports = {
       name: 'no-test-code-in-programs',
       severity: 'error',
       from: { path: '^(shared|manager|agent|cli)/' },
-      to: { path: '^(test|deploy)/' },
+      to: { path: '^(test|deploy|docs)/' },
     },
     {
       // Covers lazy imports. test/deploy/dependencies.test.ts checks that every dependency is in the packages.

@@ -93,6 +93,7 @@ check 'layers' layers
 check 'types' tsc
 check 'types of the dashboard' tsc -p web
 check 'generated code' sh proto/gen.sh --check
+check 'generated docs' node docs/generate/main.ts --check
 check 'dead code' knip --no-progress
 # Each test file runs in its own process, which would spend half of its time loading modules without the compile cache. Many
 # tests wait for sockets and timers, so the concurrency is the number of cores plus one.

@@ -1,18 +1,15 @@
 // Checks the documentation page of the autoscale labels against the parser.
 
-import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
-import { SCALARS, SOURCES } from '../../../../shared/model/autoscale/keys.ts';
-import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
+import { renderLabels } from '../../../docs/generate/labels.ts';
+import { AutoscaleSpec } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
+import { SCALARS, SOURCES } from '../../../shared/model/autoscale/keys.ts';
+import { settingsOf } from '../../../shared/model/autoscale/settings-of.ts';
 
-const page = readFileSync(
-  new URL('../../../../shared/model/autoscale/labels.md', import.meta.url),
-  'utf8',
-);
+const page = renderLabels();
 
-test('the page of labels names every one', (t) => {
+test('the label reference lists every autoscaling key', (t) => {
   for (const key of SCALARS) {
     const short = key.replace(/^.*\./, '.');
     const isNamed = page.includes(`\`autoscale.${key}\``) || page.includes(`\`${short}\``);
@@ -24,7 +21,7 @@ test('the page of labels names every one', (t) => {
   }
 });
 
-test('the page of labels tells the defaults that hold', (t) => {
+test('the label reference shows the actual autoscaling defaults', (t) => {
   const effective = settingsOf(withAutoscaleDefaults(AutoscaleSpec.fromPartial({ max: 1 })));
   const told = new Map(
     [...page.matchAll(/^\| `autoscale\.([a-z.-]+)`[^|]*\|[^|]*\| ?`?([^`|]*?)`? \|$/gm)].map(

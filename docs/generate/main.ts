@@ -1,0 +1,29 @@
+/**
+ * Usage: npm run docs [-- --check]
+ * Writes the reference pages that are generated from the source code. With --check, writes nothing and exits with 1 if
+ * a page is out of date.
+ */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import { renderLabels } from './labels.ts';
+import type { Page } from './page.ts';
+
+const PAGES: readonly Page[] = [
+  // Keep this list sorted by path.
+  { path: 'docs/reference/labels.md', render: renderLabels },
+];
+
+const { values } = parseArgs({ options: { check: { type: 'boolean' } } });
+for (const { path, render } of PAGES) {
+  const file = new URL(`../../${path}`, import.meta.url);
+  const content = await render();
+  if (existsSync(file) && readFileSync(file, 'utf8') === content) continue;
+  if (values.check) {
+    process.stderr.write(`${path} is out of date: run "npm run docs"\n`);
+    process.exitCode = 1;
+  } else {
+    mkdirSync(new URL('.', file), { recursive: true });
+    writeFileSync(file, content);
+    process.stdout.write(`wrote ${path}\n`);
+  }
+}

@@ -1,0 +1,350 @@
+// Describes every label that Shoal reads or writes. `docs/reference/labels.md` is generated from this table, in this
+// order. The text is Markdown.
+
+import * as names from './names.ts';
+
+type Names = typeof names;
+export type LabelName = Names[Extract<keyof Names, `${string}_LABEL`>];
+
+export type LabelInfo = Readonly<{
+  /** The section of the reference page. */
+  topic:
+    | 'networking'
+    | 'updates'
+    | 'placement'
+    | 'jobs'
+    | 'swarm-autoscaler'
+    | 'configs'
+    | 'docker'
+    | 'migration'
+    | 'internal';
+  /** The kinds of object that carry the label. */
+  objects: readonly (
+    | 'service'
+    | 'job'
+    | 'container'
+    | 'network'
+    | 'volume'
+    | 'secret'
+    | 'config'
+    | 'node'
+    | 'image'
+  )[];
+  setBy: 'user' | 'Shoal' | 'stack deploy' | 'Docker Compose' | 'shoal migrate';
+  format: string;
+  /** The value or behavior that applies without the label. Omitted if the label's absence only turns a feature off. */
+  default?: string;
+  description: string;
+}>;
+
+const setting = (topic: LabelInfo['topic'], ...objects: LabelInfo['objects']) =>
+  ({ topic, objects, setBy: 'user' }) as const;
+const migration = (...objects: LabelInfo['objects']) =>
+  ({ topic: 'migration', objects, setBy: 'shoal migrate' }) as const;
+const TASK_CONTAINER = { topic: 'docker', objects: ['container'], setBy: 'Shoal' } as const;
+const NEIGHBOR_LIST = 'Service names, each optionally with `by node.labels.KEY`';
+
+export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
+  [names.ALLOW_FROM_LABEL]: {
+    ...setting('networking', 'service', 'network'),
+    format: 'Service names, such as `web,api`',
+    default: "the network's label, or all services",
+    description: 'Lists the services that are allowed to connect to the service.',
+  },
+  [names.DRAIN_DELAY_LABEL]: {
+    ...setting('networking', 'service'),
+    format: 'A duration up to `1h`',
+    default: '`0s`',
+    description: 'Adds a delay between the last new connection to a task and its stop signal.',
+  },
+  [names.PARTITION_LABEL]: {
+    ...setting('networking', 'service'),
+    format: '`keep`, `stop-after DURATION` or `replace-after DURATION`, from `10s` to `24h`',
+    default: '`keep`',
+    description: 'Controls what happens to the tasks on a node that cannot reach any manager.',
+  },
+
+  [names.UPDATE_DEADLINE_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A duration from `1s` to `24h`',
+    default: 'no deadline',
+    description: 'A new task that is not running after this time counts as failed.',
+  },
+  [names.UPDATE_CANARY_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'An integer from 0 to 10000',
+    default: '`0`',
+    description: 'Updates this number of tasks, and then pauses until you promote or abort.',
+  },
+  [names.PRE_STOP_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A shell command, or a JSON array of arguments',
+    description: "Runs a command in a task's container before the stop signal.",
+  },
+
+  [names.PLACE_NEAR_LABEL]: {
+    ...setting('placement', 'service'),
+    format: NEIGHBOR_LIST,
+    description: 'Places tasks only where these services have a task (affinity).',
+  },
+  [names.PLACE_APART_LABEL]: {
+    ...setting('placement', 'service'),
+    format: NEIGHBOR_LIST,
+    description: 'Places tasks only where these services have no task (anti-affinity).',
+  },
+  [names.PLACE_ORDER_LABEL]: {
+    ...setting('placement', 'service'),
+    format: '`spread` or `pack`',
+    default: '`spread`',
+    description: 'Spreads tasks across the nodes, or fills one node before using the next.',
+  },
+  [names.PLACE_PRIORITY_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'An integer from -1000 to 1000',
+    default: '`0`',
+    description: 'A task that fits on no node preempts tasks with a lower priority.',
+  },
+  [names.PLACE_DISPLACES_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'An integer from 0 to 100',
+    default: '`3`',
+    description: 'Maximum number of tasks that one task can preempt.',
+  },
+  [names.PLACE_VOLUME_LABEL]: {
+    ...setting('placement', 'service'),
+    format: '`prefer`, `require` or `ignore`',
+    default: '`prefer`',
+    description: "Controls whether a task returns to the node that has its slot's local volumes.",
+  },
+  [names.REBALANCE_AFTER_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'A duration from `5s` to `24h`',
+    description: 'Rebalances the tasks when the nodes and tasks have been stable for this long.',
+  },
+  [names.REBALANCE_BUDGET_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'An integer from 1 to 1000',
+    default: '`10`',
+    description: 'Maximum number of tasks that automatic rebalancing moves per hour.',
+  },
+
+  [names.CRON_SCHEDULE_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: 'Five cron fields, or `@hourly`, `@daily`, `@weekly`, `@monthly` or `@yearly`',
+    description: 'Runs the job on this schedule, instead of when it is created or updated.',
+  },
+  [names.CRON_TIME_ZONE_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: 'An IANA name, such as `Europe/Berlin`',
+    default: 'UTC',
+    description: 'The time zone of the schedule.',
+  },
+  [names.CRON_CONCURRENCY_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: '`forbid`, `replace` or `allow`',
+    default: '`forbid`',
+    description:
+      'If the previous run is still active, skips the new run, stops the previous run, or runs both.',
+  },
+  [names.CRON_CATCH_UP_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: 'A duration from `1m` to `744h`',
+    default: '`10m`',
+    description: 'Maximum delay after which a missed run still starts.',
+  },
+  [names.CRON_KEEP_COMPLETED_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: 'An integer from 0 to 100',
+    default: '`3`',
+    description: 'Number of completed runs to keep, in addition to the newest run.',
+  },
+  [names.CRON_KEEP_FAILED_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: 'An integer from 0 to 100',
+    default: '`1`',
+    description: 'Number of failed runs to keep, in addition to the newest run.',
+  },
+  [names.CRON_SUSPEND_LABEL]: {
+    ...setting('jobs', 'job'),
+    format: '`true` or `false`',
+    default: '`false`',
+    description: 'Suspends the schedule.',
+  },
+
+  [names.SWARM_AUTOSCALER_LABEL]: {
+    ...setting('swarm-autoscaler', 'service'),
+    format: '`true`',
+    description: 'Enables autoscaling by CPU usage, unless the service has `autoscale.*` labels.',
+  },
+  [names.SWARM_AUTOSCALER_MINIMUM_LABEL]: {
+    ...setting('swarm-autoscaler', 'service'),
+    format: 'An integer',
+    default: '`1`',
+    description: 'Minimum number of replicas.',
+  },
+  [names.SWARM_AUTOSCALER_MAXIMUM_LABEL]: {
+    ...setting('swarm-autoscaler', 'service'),
+    format: 'An integer',
+    default: '**required**',
+    description: 'Maximum number of replicas.',
+  },
+
+  [names.EVENT_SINK_LABEL]: {
+    ...setting('configs', 'config'),
+    format: 'Any value',
+    description: 'Marks a config that holds the settings of an event sink.',
+  },
+  [names.SIGN_IN_LABEL]: {
+    ...setting('configs', 'config'),
+    format: 'Any value',
+    description:
+      'Marks the config that holds the settings of the OpenID Connect identity provider.',
+  },
+
+  [names.STACK_LABEL]: {
+    topic: 'docker',
+    objects: ['service', 'container', 'network', 'volume', 'secret', 'config'],
+    setBy: 'stack deploy',
+    format: 'A stack name',
+    description: "Names the object's stack, which is also the prefix of the stack's service names.",
+  },
+  [names.STACK_IMAGE_LABEL]: {
+    topic: 'docker',
+    objects: ['service'],
+    setBy: 'stack deploy',
+    format: 'An image reference',
+    description:
+      'Holds the image as written in the Compose file, before it was pinned to a digest.',
+  },
+  [names.TASK_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'Empty',
+    description: 'Marks the container of a task.',
+  },
+  [names.TASK_ID_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'An ID',
+    description: 'Identifies the task that the container runs.',
+  },
+  [names.TASK_NAME_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'A name, such as `web.3.ID`',
+    description: 'Names the task that the container runs.',
+  },
+  [names.SERVICE_ID_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'An ID',
+    description: "Identifies the task's service.",
+  },
+  [names.SERVICE_NAME_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'A name',
+    description: "Names the task's service.",
+  },
+  [names.NODE_ID_LABEL]: {
+    ...TASK_CONTAINER,
+    format: 'An ID',
+    description: 'Identifies the node that runs the task.',
+  },
+  [names.COMPOSE_PROJECT_LABEL]: {
+    topic: 'docker',
+    objects: ['container'],
+    setBy: 'Docker Compose',
+    format: 'A name',
+    description: 'Names the Compose project, which the dashboard and the container metrics show.',
+  },
+  [names.COMPOSE_SERVICE_LABEL]: {
+    topic: 'docker',
+    objects: ['container'],
+    setBy: 'Docker Compose',
+    format: 'A name',
+    description: 'Names the Compose service, which the container metrics show.',
+  },
+  [names.ANONYMOUS_VOLUME_LABEL]: {
+    topic: 'docker',
+    objects: ['volume'],
+    setBy: 'Shoal',
+    format: 'Empty',
+    description: 'Marks a volume that was created without a name.',
+  },
+
+  [names.MIGRATE_SOURCE_LABEL]: {
+    ...migration('service', 'container'),
+    format: "A digest of a service's spec, a container ID, or `parked` after a rollback",
+    description: 'Identifies the original of a migrated object.',
+  },
+  [names.MIGRATE_STARTS_LABEL]: {
+    ...migration('container'),
+    format: 'Empty',
+    description:
+      'Marks a container whose original was running, so that a resumed migration starts it.',
+  },
+  [names.MIGRATE_COPY_LABEL]: {
+    ...migration('volume'),
+    format: '`whole`, or `in-use` if the files could change during the copy',
+    description: 'Marks a copied volume.',
+  },
+  [names.MIGRATE_STOPPED_LABEL]: {
+    ...migration('volume'),
+    format: 'Comma-separated container names',
+    description: 'Lists the running containers that were stopped for the copy.',
+  },
+  [names.MIGRATE_BEFORE_LABEL]: {
+    ...migration('service'),
+    format: 'A JSON object',
+    description:
+      'Records the replica count and hosts of a Swarm service that the migration stopped.',
+  },
+  [names.MIGRATE_HELPER_LABEL]: {
+    ...migration('service', 'container'),
+    format: '`secrets` or `volume`',
+    description: 'Marks a temporary object that the migration created in Docker.',
+  },
+
+  [names.VERSION_LABEL]: {
+    topic: 'internal',
+    objects: ['secret', 'config'],
+    setBy: 'Shoal',
+    format: 'A hash of the content',
+    description:
+      'Identifies the content, so that changed content is stored as a new object named `NAME.VERSION`.',
+  },
+  [names.VERSION_OF_LABEL]: {
+    topic: 'internal',
+    objects: ['secret', 'config'],
+    setBy: 'Shoal',
+    format: 'A name',
+    description: 'Holds the original name of a rotated secret or config.',
+  },
+  [names.POOL_HOST_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: "The host's name in the host program",
+    description: 'Marks a node that node autoscaling provisioned.',
+  },
+  [names.REQUESTED_IMAGE_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: 'An image reference',
+    description:
+      'Holds the image without the added digest, for clients such as Terraform that expect to read back what they sent.',
+  },
+  [names.PULLED_LABEL]: {
+    topic: 'internal',
+    objects: ['image'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description:
+      'Marks an image name in containerd that was pulled from or pushed to the registry in that name.',
+  },
+  [names.LOCAL_MANIFEST_LABEL]: {
+    topic: 'internal',
+    objects: ['image'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description:
+      'Marks a manifest in containerd that was created on this host, so that a push is allowed to change its digest.',
+  },
+};
