@@ -41,7 +41,7 @@ export class ImageCollector {
     const periodMs = Math.min(MOST_MS, Math.max(LEAST_MS, settings.unusedForMs / LOOKS));
     while (!signal.aborted) {
       await this.collect().catch((error: unknown) => {
-        log.warn('cannot look for unused images', { error: messageOf(error) });
+        log.warn('failed to collect unused images', { error: messageOf(error) });
       });
       await sleep(clock, periodMs, signal).catch(() => undefined);
     }

@@ -44,7 +44,7 @@ export function helperFor(
 export function credentialsFrom(helper: CredentialHelper, output: string): RegistryAuth {
   if (helper.kind === 'command') {
     const password = output.trim();
-    if (password === '') throw new ShoalError('unavailable', 'it printed no password');
+    if (password === '') throw new ShoalError('unavailable', 'the output contains no password');
     return { username: helper.username, password, identityToken: '' };
   }
   let answer: { Username?: unknown; Secret?: unknown } | null = null;
@@ -55,7 +55,10 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
   }
   const { Username: username, Secret: secret } = answer ?? {};
   if (typeof username !== 'string' || typeof secret !== 'string') {
-    throw new ShoalError('unavailable', 'it did not print {"Username": "...", "Secret": "..."}');
+    throw new ShoalError(
+      'unavailable',
+      'expected output of the form {"Username": "...", "Secret": "..."}',
+    );
   }
   // Helpers use this user name to mark an identity token.
   return username === '<token>'

@@ -29,13 +29,13 @@ export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
  */
 export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readonly string[]> {
   const names = new Map<string, string[]>();
-  for (const [repository, tags] of Object.entries(parseJson(bytes, 'file repositories'))) {
+  for (const [repository, tags] of Object.entries(parseJson(bytes, '"repositories" file'))) {
     for (const [tag, id] of Object.entries(record(tags))) {
       if (typeof id !== 'string') throw invalid(`repositories: ${repository}:${tag} has no id`);
       names.set(id, [...(names.get(id) ?? []), `${repository}:${tag}`]);
     }
   }
-  if (names.size === 0) throw invalid('the archive names no image');
+  if (names.size === 0) throw invalid('the archive contains no images');
   return names;
 }
 
@@ -43,7 +43,7 @@ export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readon
 export type LegacyStep = Readonly<{ parent: string; raw: Readonly<Record<string, unknown>> }>;
 
 export function parseLegacyStep(bytes: Uint8Array): LegacyStep {
-  const raw = record(parseJson(bytes, 'description of a layer'));
+  const raw = record(parseJson(bytes, 'layer metadata'));
   return { parent: text(raw.parent), raw };
 }
 

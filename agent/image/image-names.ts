@@ -98,7 +98,7 @@ export class ImageNames {
         named.push({ name, targetDigest: target.digest, imageId: content.id, pulled });
       } catch (error) {
         if (isShoalError(error, 'unavailable')) throw error;
-        this.#log.warn('image: cannot be read, left out', { name, error: messageOf(error) });
+        this.#log.warn('skipping unreadable image', { name, error: messageOf(error) });
       }
     }
     return { named, contents };

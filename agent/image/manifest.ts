@@ -33,13 +33,13 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
   const { config, layers } = json;
   if (isDescriptor(config) && Array.isArray(layers) && layers.every(isDescriptor)) {
     if (layers.length > MAX_LAYERS) {
-      throw new ShoalError('invalid-argument', `an image of ${layers.length} layers is too deep`);
+      throw new ShoalError('invalid-argument', `the image has too many layers (${layers.length})`);
     }
     return { config, layers, ...annotated };
   }
   throw new ShoalError(
     'invalid-argument',
-    'unsupported manifest: only OCI images and Docker images of schema 2 are understood',
+    'unsupported manifest: only OCI and Docker schema 2 images are supported',
   );
 }
 
@@ -212,5 +212,5 @@ export function parseJson(bytes: Uint8Array, what: string): object {
   } catch {
     // The error is thrown below.
   }
-  throw new ShoalError('invalid-argument', `the ${what} is not JSON`);
+  throw new ShoalError('invalid-argument', `the ${what} is not valid JSON`);
 }

@@ -25,7 +25,7 @@ test.before(async () => {
       }),
       listed({ type: 'npm', name: '@scope/thing', version: '1.2.3', license: 'My own' }),
     ],
-    gaps: ['/a/yarn.lock: it is not text'],
+    gaps: ['/a/yarn.lock: not a text file'],
   };
 });
 test.after.always(() => host?.close());
@@ -75,7 +75,7 @@ libssl3       3.0.2-1    3.0.2-1+deb12u1  DEBIAN-CVE-1  high      Reads too much
 @scope/thing  1.2.3      -                GHSA-2        low       Writes too much
 `,
   );
-  t.is(all.stderr, 'shoal: Not read:\nshoal: /a/yarn.lock: it is not text\n');
+  t.is(all.stderr, 'shoal: Not read:\nshoal: /a/yarn.lock: not a text file\n');
   t.is(all.code, 1);
   const high = await shoal(
     'image',
@@ -105,13 +105,17 @@ test('image sbom prints the packages as SPDX', async (t) => {
   t.like(JSON.parse(stdout), {
     spdxVersion: 'SPDX-2.3',
     name,
-    comment: 'Not read:\n/a/yarn.lock: it is not text',
+    comment: 'Not read:\n/a/yarn.lock: not a text file',
     packages: {
       1: { name: 'libssl3', versionInfo: '3.0.2-1', licenseDeclared: 'NOASSERTION' },
       2: { name: '@scope/thing', licenseDeclared: 'LicenseRef-1' },
     },
     hasExtractedLicensingInfos: [
-      { licenseId: 'LicenseRef-1', extractedText: 'My own', name: 'As the package names it' },
+      {
+        licenseId: 'LicenseRef-1',
+        extractedText: 'My own',
+        name: 'License as declared by the package',
+      },
     ],
   });
   const missing = await shoal('image', 'sbom', 'no/such:1');

@@ -70,7 +70,7 @@ test.serial(
     });
     t.regex(
       why,
-      /^No such image: 127\.0\.0\.1:9\/own\/web@sha256:0+ \(no node of the cluster has it/,
+      /^No such image: 127\.0\.0\.1:9\/own\/web@sha256:0+ \(no cluster node has the image/,
     );
   },
 );

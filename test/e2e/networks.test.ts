@@ -174,7 +174,7 @@ test.serial('services are on macvlan and bridge networks that each host makes', 
     ['network rm lan', /is in use by service/],
     ['network create --config-only --internal x', /holds addresses, options and labels only/],
     ['network create -d macvlan --scope swarm x', /option parent/],
-    [`run --rm --pull never --network range ${IMAGE} true`, /is only a configuration/],
+    [`run --rm --pull never --network range ${IMAGE} true`, /is a config-only network/],
     [`run --rm --pull never --network lan ${IMAGE} true`, /is for services only/],
     [
       'service update -d --no-resolve-image --label-add shoal.allow-from=web alone',

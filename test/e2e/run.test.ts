@@ -345,7 +345,7 @@ test.serial(
     $ docker run --rm web echo beside a service
     beside a service
     $ docker restart $(docker ps -q --filter label=com.docker.swarm.service.name=svc)
-    ... it belongs to a task of a service: use docker service update
+    ... the container belongs to a service task: use "docker service update"
     => 1
     $ docker swarm leave --force
     Node left the swarm.

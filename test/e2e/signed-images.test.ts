@@ -49,14 +49,16 @@ test.serial('an image runs once it is signed, by hand and as a service', async (
 
   const unsigned = await cluster.docker(h1, 'run --rm', image, 'echo', 'ran');
   t.is(unsigned.stdout, '');
-  t.regex(unsigned.stderr, /refused by the image policy of this host: .*ci\.pub/);
+  t.regex(unsigned.stderr, /rejected by the image policy of this host: .*ci\.pub/);
   await shoal(h1, 'image', 'generate-key', '--output', 'ci');
   await shoal(h1, 'image', 'generate-key', '--output', 'other');
   await shoal(h1, 'image', 'sign', '--key', 'other.key', image);
   await cluster.ok(h1, 'service create -d --name web', image);
   const reason = await until('the reason of the refusal', async () => {
     const tasks = await cluster.ok(h1, 'service ps --no-trunc --format {{.Error}} web');
-    return /refused by the image policy.*its signatures are by other keys/.exec(tasks)?.[0];
+    return /rejected by the image policy.*all of its signatures are from other keys/.exec(
+      tasks,
+    )?.[0];
   });
   t.truthy(reason);
 
@@ -75,7 +77,7 @@ test.serial('an image runs once it is signed, by hand and as a service', async (
     const { stderr } = await cluster.docker(h2, 'run --rm shoal-web:1 echo', 'ran');
     return stderr || undefined;
   });
-  t.regex(refused, /refused by the image policy of the cluster: .*it has no signature/);
+  t.regex(refused, /rejected by the image policy of the cluster: .*no signature found/);
   await cluster.ok(h2, 'pull -q', image);
   t.is(await cluster.ok(h2, 'run --rm', image, 'echo', 'ran'), 'ran');
   // No registry has this image, so the worker gets the signature from the host that created it.
@@ -108,7 +110,7 @@ test.serial(
     know('1.3.0');
     await shoal(h1, 'cluster', 'policy', '--vulnerability-db', db, '--severity', 'high');
     const refusal =
-      /refused by the image policy of the cluster: .*has known vulnerabilities: CVE-1 \(high\) in left-pad 1\.2\.0, fixed in 1\.3\.0/;
+      /rejected by the image policy of the cluster: .*has known vulnerabilities: CVE-1 \(high\) in left-pad 1\.2\.0, fixed in 1\.3\.0/;
     for (const host of [h1, h2]) {
       await until(`${host.name} to follow the policy`, async () => {
         const { stderr } = await cluster.docker(host, 'run --rm --pull never app:1 true');

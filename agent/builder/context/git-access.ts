@@ -29,7 +29,7 @@ export async function gitAccess(
     if (!/^[ -~]+$/.test(text)) {
       throw new ShoalError(
         'invalid-argument',
-        `the secret ${id} is not valid: use one line of ASCII, not saved as UTF-16`,
+        `invalid secret ${id}: the value must be a single line of ASCII text (check that the file is not UTF-16)`,
       );
     }
     const isToken = id.startsWith('GIT_AUTH_TOKEN');

@@ -198,14 +198,16 @@ class Expander {
     const { text } = this.#until(stop, true);
     this.#comparisons += text.length * value.length;
     if (this.#comparisons > MAX_COMPARISONS)
-      throw refusal('its patterns are too long for the values of their variables');
+      throw refusal(
+        'pattern substitution is too expensive: shorten the patterns or the variable values',
+      );
     return parseTextPattern(text, this.#options.escapeChar);
   }
 
   #value(name: string): string | undefined {
     const value = this.#lookup(name);
     this.#characters += value?.length ?? 0;
-    if (this.#characters > MOST_CHARACTERS) throw refusal('its variables are longer than 1 MB');
+    if (this.#characters > MOST_CHARACTERS) throw refusal('the expanded variables exceed 1 MB');
     return value;
   }
 

@@ -12,7 +12,7 @@ export function checkFrontEnd(file: Dockerfile, request: BuildRequest): void {
   if (name === '' || BUILT_IN.test(name)) return;
   atLines(file.source, TOP, () => {
     throw refusal(
-      `the front end "${name}" is not supported: only docker/dockerfile is built in`,
+      `the frontend "${name}" is not supported: only docker/dockerfile is built in`,
       'unimplemented',
     );
   });

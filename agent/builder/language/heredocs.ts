@@ -32,7 +32,7 @@ export function heredocWord(word: string): HeredocMark | undefined {
 /** Returns the heredoc's delimiter for use as a file name. Throws if it would refer to another directory. */
 export function fileName({ name }: HeredocMark): string {
   if (name.includes('/') || name === '.' || name === '..') {
-    throw refusal(`the heredoc "${name}" cannot become a file: use a name without slashes`);
+    throw refusal(`heredoc name "${name}" is not a valid file name: use a name without slashes`);
   }
   return name;
 }

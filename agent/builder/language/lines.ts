@@ -153,7 +153,8 @@ function readHeredocs(
       source,
       place,
       () => {
-        if (end >= lines.length) throw refusal(`unterminated heredoc: no line is "${mark.name}"`);
+        if (end >= lines.length)
+          throw refusal(`unterminated heredoc: missing closing delimiter "${mark.name}"`);
       },
       parseErrorAt(firstLine),
     );

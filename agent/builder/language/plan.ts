@@ -33,7 +33,7 @@ export function planBuild(file: Dockerfile, request: BuildRequest, known: Known)
   const [missing] = stages.missing;
   if (missing !== undefined) {
     atLines(file.source, missing, () => {
-      throw refusal(`image ${missing.reference} is not known yet`, 'failed-precondition');
+      throw refusal(`image ${missing.reference} has not been resolved yet`, 'failed-precondition');
     });
   }
   const check = givenArg(request, 'BUILDKIT_DOCKERFILE_CHECK') ?? file.check;

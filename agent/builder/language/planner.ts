@@ -62,7 +62,7 @@ export class Planner {
   plan(): Omit<Plan, 'warnings'> {
     for (const stage of this.#stages.stages) this.#states.set(stage.index, this.#stage(stage));
     const state = this.#states.get(this.#stages.target);
-    if (state === undefined) throw new TypeError('the target was not planned');
+    if (state === undefined) throw new TypeError('the target stage is missing from the build plan');
     return {
       steps: this.#steps,
       images: [...this.#images.values()],
@@ -102,7 +102,8 @@ export class Planner {
   #begin({ start, base, platform: wanted }: Stage): StageState {
     if (start.kind === 'stage') {
       const state = this.#states.get(start.stage);
-      if (state === undefined) throw new TypeError(`stage ${start.stage} was not planned`);
+      if (state === undefined)
+        throw new TypeError(`stage ${start.stage} is missing from the build plan`);
       return nextState(state);
     }
     const own = platformName(
@@ -261,7 +262,7 @@ export class Planner {
 
   #files(stage: Stage, name: string, instruction: Instruction): FilesFrom {
     const source: Source | undefined = stage.sources.get(name);
-    if (source === undefined) throw new TypeError(`"${name}" was not resolved`);
+    if (source === undefined) throw new TypeError(`build source "${name}" was not resolved`);
     if (source.kind === 'stage')
       return this.#states.get(source.stage)?.files ?? { kind: 'scratch' };
     if (source.kind === 'image') this.#useImage(source, imageTitle(source.reference), instruction);

@@ -23,7 +23,7 @@ const SYSTEMS = new Set(['linux', 'windows', 'darwin', 'freebsd']);
 export function parsePlatform(text: string, host: string): Platform {
   const words = text.toLowerCase().split('/');
   if (words.length > 3 || !words.every((word) => /^[a-z0-9_.-]+$/.test(word))) {
-    throw refusal(`"${text}" is an invalid platform: use one such as linux/amd64`);
+    throw refusal(`"${text}" is an invalid platform: expected os/arch, for example linux/amd64`);
   }
   const [first = ''] = words;
   const hostParts = host.split('/');

@@ -16,7 +16,7 @@ const OFF_PAGE_ITEM = 3;
 export function largeValues(bytes: Uint8Array): Buffer[] {
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   if (file.length < META_BYTES || file.readUInt32LE(META.magic) !== HASH_MAGIC) {
-    throw new Error('it is not a little-endian Berkeley DB hash database');
+    throw new Error('not a little-endian Berkeley DB hash database');
   }
   const pageSize = file.readUInt32LE(META.pageSize);
   if (pageSize < META_BYTES || file.length % pageSize !== 0) throw damaged();
@@ -52,5 +52,5 @@ export function largeValues(bytes: Uint8Array): Buffer[] {
 }
 
 function damaged(): Error {
-  return new Error('the Berkeley DB database is damaged');
+  return new Error('the Berkeley DB database is corrupt');
 }

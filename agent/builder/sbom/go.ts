@@ -26,7 +26,7 @@ const MARK_BYTES = 16;
 export function goNote(section: Uint8Array): Package[] {
   const bytes = Buffer.from(section.buffer, section.byteOffset, section.length);
   if (bytes.subarray(0, MAGIC.length).toString('latin1') !== MAGIC)
-    throw new Error('it is not a note of Go');
+    throw new Error('not a Go build info section');
   if (((bytes[15] ?? 0) & 2) === 0) return [];
   const version = counted(bytes, HEADER_BYTES);
   const modules = counted(bytes, version.end);
@@ -48,11 +48,11 @@ function counted(bytes: Buffer, start: number): { value: Buffer; end: number } {
   let at = start;
   for (let shift = 0; ; shift += 7) {
     const byte = bytes[at];
-    if (byte === undefined || shift > 28) throw new Error('it is cut off');
+    if (byte === undefined || shift > 28) throw new Error('the Go build info is truncated');
     length += (byte & 127) * 2 ** shift;
     at += 1;
     if (byte < 128) break;
   }
-  if (at + length > bytes.length) throw new Error('it is cut off');
+  if (at + length > bytes.length) throw new Error('the Go build info is truncated');
   return { value: bytes.subarray(at, at + length), end: at + length };
 }

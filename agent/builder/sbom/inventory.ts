@@ -23,7 +23,7 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
   for await (const file of files) {
     totalBytes += file.content?.length ?? 0;
     if (totalBytes > MOST_TOTAL_BYTES || found.size >= MOST_PACKAGES) {
-      gaps.unshift(`all files from /${file.path} on: there are too many`);
+      gaps.unshift(`/${file.path} and all later files: the scan limit was reached`);
       break;
     }
     try {
@@ -60,13 +60,13 @@ function packagesIn(file: FoundFile): readonly Package[] {
 }
 
 function contentOf({ content, sizeBytes }: FoundFile): Uint8Array {
-  if (content === undefined) throw new Error(`it is too large (${sizeBytes} bytes)`);
+  if (content === undefined) throw new Error(`file is too large (${sizeBytes} bytes)`);
   return content;
 }
 
 function textOf(bytes: Uint8Array): string {
-  if (bytes.length > MOST_TEXT_BYTES) throw new Error(`it is too large (${bytes.length} bytes)`);
-  if (bytes.includes(0)) throw new Error('it is not text');
+  if (bytes.length > MOST_TEXT_BYTES) throw new Error(`file is too large (${bytes.length} bytes)`);
+  if (bytes.includes(0)) throw new Error('not a text file');
   return new TextDecoder().decode(bytes).replaceAll('\r\n', '\n');
 }
 

@@ -3,7 +3,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Parses JSON and throws unless the result is an object or an array. */
 export function parsedFields(text: string): Fields {
   const parsed: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
-  if (typeof parsed !== 'object' || parsed === null) throw new TypeError('it is not an object');
+  if (typeof parsed !== 'object' || parsed === null) throw new TypeError('expected an object');
   return parsed as Fields;
 }
 

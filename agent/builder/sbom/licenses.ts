@@ -29,7 +29,7 @@ export class Licenses {
     return [...this.#own].map(([extractedText, licenseId]) => ({
       licenseId,
       extractedText,
-      name: 'As the package names it',
+      name: 'License as declared by the package',
     }));
   }
 }

@@ -29,12 +29,12 @@ const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
   ...inRpmFolders('rpmdb.sqlite', { kind: 'bytes', read: rpmPackages }),
   ...inRpmFolders('rpmdb.sqlite-wal', {
     kind: 'none',
-    reason: 'changes that rpm has not yet put into its database are not read',
+    reason: 'changes in the rpm write-ahead log are not scanned',
   }),
   ...inRpmFolders('Packages', { kind: 'bytes', read: berkeleyRpmPackages }),
   ...inRpmFolders('Packages.db', {
     kind: 'none',
-    reason: "rpm's own databases (ndb) are not read: packages of this distribution are missing",
+    reason: 'the rpm ndb database format is not supported, so OS packages are not listed',
   }),
   ['**/node_modules/*/package.json', text(installedNpmPackage)],
   ['**/node_modules/@*/*/package.json', text(installedNpmPackage)],

@@ -66,7 +66,7 @@ function packageOf(header: Buffer): Package[] {
 function fieldsOf(header: Buffer): Map<number, string | number> {
   const count = header.readUInt32BE(0);
   const values = 8 + count * ENTRY_BYTES;
-  if (values > header.length) throw new Error('a package in it is damaged');
+  if (values > header.length) throw new Error('the rpm database contains a corrupt package header');
   const fields = new Map<number, string | number>();
   const wanted = new Set([...Object.values(TAGS), SOURCE_TAG]);
   for (let at = 8; at < values; at += ENTRY_BYTES) {
@@ -77,7 +77,7 @@ function fieldsOf(header: Buffer): Map<number, string | number> {
     if (kind === NUMBER) fields.set(tag, header.readUInt32BE(place));
     else if (TEXTS.includes(kind)) {
       const end = header.indexOf(0, place);
-      if (end < 0) throw new Error('a package in it is damaged');
+      if (end < 0) throw new Error('the rpm database contains a corrupt package header');
       fields.set(tag, header.toString('utf8', place, end));
     }
   }

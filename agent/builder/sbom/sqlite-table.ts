@@ -11,12 +11,12 @@ export class SqliteFile {
   constructor(bytes: Uint8Array) {
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     if (this.#bytes.subarray(0, 16).toString('latin1') !== 'SQLite format 3\0')
-      throw new Error('it is not an SQLite database');
+      throw new Error('not an SQLite database');
     const size = this.#bytes.readUInt16BE(16);
     this.#pageBytes = size === 1 ? 65_536 : size;
     this.#usableBytes = this.#pageBytes - (this.#bytes[20] ?? 0);
     if (this.#pageBytes < 512 || this.#usableBytes < 480)
-      throw new Error('its pages are too small');
+      throw new Error('the SQLite page size is too small');
   }
 
   /** Yields the rows of a table. Text and blobs are returned as bytes, and integers as numbers. */
@@ -26,7 +26,7 @@ export class SqliteFile {
       yield* this.#rowsFrom(root);
       return;
     }
-    throw new Error(`it has no table "${name}"`);
+    throw new Error(`the SQLite database has no table "${name}"`);
   }
 
   *#rowsFrom(root: number): Generator<readonly Value[]> {
@@ -35,13 +35,13 @@ export class SqliteFile {
     const left = [root];
     while (left.length > 0) {
       const number = left.pop() ?? 0;
-      if (seen.has(number)) throw new Error('its pages go in circles');
+      if (seen.has(number)) throw new Error('the SQLite database has a cycle of pages');
       seen.add(number);
       const page = this.#page(number);
       const start = number === 1 ? 100 : 0;
       const kind = page[start];
       const cells = page.readUInt16BE(start + 3);
-      if (kind !== LEAF && kind !== INNER) throw new Error('it is damaged');
+      if (kind !== LEAF && kind !== INNER) throw new Error('the SQLite database is corrupt');
       const first = start + (kind === LEAF ? 8 : 12);
       const places = Array.from({ length: cells }, (_, at) => page.readUInt16BE(first + at * 2));
       if (kind === LEAF) for (const place of places) yield valuesOf(this.#payload(page, place));
@@ -54,7 +54,7 @@ export class SqliteFile {
 
   #page(number: number): Buffer {
     const end = number * this.#pageBytes;
-    if (number < 1 || end > this.#bytes.length) throw new Error('it is cut off');
+    if (number < 1 || end > this.#bytes.length) throw new Error('the SQLite database is truncated');
     return this.#bytes.subarray(end - this.#pageBytes, end);
   }
 
@@ -62,7 +62,7 @@ export class SqliteFile {
   #payload(page: Buffer, place: number): Buffer {
     const size = varint(page, place);
     const { end } = varint(page, size.end);
-    if (size.value > this.#bytes.length) throw new Error('it is damaged');
+    if (size.value > this.#bytes.length) throw new Error('the SQLite database is corrupt');
     const usable = this.#usableBytes;
     if (size.value <= usable - 35) return page.subarray(end, end + size.value);
     const least = Math.floor(((usable - 12) * 32) / 255) - 23;
@@ -91,7 +91,7 @@ function valuesOf(record: Buffer): Value[] {
     const { value: kind, end } = varint(record, at);
     at = end;
     const bytes = kind >= 12 ? Math.floor((kind - 12) / 2) : (NUMBER_BYTES[kind] ?? 0);
-    if (body + bytes > record.length) throw new Error('it is damaged');
+    if (body + bytes > record.length) throw new Error('the SQLite database is corrupt');
     if (kind >= 12) values.push(record.subarray(body, body + bytes));
     else if (kind === 8 || kind === 9) values.push(kind - 8);
     else if (kind >= 1 && kind <= 5) values.push(record.readIntBE(body, bytes));

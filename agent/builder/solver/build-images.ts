@@ -97,7 +97,7 @@ export class BuildImages {
           const top = await source.top(signal);
           const shared = await this.#shared(name, source, top, tried, signal);
           if (shared !== undefined) return shared;
-          throw new ShoalError('invalid-argument', 'it was not written by Shoal');
+          throw new ShoalError('invalid-argument', 'the cache was not exported by Shoal');
         }),
       ),
     ]);

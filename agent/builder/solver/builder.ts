@@ -138,7 +138,8 @@ export class EngineBuilder implements Builder {
 
   join(parts: readonly Built[]): Built {
     const [first, ...others] = parts.map(ownBuild);
-    if (first === undefined) throw new ShoalError('internal', 'there are no builds to join');
+    if (first === undefined)
+      throw new ShoalError('internal', 'cannot create an image index from zero builds');
     return new BuiltIndex(this.#deps, [first, ...others]);
   }
 
@@ -240,7 +241,7 @@ export class EngineBuilder implements Builder {
         const gone = cache.table.surplus(mostBytes(), isInUse, undefined, MOST_RESULTS);
         for (const result of gone) await this.#remove(result);
       } catch (error) {
-        log.warn('the build cache cannot be tidied', { error: messageOf(error) });
+        log.warn('failed to prune the build cache', { error: messageOf(error) });
       } finally {
         this.#tidying = undefined;
       }
@@ -257,5 +258,5 @@ export function builtFiles(request: BuildRequest, name: string): Files | undefin
 
 function ownBuild(built: Built): BuiltImage {
   if (built instanceof BuiltImage) return built;
-  throw new ShoalError('internal', 'a build is not one of this builder');
+  throw new ShoalError('internal', 'the build result was not created by this builder');
 }

@@ -78,7 +78,7 @@ export class BuiltIndex implements Built {
           });
           if (!isAttested) continue;
           documents.push(
-            await show('making attestations', () =>
+            await show('generating attestations', () =>
               this.#attest(part, sent.digest, names, store, lease, signal),
             ),
           );

@@ -215,7 +215,8 @@ export class BuiltImage implements Built {
   #results(): readonly Readonly<{ step: number; result: KeptResult }>[] {
     return chainOf(this.#plan).map((step) => {
       const result = this.#deps.cache.byId(this.#steps[step]?.id ?? '');
-      if (result === undefined) throw new ShoalError('internal', `step ${step} left nothing`);
+      if (result === undefined)
+        throw new ShoalError('internal', `build step ${step} has no cached result`);
       return { step, result };
     });
   }

@@ -144,7 +144,7 @@ class Run {
     const { plan, request, imported, onEvent, onFiles } = this.#job;
     const { steps, clock } = this.#deps;
     const step = plan.steps[index];
-    if (step === undefined) throw new ShoalError('internal', `the plan has no step ${index}`);
+    if (step === undefined) throw new ShoalError('internal', `the build plan has no step ${index}`);
     const sources = (from: FilesFrom) => this.#source(from, signal);
     const base = await this.files(step.base, signal);
     await Promise.all(needs(step).map(sources));
@@ -197,7 +197,7 @@ class Run {
         if (files !== undefined) return files;
         throw new ShoalError(
           'internal',
-          `the plan takes the files of "${from.name}" for those of a finished build`,
+          `the build plan expects context "${from.name}" to be the result of another build, but no result exists`,
         );
       }
       default:

@@ -37,9 +37,9 @@ export async function stopContainer(
   if (graceMs < 0 || (await within(clock, graceMs, exit))) return exit;
   await runtime.kill(containerId, SIGKILL);
   if (await within(clock, KILL_WAIT_MS, exit)) return exit;
-  log.error('a container does not die of SIGKILL', { container: containerId });
+  log.error('container did not exit after SIGKILL', { container: containerId });
   throw new ShoalError(
     'internal',
-    'the container does not end: its process is stuck in the kernel',
+    'container did not exit after SIGKILL: its process is stuck in the kernel',
   );
 }

@@ -106,10 +106,7 @@ function filled(
   const { data, templating = '' } = specOf(kind, name, file);
   if (templating === '') return { data, isSecret: kind === 'secret' };
   if (templating !== 'golang') {
-    throw new ShoalError(
-      'unimplemented',
-      `${kind} ${name}: template driver ${templating} is unknown`,
-    );
+    throw new ShoalError('unimplemented', `${kind} ${name}: unknown template driver ${templating}`);
   }
   let isSecret = kind === 'secret';
   const context = templateData(task, host);
@@ -134,7 +131,7 @@ export function specOf(
   file: Secret | Config | undefined,
 ): ConfigSpec {
   if (file?.spec !== undefined) return file.spec;
-  throw new ShoalError('unavailable', `${kind} ${name} has not reached this node yet`);
+  throw new ShoalError('unavailable', `${kind} ${name} has not been delivered to this node yet`);
 }
 
 /**

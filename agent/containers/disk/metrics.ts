@@ -9,22 +9,22 @@ export function diskMetrics(disks: readonly DiskStatus[]): Metric[] {
   return [
     gauge(
       'shoal_disk_pressure',
-      'Whether a state disk is low on space or inodes, or is read-only: 1 or 0.',
+      '1 if a file system that holds Shoal data is read-only or low on space or inodes, otherwise 0.',
       each(({ causes }) => Number(causes.length > 0)),
     ),
     gauge(
       'shoal_disk_free_bytes',
-      'Available space on a state disk.',
+      'Available bytes on a file system that holds Shoal data.',
       each(({ freeBytes }) => freeBytes),
     ),
     gauge(
       'shoal_disk_size_bytes',
-      'Size of a state disk.',
+      'Size in bytes of a file system that holds Shoal data.',
       each(({ totalBytes }) => totalBytes),
     ),
     gauge(
       'shoal_disk_free_inodes',
-      'Available inodes on a state disk.',
+      'Available inodes on a file system that holds Shoal data.',
       each(({ freeInodes }) => freeInodes),
     ),
   ];

@@ -64,7 +64,9 @@ export class DiskMonitor {
     while (!signal.aborted) {
       this.check();
       await reserve.replenish().catch((error: unknown) => {
-        log.warn('cannot reserve disk space for removals', { error: messageOf(error) });
+        log.warn('failed to reserve emergency disk space for removing containers and images', {
+          error: messageOf(error),
+        });
       });
       await sleep(clock, POLL_MS, signal);
     }

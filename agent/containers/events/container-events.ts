@@ -40,7 +40,7 @@ export async function publishHealth(
     deps.events.publish(containerEvent(container.config, `health_status: ${status}`));
   } catch (error) {
     const why = messageOf(error);
-    deps.log.warn('health of a container not told', { id: containerId, error: why });
+    deps.log.warn('failed to publish a container health event', { id: containerId, error: why });
   }
 }
 

@@ -10,7 +10,8 @@ export function parseChanges(text: string): Change[] {
     .slice(0, -1)
     .map((record) => {
       const kind = KINDS[record[0] ?? ''];
-      if (kind === undefined) throw new TypeError(`Cannot read the file tool's change "${record}"`);
+      if (kind === undefined)
+        throw new TypeError(`cannot parse change record from the file tool: "${record}"`);
       return { kind, path: record.slice(1) };
     });
 }

@@ -8,7 +8,7 @@ export function absolutePath(path: string): string {
   if (path === '')
     throw new ShoalError('invalid-argument', 'missing required query parameter: path');
   if (path.includes('\0'))
-    throw new ShoalError('invalid-argument', 'invalid path: it has a zero byte');
+    throw new ShoalError('invalid-argument', 'invalid path: contains a NUL byte');
   const names: string[] = [];
   for (const name of path.split('/')) {
     if (name === '..') names.pop();

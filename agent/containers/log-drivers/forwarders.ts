@@ -51,12 +51,12 @@ export class LogForwarders {
       const forwarder = new Forwarder(config, folder, this.#options);
       this.#all.set(config.id, forwarder);
       const work = forwarder.run().catch((error: unknown) => {
-        log.error('log is no longer sent', { ...about, error: messageOf(error) });
+        log.error('log forwarding stopped unexpectedly', { ...about, error: messageOf(error) });
       });
       this.#running.add(work);
       void work.then(() => this.#running.delete(work));
     } catch (error) {
-      log.error('log cannot be sent', { ...about, error: messageOf(error) });
+      log.error('failed to start log forwarding', { ...about, error: messageOf(error) });
     }
   }
 
@@ -113,7 +113,7 @@ class Forwarder {
     if (this.#isOver) return;
     await this.#tail.open().catch((error: unknown) => {
       const why = { container: this.#config.id, error: messageOf(error) };
-      this.#options.log.warn('the last lines of a removed container cannot be read', why);
+      this.#options.log.warn('failed to read the remaining logs of a removed container', why);
     });
     this.#removedAtMs = this.#options.clock.monotonicMs();
     this.#wake.abort();
@@ -198,11 +198,11 @@ class Forwarder {
     for (let failures = 1; ; failures += 1) {
       try {
         const next = await this.#tail.next();
-        if (failures > 1) log.info('log is read again', about);
+        if (failures > 1) log.info('container log is readable again', about);
         return next;
       } catch (error) {
         const why = { ...about, error: messageOf(error) };
-        if (failures === 1) log.warn('log waits: it cannot be read', why);
+        if (failures === 1) log.warn('failed to read container log, retrying', why);
         if (this.#isStopped || this.#isTooLate()) return 'failed';
         // Close the files so that the next read reopens them, unless the container has been removed.
         if (this.#removedAtMs === undefined) await this.#tail.close();
@@ -228,19 +228,20 @@ class Forwarder {
     for (let failures = 1; ; failures += 1) {
       try {
         await transport.send(packets);
-        if (failures > 1) log.info('log is sent again', about);
+        if (failures > 1) log.info('log forwarding resumed', about);
         return true;
       } catch (error) {
         const why = { ...about, error: messageOf(error) };
-        if (failures === 1) log.warn('log waits: it cannot be sent', why);
+        if (failures === 1) log.warn('failed to forward container log, retrying', why);
         if (this.#isStopped) return false;
         if (this.#isTooLate()) {
-          log.warn('the last lines of a removed container are lost', why);
+          log.warn('dropped the unsent logs of a removed container', why);
           return false;
         }
         if (this.#bufferBytes !== undefined) {
           const skipped = await this.#tail.skipTo(this.#bufferBytes);
-          if (skipped > 0) log.warn('lines of a log are left out', { ...about, bytes: skipped });
+          if (skipped > 0)
+            log.warn('dropped log lines because the buffer is full', { ...about, bytes: skipped });
         }
         await this.#pause(backoffMs(failures, RETRY, random));
       }
@@ -266,7 +267,7 @@ class Forwarder {
     } catch (error) {
       if (this.#cannotSave) return;
       this.#cannotSave = true;
-      this.#options.log.warn('cannot write down how far a log was sent', {
+      this.#options.log.warn('failed to save the log forwarding position', {
         container: this.#config.id,
         error: messageOf(error),
       });

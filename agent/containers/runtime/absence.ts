@@ -37,7 +37,7 @@ export class Absence {
           (end) => this.#note(bundle.id, end),
           (error) => {
             if (signal.aborted) return;
-            log.debug('container: its shim does not tell its end', {
+            log.debug('failed to get container exit status from the shim', {
               id: bundle.id,
               error: messageOf(error),
             });
@@ -45,7 +45,7 @@ export class Absence {
         );
       }
     } catch (error) {
-      log.warn('runtime: cannot follow containers while containerd is away', {
+      log.warn('cannot monitor containers while containerd is unavailable', {
         error: messageOf(error),
       });
     }

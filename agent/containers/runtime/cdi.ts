@@ -33,7 +33,7 @@ export const CDI_FOLDERS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
 const GPU_KINDS = ['nvidia.com/gpu', 'amd.com/gpu'];
 
 const NO_GPU =
-  'no file in /etc/cdi or /var/run/cdi describes a GPU; for those of NVIDIA "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml" writes one';
+  'no file in /etc/cdi or /var/run/cdi describes a GPU; for NVIDIA GPUs, run "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"';
 
 /**
  * Returns `spec` with the requested CDI devices injected. Throws `invalid-argument` with Docker's message if no CDI
@@ -98,7 +98,7 @@ function reservedNames({ kind, name }: NamedResource, files: readonly CdiSpec[])
   if (names.length <= 1) return names;
   throw new ShoalError(
     'invalid-argument',
-    `the resource ${kind}=${name} fits several CDI devices (${names.join(', ')}): name its kind as VENDOR-CLASS, for example nvidia-gpu`,
+    `the resource ${kind}=${name} matches several CDI devices (${names.join(', ')}): specify the resource kind as VENDOR-CLASS, for example nvidia-gpu`,
   );
 }
 
@@ -124,7 +124,7 @@ function applied(spec: OciSpec, edits: CdiEdits, host: HostDevices): OciSpec {
     if (found === undefined) {
       throw new ShoalError(
         'invalid-argument',
-        `CDI device injection failed: ${hostPath} is not a device of this host`,
+        `CDI device injection failed: ${hostPath} is not a device on this host`,
       );
     }
     return { node: { ...found, ...own, path }, access: permissions };

@@ -92,7 +92,7 @@ export class Execs {
       await restoreHardLimit(pid, limits);
     } catch (error) {
       // Log at debug level, because this repeats for every health check on a host that is not allowed to raise limits.
-      this.#parts.log.debug('exec: the process cannot raise its limit of open files', {
+      this.#parts.log.debug('failed to raise the open file limit of an exec process', {
         pid,
         error: messageOf(error),
       });

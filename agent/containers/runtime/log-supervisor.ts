@@ -46,7 +46,10 @@ export class LogSupervisor {
     void this.#run(id, supervision, held.resolve)
       .catch((error) => {
         if (supervision.stop.signal.aborted) return;
-        log.warn('container: cannot supervise its log helper', { id, error: messageOf(error) });
+        log.warn('failed to supervise the log helper of a container', {
+          id,
+          error: messageOf(error),
+        });
       })
       .finally(() => {
         held.resolve();
@@ -78,7 +81,9 @@ export class LogSupervisor {
       const helper = await watch.process;
       if (signal.aborted || helper === 'outdated') return;
       if (helper === 'absent') {
-        log.warn('container: its log helper is not running; restart the container to log', { id });
+        log.warn('container log helper is not running: restart the container to resume logging', {
+          id,
+        });
         return;
       }
       const pipes = new ContainerPipes(helper, folders.logs(id));
@@ -96,16 +101,18 @@ export class LogSupervisor {
   async #replace(id: string, pipes: ContainerPipes, signal: AbortSignal): Promise<void> {
     const { logHelper, clock, log } = this.#deps;
     for (let restarts = 1; restarts <= MAX_RESTARTS; restarts++) {
-      log.warn('container: its log helper died; starting a new one', { id, restarts });
+      log.warn('container log helper exited, restarting the helper', { id, restarts });
       if (restarts > 1) await sleep(clock, doubledMs(restarts - 1, RESTART_PAUSES), signal);
       const startedMs = clock.now();
       const code = await pipes.runHelper(logHelper.path, signal).catch((error) => {
         signal.throwIfAborted();
-        log.warn('container: cannot start a log helper', { id, error: messageOf(error) });
+        log.warn('failed to start a container log helper', { id, error: messageOf(error) });
       });
       if (code === 0) return;
       if (clock.now() - startedMs >= STABLE_MS) restarts = 0;
     }
-    log.error('container: its log helper keeps dying; restart the container to log', { id });
+    log.error('container log helper keeps crashing: restart the container to resume logging', {
+      id,
+    });
   }
 }

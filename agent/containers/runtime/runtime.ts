@@ -285,7 +285,7 @@ export class ContainerdRuntime implements Runtime {
     signal.throwIfAborted();
     const { id } = config;
     if (this.#table.get(id) !== undefined) {
-      throw new ShoalError('already-exists', `container ${id} exists already`);
+      throw new ShoalError('already-exists', `container ${id} already exists`);
     }
     const cgroup = this.#newCgroup(config);
     const entry = new Entry(config, NEW_LIFE, cgroup);
@@ -540,7 +540,7 @@ export class ContainerdRuntime implements Runtime {
     const timeout = new AbortController();
     const timer = this.#options.clock.after(FORCE_KILL_MS, () =>
       timeout.abort(
-        new ShoalError('deadline-exceeded', `container ${id} did not end after being killed`),
+        new ShoalError('deadline-exceeded', `container ${id} did not exit after being killed`),
       ),
     );
     const end = entry.nextEnd(timeout.signal);

@@ -28,14 +28,14 @@ export function shimEndpoint(bootstrap: FileText, address: FileText): ShimEndpoi
     const parsed = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const { version, protocol, address } = parsed;
     if (typeof version !== 'number' || !KNOWN_VERSIONS.includes(version)) {
-      return { kind: 'unknown', why: `its shim has version ${version}` };
+      return { kind: 'unknown', why: `unsupported shim version ${version}` };
     }
     if (protocol !== 'ttrpc' || typeof address !== 'string') {
-      return { kind: 'unknown', why: `its shim speaks ${protocol}` };
+      return { kind: 'unknown', why: `unsupported shim protocol ${protocol}` };
     }
     return socket(address, version);
   } catch {
-    return { kind: 'unknown', why: `the address of its shim cannot be read: ${text.slice(0, 80)}` };
+    return { kind: 'unknown', why: `cannot parse the shim address: ${text.slice(0, 80)}` };
   }
 }
 
@@ -43,7 +43,7 @@ function socket(address: string, version: number): ShimEndpoint {
   const path = address.replace(/^unix:\/\//, '');
   return path.startsWith('/')
     ? { kind: 'socket', path, version }
-    : { kind: 'unknown', why: `its shim answers at "${address}"` };
+    : { kind: 'unknown', why: `unsupported shim address "${address}"` };
 }
 
 /**
@@ -59,5 +59,5 @@ export function refusesShims(
   if (!version.startsWith('1.')) return undefined;
   const foreign = shims.filter((shim) => shim.version > 2).length;
   if (foreign === 0) return undefined;
-  return `containerd ${version} would end the ${foreign} containers that containerd 2 started here: install containerd 2 again, and drain this node before you go back`;
+  return `containerd ${version} would kill the ${foreign} containers that containerd 2 started on this host: reinstall containerd 2, and drain this node before you downgrade`;
 }

@@ -124,10 +124,13 @@ export class Starter {
     try {
       correctFirstProcess(pid, oomScoreAdj);
     } catch (error) {
-      this.#parts.log.debug('container: cannot set the OOM score or the owner of /dev/null', {
-        id,
-        error: messageOf(error),
-      });
+      this.#parts.log.debug(
+        'failed to set the OOM score or the owner of /dev/null for a container',
+        {
+          id,
+          error: messageOf(error),
+        },
+      );
     }
   }
 
@@ -143,7 +146,7 @@ export class Starter {
         const leftover = isShoalError(error, 'already-exists');
         const shimGone = isShoalError(error, 'internal') && SHIM_GONE.test(error.message);
         if (tries === START_TRIES || !(leftover || shimGone)) throw error;
-        this.#parts.log.debug('container: tried again', { id, error: error.message });
+        this.#parts.log.debug('retrying container start', { id, error: error.message });
         if (leftover) await this.#lookFirst(entry);
         if (entry.alive) return entry.state.pid;
         // The task is left over from a start that was interrupted by a crash of shoald or containerd.
@@ -158,7 +161,7 @@ export class Starter {
     if (await this.#parts.table.refresh(entry)) return;
     throw new ShoalError(
       'unavailable',
-      `cannot start container ${entry.config.id}: its shim does not say whether it runs already; try again later`,
+      `cannot start container ${entry.config.id}: failed to get its state from the shim; try again later`,
     );
   }
 

@@ -76,7 +76,7 @@ export class ContainerStreams {
     if (!logHelper.servesClients) {
       throw new ShoalError(
         'unimplemented',
-        'attaching needs the log helper as a program: install a C compiler, then run "shoal setup"',
+        'attach requires the compiled log helper: install a C compiler, then run "shoal setup"',
       );
     }
     const client = new Attachment(streams, (width, height) => this.resize(id, width, height));
@@ -98,7 +98,7 @@ export class ContainerStreams {
     entry.waiting.clear();
     const connections = waiting.map((client) =>
       this.#connect(id, client, true).catch((error) => {
-        log.warn('container: a client is not attached', { id, error: messageOf(error) });
+        log.warn('failed to attach a client to a container', { id, error: messageOf(error) });
         client.end();
       }),
     );

@@ -151,7 +151,7 @@ export class ContainerTable {
         }
       } catch (error) {
         if (signal.aborted) return;
-        log.warn('containerd: connection lost, trying again', { error: messageOf(error) });
+        log.warn('lost connection to containerd, reconnecting', { error: messageOf(error) });
       }
       if (!signal.aborted) this.#absence.begin();
       await sleep(clock, delayMs, signal).catch(() => undefined);
@@ -189,7 +189,7 @@ export class ContainerTable {
     try {
       return (await store.task(id)) === undefined;
     } catch (error) {
-      log.debug('container: cannot check its shim', { id, error: messageOf(error) });
+      log.debug('failed to check the shim of a container', { id, error: messageOf(error) });
       return false;
     }
   }
@@ -208,7 +208,7 @@ export class ContainerTable {
     }
     const known = new Set([...records.keys(), ...this.#entries.keys()]);
     for (const id of await this.#options.folders.removeOthers(known)) {
-      log.warn('container: runs, but containerd has no record of it: left alone', { id });
+      log.warn('ignoring a running container that containerd has no record of', { id });
     }
     const turns: Promise<void>[] = [];
     for (const [id, record] of records) {
@@ -241,7 +241,9 @@ export class ContainerTable {
     this.#sweeps = ORPHANS_AFTER_MS.map((delayMs) =>
       this.#options.clock.after(delayMs, () => {
         this.#endOrphans().catch((error) => {
-          this.#options.log.warn('runtime: cannot end lost tasks', { error: messageOf(error) });
+          this.#options.log.warn('failed to stop orphaned containerd tasks', {
+            error: messageOf(error),
+          });
         });
       }),
     );
@@ -267,7 +269,7 @@ export class ContainerTable {
       await Promise.all(turns);
     }
     for (const { pid, why } of await store.endIdleShims()) {
-      log.warn('runtime: a shim that no task refers to is left alone', { pid, why });
+      log.warn('cannot safely stop an orphaned shim, leaving it running', { pid, why });
     }
   }
 
@@ -284,10 +286,10 @@ export class ContainerTable {
     } catch (error) {
       if (!isShoalError(error, 'failed-precondition')) throw error;
       const why = error.message;
-      log.warn('container: containerd has lost its task, which is left alone', { id, why });
+      log.warn('cannot safely stop an orphaned containerd task, leaving it running', { id, why });
       return;
     }
-    log.warn('container: containerd had lost its task, which was ended', { id });
+    log.warn('stopped an orphaned containerd task', { id });
     await cgroups.remove(this.#cgroupOf(id));
   }
 
@@ -331,9 +333,12 @@ export class ContainerTable {
           // A container that this process saw running cannot have been lost in a reboot.
           const error = end === undefined && entry.alive ? SHIM_DIED : '';
           if (end === undefined && !entry.alive) {
-            log.warn('container: lost while shoald was down, by a reboot or the exit of its shim', {
-              id: entry.config.id,
-            });
+            log.warn(
+              'container was lost while shoald was down, because the host rebooted or the shim exited',
+              {
+                id: entry.config.id,
+              },
+            );
           }
           await this.#finish(entry, end?.exitCode ?? KILLED, end?.atMs || clock.now(), error);
         }
@@ -375,7 +380,7 @@ export class ContainerTable {
   async saveLife({ config, life }: Entry): Promise<void> {
     await this.#options.folders.storeLife(config, life).catch((error: unknown) => {
       const facts = { id: config.id, error: messageOf(error) };
-      this.#options.log.error('cannot store the state of a container', facts);
+      this.#options.log.error('failed to save container state', facts);
     });
   }
 
@@ -387,17 +392,20 @@ export class ContainerTable {
     const startedAtMs = entry.life.startedAtMs || atMs;
     const life = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
     this.#options.cgroups.forget(entry.cgroup);
-    this.#options.log.debug('container: ended', { id, exitCode, oomKilled });
+    this.#options.log.debug('container exited', { id, exitCode, oomKilled });
     let stored = true;
     if (!entry.removing) {
       try {
         await this.#options.folders.storeLife(entry.config, life);
       } catch (error) {
         stored = false;
-        this.#options.log.error('cannot store how a container ended; its task is kept instead', {
-          id,
-          error: messageOf(error),
-        });
+        this.#options.log.error(
+          'failed to save container exit status, keeping the containerd task',
+          {
+            id,
+            error: messageOf(error),
+          },
+        );
       }
     }
     entry.ended(life);
@@ -430,7 +438,7 @@ export class ContainerTable {
     const done = entry.serial.run(work).then(() => undefined);
     return done.catch((error) => {
       const { id } = entry.config;
-      this.#options.log.warn('container: cannot follow its state', {
+      this.#options.log.warn('failed to update container state', {
         id,
         error: messageOf(error),
       });

@@ -70,7 +70,7 @@ export class StandaloneContainers {
       await this.#takeAway(left).catch((error: unknown) => {
         if (!isDiskFault(error)) throw error;
         const fields = { id: left.id, error: messageOf(error) };
-        this.#deps.log.warn('cannot finish the removal of a container', fields);
+        this.#deps.log.warn('failed to finish removing a container', fields);
       });
     }
   }
@@ -83,7 +83,7 @@ export class StandaloneContainers {
       for (const left of halfDone.left()) {
         if (this.#halfMade.get(left.id) !== 'left') continue;
         await this.#takeAway(left).catch((error: unknown) =>
-          log.warn('container: half made, cannot be removed yet', {
+          log.warn('failed to remove a partially created container', {
             id: left.id,
             error: messageOf(error),
           }),
@@ -330,6 +330,6 @@ export function refuseTask(config: ContainerConfig, what: string): void {
 function taskRefusal({ id }: ContainerConfig, what: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `cannot ${what} container ${id}: it belongs to a task of a service: use docker service update`,
+    `cannot ${what} container ${id}: the container belongs to a service task: use "docker service update"`,
   );
 }

@@ -54,7 +54,7 @@ export class MountedVolumes implements VolumeHolder {
     const { folders, log } = this.#deps;
     // An error here must not fail the creation or removal of a container.
     const mounted = await folders.mounted().catch((error: unknown) => {
-      log.warn('cannot find mounted volumes', { error: messageOf(error) });
+      log.warn('failed to list mounted volumes', { error: messageOf(error) });
       return [];
     });
     for (const name of mounted) {

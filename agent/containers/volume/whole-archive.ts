@@ -16,6 +16,6 @@ export async function* wholeArchive(
     yield chunk;
   }
   if (end.length < BLOCK || end.some((byte) => byte !== 0)) {
-    throw new ShoalError('invalid-argument', 'the archive ends too early, or is not a tar archive');
+    throw new ShoalError('invalid-argument', 'the archive is truncated or is not a tar archive');
   }
 }

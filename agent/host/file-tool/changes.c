@@ -128,7 +128,7 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   int folder = openat(upper, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0) return;
   int *below = malloc(sizeof *below * (size_t)(layers + 1)), count = 0;
-  if (below == NULL || depth == MOST_DEPTH) fail(FAILED, "%s: too deep", path);
+  if (below == NULL || depth == MOST_DEPTH) fail(FAILED, "%s: directories are nested too deeply", path);
   for (int i = found; i >= 0 && i < layers; i++) {
     struct stat each;
     if (lower[i] < 0 || fstatat(lower[i], name, &each, AT_SYMLINK_NOFOLLOW) != 0) continue;

@@ -243,7 +243,7 @@ static void copy_one(int from, const char *from_name, int to, const char *to_nam
     bool is_there = fstatat(to, to_name, &there, AT_SYMLINK_NOFOLLOW) == 0;
     if (is_there && !(S_ISDIR(s.st_mode) && S_ISDIR(there.st_mode))) {
       if (S_ISDIR(s.st_mode)) fail(REFUSED, "cannot copy to non-directory: %s", name);
-      if (unlinkat(to, to_name, 0) != 0) fail(REFUSED, "cannot copy over the folder %s", name);
+      if (unlinkat(to, to_name, 0) != 0) fail(REFUSED, "cannot overwrite directory %s with a file", name);
       is_there = false;
     }
     if (link_again(&s, to, to_name)) {

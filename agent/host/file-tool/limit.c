@@ -14,7 +14,7 @@ enum { PROJECT_QUOTA = 2, QUOTA_BLOCK = 1024 };
 static void set_limit(int folder, unsigned project, unsigned long long bytes) {
   struct dqblk limit = {.dqb_bhardlimit = (bytes + QUOTA_BLOCK - 1) / QUOTA_BLOCK, .dqb_valid = QIF_BLIMITS};
   if (new_call(SYS_quotactl_fd, folder, QCMD((unsigned)Q_SETQUOTA, PROJECT_QUOTA), project, &limit) != 0)
-    fail(REFUSED, "no project quota: %s", strerror(errno));
+    fail(REFUSED, "cannot set the project quota: %s", strerror(errno));
 }
 
 void limit_folders(const char *size, const char *number, int count, char **folders) {

@@ -215,7 +215,7 @@ int main(int argc, char **argv) {
     look_for_whiteouts(argv[2]);
   } else if (strcmp(what, "clone") == 0 && argc == 4) {
     clone_layer(argv[2], argv[3]);
-  } else fail(FAILED, "usage: see main.c");
+  } else fail(FAILED, "invalid arguments: see main.c for usage");
   flush();
   return 0;
 }

@@ -27,7 +27,7 @@ static int open_place(const char *path, bool is_folder) {
       int made = is_folder || !is_last ? mkdirat(at, name, 0755) : openat(at, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
       if (made > 0) close(made);
       if (made >= 0 || errno == EEXIST) next = openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-      if (next >= 0 && fstat(next, &s) == 0 && S_ISLNK(s.st_mode)) fail(REFUSED, "cannot mount there: the link %s is in the way", name);
+      if (next >= 0 && fstat(next, &s) == 0 && S_ISLNK(s.st_mode)) fail(REFUSED, "invalid mount target: path component %s is a symbolic link", name);
     }
     close(at);
     at = next;
@@ -46,7 +46,7 @@ static void mount_by_path(int files, int source, int place, const char *path, bo
   /* The new mount can be opened only by its path, so check that the path still leads to it. */
   int mounted = open_below(AT_FDCWD, path, O_PATH);
   if (mounted < 0 || fstat(source, &wanted) != 0 || fstat(mounted, &found) != 0) fail_at(path);
-  if (wanted.st_dev != found.st_dev || wanted.st_ino != found.st_ino) fail(REFUSED, "%s was changed meanwhile", path);
+  if (wanted.st_dev != found.st_dev || wanted.st_ino != found.st_ino) fail(REFUSED, "mount target %s changed during the mount", path);
   snprintf(to, sizeof to, "%d", mounted);
   if (mount(NULL, to, NULL, MS_PRIVATE | MS_REC, NULL) != 0) fail_at(path);
   if (is_read_only && mount(NULL, to, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) != 0) fail_at(path);

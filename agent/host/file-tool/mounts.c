@@ -28,11 +28,11 @@ static void mount_one(char **m) {
 
 int with_mounts(int count, char **args) {
   int mounts = count > 0 ? atoi(args[0]) : -1, used = 1 + 5 * mounts;
-  if (mounts < 0 || used >= count) fail(FAILED, "usage: see main.c");
+  if (mounts < 0 || used >= count) fail(FAILED, "invalid arguments: see main.c for usage");
   /* Exit with the parent, because only the parent reads the output. */
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
-    fail(FAILED, "cannot make a view of the mounts: %s", strerror(errno));
+    fail(FAILED, "cannot create a private mount namespace: %s", strerror(errno));
   for (int i = 0; i < mounts; i++) mount_one(args + 1 + 5 * i);
   if (chdir("/") != 0) fail_at("/");
   return used;

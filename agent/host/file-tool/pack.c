@@ -243,13 +243,13 @@ void pack_root(const char *root, const char *pid) {
     char name[64];
     snprintf(name, sizeof name, "/proc/%d/ns/mnt", atoi(pid));
     int space = open(name, O_RDONLY | O_CLOEXEC);
-    if (space < 0 || setns(space, CLONE_NEWNS) != 0) fail(FAILED, "cannot look into the container: %s", strerror(errno));
+    if (space < 0 || setns(space, CLONE_NEWNS) != 0) fail(FAILED, "cannot enter the mount namespace of the container: %s", strerror(errno));
     if (chdir("/") != 0 || stat(".", &s) != 0 || s.st_dev != wanted.st_dev || s.st_ino != wanted.st_ino)
-      fail(FAILED, "the container has ended meanwhile: try again");
+      fail(FAILED, "the container exited during the operation: try again");
   }
   int below = strcmp(pid, "all") == 0 ? WITH_MOUNTS : 0;
   int folder = (int)syscall(SYS_open_tree, AT_FDCWD, ".", CLONE_TREE | below | O_CLOEXEC);
-  if (folder < 0 || fstat(folder, &s) != 0) fail(FAILED, "cannot copy the mount: %s", strerror(errno));
+  if (folder < 0 || fstat(folder, &s) != 0) fail(FAILED, "cannot clone the mount: %s", strerror(errno));
   struct dirent **names;
   int real = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   int count = list_folder(real, &names);
@@ -333,7 +333,7 @@ void follow(int root, const char *from, char *to) {
       at = next;
       continue;
     }
-    if (++links > MOST_LINKS) fail(REFUSED, "%s: too many links", from);
+    if (++links > MOST_LINKS) fail(REFUSED, "%s: too many levels of symbolic links", from);
     target[bytes] = 0;
     if (target[0] == '/') length = 0;
     if (snprintf(rest, sizeof rest, "%s/%s", target, next) >= (int)sizeof rest) fail(REFUSED, "%s: file name too long", from);

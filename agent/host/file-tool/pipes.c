@@ -40,6 +40,6 @@ void continue_with_pipes(void) {
     for (int i = 0; i < 2; i++)
       if (streams[i].revents != 0 && !relay(streams[i].fd, 1 + i)) streams[i].fd = -1;
   }
-  if (waitpid(child, &status, 0) < 0) fail(FAILED, "cannot wait for the program: %s", strerror(errno));
+  if (waitpid(child, &status, 0) < 0) fail(FAILED, "cannot wait for the child process: %s", strerror(errno));
   exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
 }

@@ -78,8 +78,7 @@ class Evaluation {
 
   /** Evaluates a list of nodes in a new variable scope. */
   #list(nodes: readonly Node[], dot: Value): Flow {
-    if (++this.#nested > MOST_NESTED)
-      throw templateError('too many templates inside of each other');
+    if (++this.#nested > MOST_NESTED) throw templateError('templates are nested too deeply');
     const outer = this.#scope;
     let flow: Flow = 'on';
     for (const node of nodes) {
@@ -255,7 +254,8 @@ class Evaluation {
   }
 
   #step(): void {
-    if (++this.#steps > MOST_STEPS) throw templateError(`needs more than ${MOST_STEPS} steps`);
+    if (++this.#steps > MOST_STEPS)
+      throw templateError(`evaluation exceeds the limit of ${MOST_STEPS} steps`);
     this.charge(STEP_WORK);
   }
 }

@@ -132,7 +132,7 @@ class Reader {
 
   #deeper<T>(line: number, read: () => T): T {
     if (++this.#nested > MOST_NESTED)
-      throw templateError(`line ${line}: more than ${MOST_NESTED} blocks inside of each other`);
+      throw templateError(`line ${line}: more than ${MOST_NESTED} nested blocks`);
     const result = read();
     this.#nested -= 1;
     return result;
@@ -171,7 +171,7 @@ class Tokens {
 
   string(): string {
     const token = this.#tokens[this.#at++];
-    if (token?.kind !== 'string') throw this.#wrong('expected the name of a template in quotes');
+    if (token?.kind !== 'string') throw this.#wrong('expected a quoted template name');
     return token.text;
   }
 
@@ -258,7 +258,7 @@ class Tokens {
 
   #parenthesis(): Operand['base'] {
     if (++this.#nested > MOST_NESTED)
-      throw this.#wrong(`more than ${MOST_NESTED} parentheses inside of each other`);
+      throw this.#wrong(`more than ${MOST_NESTED} nested parentheses`);
     const pipe = this.#pipe();
     if (!this.#takes(')')) throw this.#wrong('unclosed left parenthesis');
     this.#nested -= 1;

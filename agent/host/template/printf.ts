@@ -17,7 +17,7 @@ export function printf(format: string, args: readonly Value[]): string {
       if (next >= args.length) return `%!${verb}(MISSING)`;
       widths += Number(width);
       if (widths > MOST_WIDTH)
-        throw templateError(`printf: the widths are more than ${MOST_WIDTH}`);
+        throw templateError(`printf: total field width exceeds ${MOST_WIDTH}`);
       const value = args[next++];
       const digits = precision === undefined ? undefined : Math.min(Number(precision), 100);
       const shown = formatted(verb, value, flags, digits);

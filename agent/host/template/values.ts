@@ -54,7 +54,8 @@ export function fieldOf(value: Value, name: string): Value {
   const values = value instanceof Fields ? value.values : value instanceof Map ? value : undefined;
   if (values?.has(name) || values instanceof LenientMap) return values?.get(name);
   if (value instanceof Map) throw templateError(`map has no entry for key ${JSON.stringify(name)}`);
-  const known = values === undefined ? '' : `: known are ${[...values.keys()].join(', ')}`;
+  const known =
+    values === undefined ? '' : `: available fields are ${[...values.keys()].join(', ')}`;
   throw templateError(`can't evaluate field ${name} in type ${typeOf(value)}${known}`);
 }
 

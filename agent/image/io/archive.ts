@@ -100,7 +100,7 @@ export class ArchivedFiles {
     if (file === undefined) {
       throw new ShoalError(
         'invalid-argument',
-        `the archive's manifest names ${path}, which it lacks`,
+        `the archive's manifest references ${path}, which is missing from the archive`,
       );
     }
     return file;

@@ -47,7 +47,7 @@ export class BlobFiles {
     const { plugins } = await this.#client.call(IntrospectionService.plugins, { filters });
     this.#root = plugins.map(({ exports }) => exports.root).find(Boolean);
     if (this.#root !== undefined) return this.#root;
-    throw new ShoalError('internal', 'containerd does not report the directory of its content');
+    throw new ShoalError('internal', 'containerd did not report its content store directory');
   }
 }
 

@@ -74,7 +74,8 @@ async function ownLayer(
       { left, right: mounts.map(readOnly), mediaType: OCI_LAYER, ref: key, labels: {} },
       { lease, signal, deadlineMs: DIFF_DEADLINE_MS },
     );
-    if (diff === undefined) throw new ShoalError('internal', 'containerd made no layer');
+    if (diff === undefined)
+      throw new ShoalError('internal', 'containerd did not return a layer for the diff');
     return { mediaType: OCI_LAYER, digest: diff.digest, size: diff.size };
   } finally {
     await client.call(SnapshotsService.remove, { snapshotter, key }).catch(() => undefined);

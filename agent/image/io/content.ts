@@ -218,7 +218,10 @@ export class ContentStore {
     for await (const chunk of this.read(digest)) {
       length += chunk.length;
       if (length > MAX_DOCUMENT_BYTES) {
-        throw new ShoalError('invalid-argument', `${digest} is too big for an image's description`);
+        throw new ShoalError(
+          'invalid-argument',
+          `${digest} is too large for an image manifest or configuration`,
+        );
       }
       chunks.push(chunk);
     }
@@ -263,7 +266,7 @@ class Upload {
     };
     this.#stream.on('error', fail);
     this.#stream.on('end', () =>
-      fail(new ShoalError('unavailable', 'containerd ended the upload')),
+      fail(new ShoalError('unavailable', 'containerd closed the upload stream unexpectedly')),
     );
   }
 

@@ -56,7 +56,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       clearTimeout(late);
       const text = Buffer.concat(output).toString();
       if (code === 0) resolve(text);
-      else if (signal !== null) reject(new Error(`no answer within ${HELPER_MS / 1000} s`));
+      else if (signal !== null) reject(new Error(`timed out after ${HELPER_MS / 1000} s`));
       // Helpers print errors to either stream. Quoting stdout is safe, because a helper only prints a secret when it
       // exits with 0.
       else reject(new Error(`${Buffer.concat(complaints)}${text}`.trim() || `exit code ${code}`));

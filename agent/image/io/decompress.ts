@@ -112,11 +112,11 @@ async function* byTool(
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) yield chunk;
     const code = await ended;
     await feeding;
-    if (code !== 0) throw new Error(firstLine(complaint) || `${tool} ended with ${code}`);
+    if (code !== 0) throw new Error(firstLine(complaint) || `${tool} exited with code ${code}`);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     const debian = tool === 'xz' ? 'xz-utils' : tool;
-    throw new ShoalError('internal', `${tool} is missing on this host: install ${debian}`);
+    throw new ShoalError('internal', `${tool} is not installed on this host: install ${debian}`);
   } finally {
     child.kill('SIGKILL');
   }

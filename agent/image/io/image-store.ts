@@ -183,7 +183,7 @@ export class ImageStore {
     if (manifest.layers.length !== diffIds.length) {
       throw new ShoalError(
         'invalid-argument',
-        `the image has ${manifest.layers.length} layers, but its configuration names ${diffIds.length}`,
+        `the image has ${manifest.layers.length} layers, but its configuration lists ${diffIds.length}`,
       );
     }
     const chain = chainIds(diffIds);
@@ -310,7 +310,7 @@ export class ImageStore {
       if (applied?.digest !== diffId) {
         throw new ShoalError(
           'invalid-argument',
-          `layer ${digest} unpacks to ${applied?.digest ?? 'nothing'}, but the image's configuration promises ${diffId}`,
+          `layer ${digest} unpacks to ${applied?.digest ?? 'nothing'}, but the image's configuration expects ${diffId}`,
         );
       }
       const [folder] = layerFolders(mounts);

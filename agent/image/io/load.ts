@@ -53,7 +53,7 @@ export async function loadArchive(
   const repositories = files.get('repositories');
   if (repositories !== undefined) return loadLegacy(repositories, files, store, options);
   throw invalid(
-    'the archive has neither a manifest.json (docker save) nor an index.json (OCI layout): a root file system is read by docker import',
+    'the archive has neither a manifest.json (docker save) nor an index.json (OCI layout): use "docker import" for a root file system archive',
   );
 }
 
@@ -92,7 +92,7 @@ async function loadLayout(
 ): Promise<readonly Loaded[]> {
   const { content } = store;
   const top = parseManifest(await content.document(layout.digest));
-  if (!isIndexDocument(top)) throw invalid('index.json is not an index');
+  if (!isIndexDocument(top)) throw invalid('index.json is not a valid image index');
   const loaded: Loaded[] = [];
   for (const descriptor of top.manifests) {
     if (files.withDigest(descriptor.digest) === undefined) continue;
@@ -103,7 +103,7 @@ async function loadLayout(
     const manifest = isIndexDocument(document)
       ? parseManifest(await content.document(chosen.digest))
       : document;
-    if (isIndexDocument(manifest)) throw invalid('an index inside an index is not supported');
+    if (isIndexDocument(manifest)) throw invalid('nested image indexes are not supported');
     const readable = await readableManifest(manifest, files, content, options);
     let target = descriptor;
     if (readable !== manifest) target = await storeManifest(readable, store, options);
@@ -116,7 +116,7 @@ async function loadLayout(
     loaded.push({ target, names: layoutNames(descriptor), id: manifest.config.digest });
   }
   if (loaded.length === 0) {
-    throw invalid('the archive has none of the images that its index.json names');
+    throw invalid('the archive contains none of the images listed in its index.json');
   }
   return loaded;
 }
@@ -158,7 +158,10 @@ async function readableManifest(
 ): Promise<Manifest> {
   const need = ({ digest }: Descriptor) => {
     const file = files.withDigest(digest);
-    if (file === undefined) throw invalid(`the archive's manifest names ${digest}, which it lacks`);
+    if (file === undefined)
+      throw invalid(
+        `the archive's manifest references ${digest}, which is missing from the archive`,
+      );
     return file;
   };
   need(manifest.config);
@@ -187,7 +190,8 @@ async function loadLegacy(
     const diffIds: string[] = [];
     for (let next = id; next !== ''; next = steps[0]?.parent ?? '') {
       const step = parseLegacyStep(await content.document(files.need(`${next}/json`).digest));
-      if (steps.unshift(step) > MAX_LAYERS) throw invalid('an image of the archive is too deep');
+      if (steps.unshift(step) > MAX_LAYERS)
+        throw invalid('an image in the archive has too many layers');
       const layer = await plainLayer(files.need(`${next}/layer.tar`), content, options);
       layers.unshift({ mediaType: OCI_LAYER, digest: layer.digest, size: layer.sizeBytes });
       diffIds.unshift(layer.digest);

@@ -66,7 +66,10 @@ export async function documentFrom(
   for await (const part of (await from.blob(digest, 0, signal)).data) {
     length += part.length;
     if (length > MAX_DOCUMENT_BYTES) {
-      throw new ShoalError('invalid-argument', `${digest} is too large for a document`);
+      throw new ShoalError(
+        'invalid-argument',
+        `${digest} is too large for an image manifest or configuration`,
+      );
     }
     parts.push(part);
   }

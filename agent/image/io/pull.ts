@@ -59,7 +59,10 @@ export async function pullImage(
   // Fetch the configuration first. It lists the expected diff IDs, and an invalid one fails the pull early.
   const config = manifest.config;
   if (config.size > MAX_DOCUMENT_BYTES) {
-    throw new ShoalError('invalid-argument', `the image's configuration is ${config.size} bytes`);
+    throw new ShoalError(
+      'invalid-argument',
+      `the image configuration is too large (${config.size} bytes)`,
+    );
   }
   const fetchBlob = (blob: Descriptor, onOffset: (bytes: number) => void = () => undefined) => {
     const { digest, size: sizeBytes } = blob;
@@ -143,7 +146,7 @@ async function chooseManifest(
   const fetched = await retrying(() => source.manifest(chosen.digest, signal), signal);
   const manifest = parseManifest(fetched.bytes);
   if (isIndexDocument(manifest)) {
-    throw new ShoalError('invalid-argument', 'an index inside an index is not supported');
+    throw new ShoalError('invalid-argument', 'nested image indexes are not supported');
   }
   return { manifest, fetched, index: document };
 }

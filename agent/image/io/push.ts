@@ -84,7 +84,8 @@ export async function pushImage(
     await repository.putManifest(tag ?? digest, mediaType, index.bytes, signal);
   }
   const sent = index ?? images[0];
-  if (sent === undefined) throw new ShoalError('invalid-argument', 'the image names no manifest');
+  if (sent === undefined)
+    throw new ShoalError('invalid-argument', 'the image has no manifest to push');
   const isPart = sent.descriptor.digest !== image.target.digest;
   return { ...described(sent.descriptor), ...(isPart && { partOf: described(image.target) }) };
 }

@@ -214,7 +214,7 @@ async function tokenOf(response: HttpResponse, realm: string): Promise<string> {
     const given = token || access_token;
     if (typeof given === 'string') return given;
   } catch (error) {
-    throw new ShoalError('unavailable', `${realm} gave no token: ${messageOf(error)}`);
+    throw new ShoalError('unavailable', `${realm} returned no token: ${messageOf(error)}`);
   }
-  throw new ShoalError('unavailable', `${realm} gave no token`);
+  throw new ShoalError('unavailable', `${realm} returned no token`);
 }

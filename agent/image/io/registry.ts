@@ -122,7 +122,7 @@ export class Repository implements ImageSource {
     return this.#first(signal, async (session, isMirror) => {
       const tags = await this.#listTags(session, signal);
       if (isMirror && tags.length === 0)
-        throw new ShoalError('not-found', 'the mirror has no tags');
+        throw new ShoalError('not-found', 'the registry mirror lists no tags');
       return tags;
     });
   }
@@ -183,7 +183,7 @@ export class Repository implements ImageSource {
       if (tags.size > MAX_TAGS || pages > MAX_TAGS) {
         throw new ShoalError(
           'resource-exhausted',
-          `${familiarRepository(this.#reference)} has more than ${MAX_TAGS} tags: pull those that you need by name`,
+          `${familiarRepository(this.#reference)} has more than ${MAX_TAGS} tags: pull specific tags instead`,
         );
       }
       const [, next] = /<([^>]+)>\s*;\s*rel="?next/.exec(String(response.headers.link ?? '')) ?? [];
@@ -332,7 +332,7 @@ function tagsIn(body: Buffer): string[] {
     const { tags } = JSON.parse(body.toString()) as { tags?: unknown[] | null };
     return (tags ?? []).filter((tag) => typeof tag === 'string');
   } catch (error) {
-    throw new ShoalError('unavailable', `the list of tags is not JSON: ${messageOf(error)}`);
+    throw new ShoalError('unavailable', `the tag list is not valid JSON: ${messageOf(error)}`);
   }
 }
 

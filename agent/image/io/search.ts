@@ -35,11 +35,14 @@ export async function searchRegistry(
   if (response.status === 401 || response.status === 403) {
     throw new ShoalError(
       'unauthenticated',
-      `unauthorized: ${name} refuses to search: log in first`,
+      `unauthorized: ${name} requires authentication for search: log in first`,
     );
   }
   if (response.status === 200 || response.status === 404) {
-    throw new ShoalError('unavailable', `the registry ${name} has no search (GET /v1/search)`);
+    throw new ShoalError(
+      'unavailable',
+      `the registry ${name} does not support search (GET /v1/search)`,
+    );
   }
   throw new ShoalError(
     'unavailable',
@@ -62,13 +65,13 @@ function splitTerm(term: string): { domain: string; words: string } {
   const isHub = first === HUB || first === HUB_INDEX;
   const words = term.slice(slash + 1);
   if (!URL.canParse(`https://${first}`) || /[@?#\\]/.test(first)) {
-    throw new ShoalError('invalid-argument', `"${first}" is not the host of a registry`);
+    throw new ShoalError('invalid-argument', `"${first}" is not a valid registry host`);
   }
   return { domain: isHub ? HUB : first, words: isHub ? words.replace(/^library\//, '') : words };
 }
 
 function resultsIn(body: Buffer): readonly FoundRepository[] {
-  const { results } = record(parseJson(body, "registry's answer"));
+  const { results } = record(parseJson(body, "registry's response"));
   return (Array.isArray(results) ? results : []).map(record).map((found) => ({
     name: text(found.name),
     description: text(found.description),

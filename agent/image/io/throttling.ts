@@ -42,7 +42,7 @@ export function statusError(response: HttpResponse, detail: string | undefined):
   const when = isDeferred ? ` (Retry-After: ${headers['retry-after']})` : '';
   const options = isDeferred ? { cause: { code: 'EFINAL' } } : {};
   if (status === 429) {
-    const why = detail?.replace(/^toomanyrequests: /, '') ?? 'the registry asks to slow down';
+    const why = detail?.replace(/^toomanyrequests: /, '') ?? 'registry rate limit exceeded';
     return new ShoalError('resource-exhausted', `toomanyrequests: ${why}${when}`, options);
   }
   const message = `${url}: received unexpected HTTP status: ${status}${detail ? ` (${detail})` : ''}`;

@@ -65,13 +65,16 @@ async function readCertificates(
     const path = join(folder, name);
     const { text } = await readTextFile(path);
     if (text.includes('-----BEGIN ')) return text;
-    throw unreadable(path, new Error('it has no PEM certificate or key'));
+    throw unreadable(path, new Error('no PEM certificate or key found'));
   };
   const ending = (suffix: string) => names.filter((name) => name.endsWith(suffix));
   const partner = (name: string, from: string, to: string) => {
     const other = name.slice(0, -from.length) + to;
     if (!names.includes(other))
-      throw unreadable(join(folder, other), new Error(`${name} needs it`));
+      throw unreadable(
+        join(folder, other),
+        new Error(`the file is missing, but ${name} requires it`),
+      );
     return other;
   };
   const pairs = ending('.cert').map((cert) => ({ cert, key: partner(cert, '.cert', '.key') }));
@@ -93,7 +96,7 @@ async function hostRoots(): Promise<string[]> {
 }
 
 function unreadable(path: string, error: unknown): ShoalError {
-  return new ShoalError('invalid-argument', `${path} cannot be read: ${messageOf(error)}`, {
+  return new ShoalError('invalid-argument', `cannot read ${path}: ${messageOf(error)}`, {
     cause: error,
   });
 }

@@ -228,13 +228,13 @@ export class ClusterSource implements ImageSource {
 }
 
 function doNotAnswer(holders: readonly string[], cause: unknown): ShoalError {
-  const why = `the nodes that have it do not answer: ${holders.join(', ')}`;
+  const why = `the nodes that have the image are unreachable: ${holders.join(', ')}`;
   return new ShoalError('unavailable', why, { cause });
 }
 
 function nobodyHas(error: unknown): unknown {
   if (!isShoalError(error)) return error;
-  const why = `no node of the cluster has it, and its registry: ${messageOf(error)}`;
+  const why = `no cluster node has the image, and the registry pull failed: ${messageOf(error)}`;
   return new ShoalError(error.code, why, { cause: error });
 }
 

@@ -70,7 +70,7 @@ export class ImageTrust implements ImageGate {
     if (before.length >= MAX_SIGNATURES) {
       throw new ShoalError(
         'resource-exhausted',
-        `${name} has ${MAX_SIGNATURES} signatures already`,
+        `${name} already has the maximum of ${MAX_SIGNATURES} signatures`,
       );
     }
     const registry = registriesOf(image, name)[0];
@@ -108,8 +108,8 @@ export class ImageTrust implements ImageGate {
     if (neighbours && (await keepsGood(await neighbours.signatures(digest, signal)))) return;
     const why =
       count > 0
-        ? 'its signatures are by other keys'
-        : ['it has no signature', ...reasons].join(': ');
+        ? 'all of its signatures are from other keys'
+        : ['no signature found', ...reasons].join(': ');
     throw new ShoalError(
       'permission-denied',
       `${name} (${digest}) is not signed by a trusted key: ${why}`,
@@ -145,7 +145,7 @@ export class ImageTrust implements ImageGate {
       } catch (error) {
         signal.throwIfAborted();
         // Fail closed. Any error during verification rejects the image.
-        const message = `refused by the image policy of ${of}: ${messageOf(error)}`;
+        const message = `rejected by the image policy of ${of}: ${messageOf(error)}`;
         throw new ShoalError('permission-denied', message, { cause: error });
       }
     }
@@ -154,7 +154,10 @@ export class ImageTrust implements ImageGate {
   async #judge(policy: ImagePolicy, candidate: Candidate, signal: AbortSignal): Promise<void> {
     const { signedBy, command, scan } = policy;
     if (signedBy.length === 0 && command.length === 0 && scan === undefined) {
-      throw new ShoalError('failed-precondition', 'it names neither keys nor a program');
+      throw new ShoalError(
+        'failed-precondition',
+        'the policy specifies no keys, command or vulnerability scan',
+      );
     }
     if (signedBy.length > 0) {
       const keys = await Promise.all(

@@ -44,11 +44,11 @@ export function signedDigest(payload: Uint8Array): string | undefined {
 /** Throws `invalid-argument` unless the signature is well formed and refers to this digest. */
 export function checkSignature({ payload, signature }: Signature, digest: string): void {
   if (payload.length > MAX_PAYLOAD_BYTES || signedDigest(payload) !== digest) {
-    throw new ShoalError('invalid-argument', `the signed payload is not one for ${digest}`);
+    throw new ShoalError('invalid-argument', `the signed payload does not match digest ${digest}`);
   }
   const isBase64 = /^[A-Za-z0-9+/]+={0,2}$/.test(signature);
   if (!isBase64 || signature.length > MAX_SIGNATURE_LENGTH) {
-    throw new ShoalError('invalid-argument', 'the signature is not base64');
+    throw new ShoalError('invalid-argument', 'the signature is not valid base64');
   }
 }
 
@@ -87,7 +87,7 @@ export function withSignature(
   if (layers.length > MAX_SIGNATURES) {
     throw new ShoalError(
       'resource-exhausted',
-      `the image has ${MAX_SIGNATURES} signatures already: remove its tag of signatures first`,
+      `the image already has the maximum of ${MAX_SIGNATURES} signatures: remove its signature tag first`,
     );
   }
   const created = '0001-01-01T00:00:00Z'; // A fixed time keeps the manifest reproducible.

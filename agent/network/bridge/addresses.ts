@@ -52,7 +52,7 @@ export function freeSubnet(
 /** Returns a subnet's first host address, which is the default gateway. */
 export function firstAddress(subnet: string): string {
   const cidr = parseCidr(subnet);
-  if (cidr === undefined) throw new RangeError(`Cannot read "${subnet}" as a subnet`);
+  if (cidr === undefined) throw new RangeError(`invalid subnet "${subnet}"`);
   return formatIp({ family: cidr.family, value: cidr.base + 1n });
 }
 
@@ -91,7 +91,7 @@ export function withPrefixOf(address: string, subnet: string): string {
  */
 export function macOf(address: string): string {
   const ip = parseIp(address);
-  if (ip?.family !== 4) throw new RangeError(`Cannot make a MAC address from "${address}"`);
+  if (ip?.family !== 4) throw new RangeError(`cannot derive a MAC address from "${address}"`);
   const bytes = [24n, 16n, 8n, 0n].map((shift) =>
     ((ip.value >> shift) & 0xffn).toString(16).padStart(2, '0'),
   );

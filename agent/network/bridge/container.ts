@@ -217,7 +217,7 @@ export function sysctlsOf({
 /** Throws `unimplemented` if the request has sysctls, which can be applied only when a container starts. */
 export function refuseLateSysctls({ sysctls = {} }: EndpointRequest): void {
   if (Object.keys(sysctls).length === 0) return;
-  const what = 'sysctls of an endpoint of a container that runs: stop it first';
+  const what = 'setting endpoint sysctls on a running container: stop the container first';
   throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
 }
 
@@ -274,11 +274,13 @@ function checkRequest(network: HostNetwork, request: EndpointRequest): void {
   const refuse = (reason: string) => new ShoalError('invalid-argument', reason);
   if (network.configOnly) {
     throw refuse(
-      `network ${network.name} is only a configuration: create a network with --config-from ${network.name}`,
+      `network ${network.name} is a config-only network: create a network with --config-from ${network.name}`,
     );
   }
   if (network.driver !== 'bridge' && !isOnParent(network)) {
-    throw refuse(`container cannot be connected to network ${network.name}: it has no addresses`);
+    throw refuse(
+      `container cannot be connected to network ${network.name}: the network does not assign IP addresses`,
+    );
   }
   if (network.id === BRIDGE_ID && aliases.length > 0) {
     throw refuse('network-scoped alias is supported only for containers in user defined networks');

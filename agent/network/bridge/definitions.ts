@@ -294,7 +294,7 @@ function firstOf({ subnet, auxAddresses }: AddressPool): string {
   if (!Object.values(auxAddresses).includes(first)) return first;
   throw new ShoalError(
     'permission-denied',
-    `auxiliary address ${first} is the gateway of ${subnet}: name another one with --gateway`,
+    `auxiliary address ${first} is the gateway of ${subnet}: specify a different gateway with --gateway`,
   );
 }
 
@@ -308,7 +308,7 @@ function poolProblems({ subnet, gateway, range, auxAddresses }: AddressPool): st
   if (cidr === undefined) {
     if (subnet !== '') return [`invalid subnet ${subnet}: invalid CIDR block notation`];
     const extra = gateway || range || Object.values(auxAddresses)[0];
-    return extra ? [`invalid subnet: ${extra} needs one: name it with --subnet`] : [];
+    return extra ? [`invalid subnet: ${extra} requires a subnet: specify one with --subnet`] : [];
   }
   const problems: string[] = [];
   if (cidr.address !== cidr.base) {

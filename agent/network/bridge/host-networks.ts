@@ -126,7 +126,7 @@ export class HostNetworkController implements HostNetworks {
         // This must not make the host leave its cluster. The next operation on these networks retries and reports the
         // error.
         const reason = messageOf(error);
-        this.#deps.log.error('the networks of this host are not ready', { error: reason });
+        this.#deps.log.error('local networks are not initialized yet', { error: reason });
       }
     });
   }
@@ -355,7 +355,10 @@ export class HostNetworkController implements HostNetworks {
         await this.#adoptOne(attachment, state);
       } catch (error) {
         const reason = messageOf(error);
-        log.warn('cannot keep the networks of a container', { container: name, error: reason });
+        log.warn('failed to restore the network attachments of a container', {
+          container: name,
+          error: reason,
+        });
       }
     }
     await this.#mend(state);
@@ -423,7 +426,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#settle();
     } catch (error) {
       // The next verification removes the leftovers.
-      this.#deps.log.warn('cannot take a container off a network', {
+      this.#deps.log.warn('failed to disconnect a container from a network', {
         container: container.attachment.name,
         network: place.network.name,
         error: messageOf(error),
@@ -454,7 +457,7 @@ export class HostNetworkController implements HostNetworks {
       for (const network of this.#deserted()) await this.#unmake(network);
     } catch (error) {
       // The next verification removes the leftovers.
-      this.#deps.log.warn('cannot take away the networks of a container', {
+      this.#deps.log.warn('failed to remove the network attachments of a container', {
         container: name,
         error: messageOf(error),
       });
@@ -491,7 +494,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#wirer.makeParent(network, state).catch((error) => {
         // Continue with the other networks. An attach to this one reports the error.
         const reason = messageOf(error);
-        this.#deps.log.error('cannot make the parent of a network', {
+        this.#deps.log.error('failed to create the parent interface of a network', {
           network: network.name,
           error: reason,
         });
@@ -523,7 +526,7 @@ export class HostNetworkController implements HostNetworks {
         await this.#mend(await this.#deps.kernel.read());
       } catch (error) {
         const reason = messageOf(error);
-        this.#deps.log.error('cannot mend the networks of this host', { error: reason });
+        this.#deps.log.error('failed to repair local networks', { error: reason });
         this.#verifyLater();
       }
     });

@@ -83,7 +83,10 @@ export class NetworkTable {
       const { devices } = context.state;
       if (!devices.has(parent) && !devices.has(vlan?.of ?? '')) {
         const missing = vlan?.of ?? parent;
-        throw new ShoalError('invalid-argument', `this host has no link ${missing}: make it first`);
+        throw new ShoalError(
+          'invalid-argument',
+          `parent interface ${missing} does not exist on this host: create it first`,
+        );
       }
     }
     const network = defineNetwork(

@@ -43,7 +43,7 @@ export function bridgeOptions({
   };
   const bridgeName = options[`${PREFIX}name`] ?? '';
   if (bridgeName !== '' && !/^[\w.-]{1,15}$/.test(bridgeName)) {
-    throw invalid(`${PREFIX}name`, bridgeName, 'use the name of a link, up to 15 characters');
+    throw invalid(`${PREFIX}name`, bridgeName, 'use an interface name of up to 15 characters');
   }
   const hostAddress = options[`${PREFIX}host_binding_ipv4`] ?? '';
   if (hostAddress !== '' && parseIp(hostAddress)?.family !== 4) {
@@ -56,7 +56,7 @@ export function bridgeOptions({
   const mtu = Number(options[MTU_OPTION] ?? DEFAULT_MTU);
   const least = ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4;
   if (!Number.isInteger(mtu) || mtu < least || mtu > 65_535) {
-    throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number from ${least} on`);
+    throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number of at least ${least}`);
   }
   const gatewayMode = (family: 4 | 6) => {
     const name = `${PREFIX}gateway_mode_ipv${family}`;
@@ -68,7 +68,7 @@ export function bridgeOptions({
   const trusted = options[`${PREFIX}trusted_host_interfaces`] ?? '';
   const trustedInterfaces = trusted.split(':').filter((name) => name !== '');
   if (!trustedInterfaces.every((name) => /^[\w.-]{1,15}$/.test(name))) {
-    const hint = 'use interface names that are separated by colons';
+    const hint = 'use a colon-separated list of interface names';
     throw invalid(`${PREFIX}trusted_host_interfaces`, trusted, hint);
   }
   return {
@@ -117,7 +117,7 @@ export function parentOptions({
   const kind = driver === 'ipvlan' ? 'ipvlan' : 'macvlan';
   const { parent = '', [MTU_OPTION]: mtu = '' } = options;
   if (!/^[\w.-]{1,15}$/.test(parent)) {
-    throw invalid('parent', parent, 'use the name of a link of this host, for example eth0');
+    throw invalid('parent', parent, 'use the name of a host interface, for example eth0');
   }
   const modes = MODES[kind];
   const mode = options[`${kind}_mode`] || (modes[0] ?? '');
@@ -167,7 +167,7 @@ export function optionsWarning({ driver, options }: HostNetworkSpec): string {
   if (missing !== undefined) {
     throw new ShoalError(
       'unimplemented',
-      `this is not supported yet: option "${missing}" of a ${driver} network`,
+      `this is not supported yet: option "${missing}" on a ${driver} network`,
     );
   }
   if (idle.length === 0) return '';
@@ -178,6 +178,6 @@ export function optionsWarning({ driver, options }: HostNetworkSpec): string {
 function invalid(option: string, value: string, hint: string): ShoalError {
   return new ShoalError(
     'invalid-argument',
-    `invalid value "${value}" of option ${option}: ${hint}`,
+    `invalid value "${value}" for option ${option}: ${hint}`,
   );
 }

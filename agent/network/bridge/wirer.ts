@@ -134,7 +134,9 @@ export class BridgeWirer {
     const lines = places.map(({ endpoint }) => `link del ${endpoint.interfaceName}`);
     await this.#kernel.wire(namespace, lines).catch((error) => {
       // Usually the namespace was deleted manually, together with its links.
-      this.#log.warn('cannot remove links of a container', { error: messageOf(error) });
+      this.#log.warn('failed to remove the network interfaces of a container', {
+        error: messageOf(error),
+      });
     });
   }
 
@@ -176,7 +178,7 @@ export class BridgeWirer {
       await this.#mendBridge(network, state).catch((error) => {
         // Continue with the other networks. The next attach to this one retries and reports the error.
         const reason = messageOf(error);
-        this.#log.error('cannot make a bridge', { network: network.name, error: reason });
+        this.#log.error('failed to create a bridge', { network: network.name, error: reason });
         this.#bridged.delete(network.id);
       });
     }
@@ -195,7 +197,7 @@ export class BridgeWirer {
     }
     const left = [...namespaces];
     if (left.length > 0) {
-      this.#log.info('removing namespaces of containers that have ended', { count: left.length });
+      this.#log.info('removing network namespaces of exited containers', { count: left.length });
       await this.#kernel.removeNamespaces(left);
     }
   }
@@ -224,15 +226,17 @@ export class BridgeWirer {
         found.delete(plan.name);
         if (link?.up && link.bridge === plan.bridge) continue;
         if (sharedNamespace === undefined && !namespaces.has(namespaceOf(container.attachment))) {
-          this.#log.error('a container has lost its network: restart it', { container: name });
+          this.#log.error('network namespace of a container is missing: restart the container', {
+            container: name,
+          });
           continue;
         }
-        this.#log.warn('mending the link of a container', { container: name });
+        this.#log.warn('repairing the network interface of a container', { container: name });
         const mended =
           link === undefined ? this.join(container, place) : this.#kernel.run(rejoinCommands(plan));
         await mended.catch((error) => {
           const reason = messageOf(error);
-          this.#log.error('cannot mend the link of a container', {
+          this.#log.error('failed to repair the network interface of a container', {
             container: name,
             error: reason,
           });
@@ -247,7 +251,7 @@ export class BridgeWirer {
     const bridges = [...this.#bridged.values()].map((network) => bridgePlan(network).name);
     const warnings = await this.#kernel
       .passForeign(bridges)
-      .catch((error) => [`cannot look for filters of other tools: ${messageOf(error)}`]);
+      .catch((error) => [`cannot check for third-party firewall rules: ${messageOf(error)}`]);
     this.#warn(warnings);
   }
 

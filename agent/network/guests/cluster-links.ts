@@ -139,7 +139,7 @@ export class ClusterLinks {
     const { clock, random } = this.#deps;
     const { network } = request;
     if (request.linkLocal?.length) {
-      const what = 'link-local addresses (--link-local-ip) on a network of the cluster';
+      const what = 'link-local addresses (--link-local-ip) on an overlay network';
       throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
     }
     const id = newId(random);
@@ -182,7 +182,7 @@ export class ClusterLinks {
     entry.link = { ...entry.link, endpoint: { ...entry.link.endpoint, interfaceName } };
     const late = new AbortController();
     const timer = clock.after(WIRE_WITHIN_MS, () => {
-      const why = `network ${link.endpoint.networkName} did not reach this host in time`;
+      const why = `network ${link.endpoint.networkName} was not delivered to this node in time`;
       late.abort(new ShoalError('deadline-exceeded', why));
     });
     try {
@@ -213,7 +213,9 @@ export class ClusterLinks {
       await returned;
       for (const id of ids) if (this.#shown?.has(id)) this.#returned.add(id);
     } catch (error) {
-      this.#deps.log.debug('places on networks are given back later', { error: messageOf(error) });
+      this.#deps.log.debug('failed to release overlay network attachments, will retry', {
+        error: messageOf(error),
+      });
       this.#settleLater();
     }
   }
@@ -227,10 +229,13 @@ export class ClusterLinks {
       const dnsNames = namesOf(renamed, request);
       entry.link = { ...entry.link, guest: renamed, endpoint: { ...endpoint, dnsNames } };
       this.#attach(entry.link, endpoint).catch((error: unknown) => {
-        this.#deps.log.warn('a container keeps its former name on a network of the cluster', {
-          container: name,
-          error: messageOf(error),
-        });
+        this.#deps.log.warn(
+          'failed to update the DNS name of a renamed container on an overlay network',
+          {
+            container: name,
+            error: messageOf(error),
+          },
+        );
       });
     }
   }
@@ -300,7 +305,7 @@ export class ClusterLinks {
     await Promise.race([this.#arrival?.promise, isLate]);
     timer.cancel();
     if (this.#plane !== undefined) return this.#plane;
-    throw new ShoalError('unavailable', 'this host has no link to its cluster yet');
+    throw new ShoalError('unavailable', 'this node is not connected to the cluster yet');
   }
 
   #note(entry: Entry, { network, addresses, revision }: AttachNetworkResponse): void {
@@ -358,7 +363,7 @@ export class ClusterLinks {
         for (const [id, entry] of lost) await this.#regain(id, entry);
         this.#failures = 0;
       } catch (error) {
-        this.#deps.log.debug('networks of containers are compared again later', {
+        this.#deps.log.debug('failed to reconcile overlay network attachments, will retry', {
           error: messageOf(error),
         });
         this.#settleLater();
@@ -377,7 +382,7 @@ export class ClusterLinks {
     try {
       const answer = await this.#attach(entry.link, endpoint);
       entry.revision = answer.revision;
-      this.#deps.log.info('a container is on its network again', fields);
+      this.#deps.log.info('reattached a container to its overlay network', fields);
     } catch (error) {
       if (PASSING.some((code) => isShoalError(error, code))) throw error;
       if (isShoalError(error, 'unimplemented')) throw error; // The leader runs an older version.
@@ -386,7 +391,10 @@ export class ClusterLinks {
       this.#links.delete(id);
       await this.#plane?.dataPlane.detach(id);
       const reason = messageOf(error);
-      this.#deps.log.error('a container has lost a network: restart it', { ...fields, reason });
+      this.#deps.log.error('container lost its overlay network attachment: restart the container', {
+        ...fields,
+        reason,
+      });
     }
   }
 }
@@ -442,7 +450,10 @@ function outsideOf({ network, address6 }: EndpointRequest): ShoalError {
 }
 
 function gone(network: string): ShoalError {
-  return new ShoalError('unavailable', `this host has left the cluster of network ${network}`);
+  return new ShoalError(
+    'unavailable',
+    `this node has left the cluster that owns network ${network}`,
+  );
 }
 
 /** Converts an attach error to Docker's message, if there is one. */
@@ -454,7 +465,7 @@ function refusal(network: string, error: unknown): unknown {
     code === 'permission-denied'
       ? `rpc error: code = PermissionDenied desc = ${message}`
       : code === 'unimplemented'
-        ? 'the leading manager is of an older version: update all managers'
+        ? 'the leader runs an older version of Shoal: upgrade all managers'
         : message;
   const text = `Could not attach to network ${network}: ${words}`;
   return new ShoalError(code, text, { cause: error });

@@ -277,7 +277,7 @@ export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY
       ({ nft }) => `nft insert rule ${family} ${table} ${name} ${nft} accept`,
     );
     return [
-      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (published ports and the way out of containers do not work); run this, and add the rules to the file that makes the table: ${commands.join('; ')}`,
+      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (published ports and outbound traffic from containers do not work); run these commands, and add the rules to the file that defines the table: ${commands.join('; ')}`,
     ];
   });
   return [...new Set(warnings)];
@@ -311,7 +311,7 @@ export function zoneArguments(action: 'add' | 'remove', links: readonly string[]
 
 export function firewalldWarning(links: readonly string[], reason: string, of: string): string {
   const command = `firewall-cmd --permanent ${zoneArguments('add', links).join(' ')}`;
-  return `firewalld may reject traffic of ${of}, and its zones cannot be changed (${reason}): ${command} && firewall-cmd --reload`;
+  return `firewalld may reject traffic of ${of}, and its zones cannot be changed (${reason}); run: ${command} && firewall-cmd --reload`;
 }
 
 /** Reports whether an nft listing mentions any link that matches the pattern. */

@@ -88,7 +88,7 @@ export function vtepMac(hostAddress: string): string {
 /** Converts an IPv4 address to a 32-bit number. Throws RangeError for an invalid address. */
 export function ipv4Number(address: string): number {
   const ip = parseIp(address);
-  if (ip?.family !== 4) throw new RangeError(`Cannot read "${address}" as an IPv4 address`);
+  if (ip?.family !== 4) throw new RangeError(`invalid IPv4 address "${address}"`);
   return Number(ip.value);
 }
 

@@ -187,7 +187,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   async removeAll(): Promise<void> {
-    await this.#stop(new ShoalError('cancelled', 'this host leaves the cluster'));
+    await this.#stop(new ShoalError('cancelled', 'this node is leaving the cluster'));
     this.#namespaces.forget();
     const names = await this.#deps.kernel.namespaces();
     const networks = names.filter((name) => name.startsWith(NETWORK_NAMESPACE_PREFIX));
@@ -272,7 +272,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
 
   #leave(entry: Entry): Promise<void> {
     this.#tasks.delete(entry.task.taskId);
-    rejectAll(entry, new ShoalError('cancelled', `task ${entry.task.taskId} is detached`));
+    rejectAll(
+      entry,
+      new ShoalError('cancelled', `task ${entry.task.taskId} was detached from its networks`),
+    );
     return new Promise((resolve) => {
       this.#leaving.push({ entry, done: resolve });
       this.#ask(ATTACH_COALESCE_MS);
@@ -305,7 +308,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     } catch (error) {
       this.#distrust();
       fault = messageOf(error);
-      log.error('a round of the data plane failed', { error: fault });
+      log.error('failed to reconcile overlay networks', { error: fault });
     }
     this.#tellFault(fault);
     await this.#bury(leaving);
@@ -385,7 +388,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
         // Continue, because unencrypted networks do not depend on WireGuard.
         this.#encrypts = false;
         this.#encryptionFault = messageOf(error);
-        this.#deps.log.warn('networks cannot be encrypted', { error: this.#encryptionFault });
+        this.#deps.log.warn('failed to set up overlay network encryption', {
+          error: this.#encryptionFault,
+        });
       }
     } else if (view !== undefined) {
       // A previous process may have left WireGuard configured. If it did not, this costs one file lookup.
@@ -402,7 +407,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     try {
       warnings = await kernel.passForeign();
     } catch (error) {
-      warnings = [`cannot look for filters of other tools: ${messageOf(error)}`];
+      warnings = [`cannot check for third-party firewall rules: ${messageOf(error)}`];
     }
     for (const warning of warnings) {
       if (!this.#warnings.includes(warning)) log.warn(warning);
@@ -436,7 +441,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       (name) => !wanted.has(name) && (hasView || name.startsWith(TASK_NAMESPACE_PREFIX)),
     );
     if (left.length === 0) return;
-    this.#deps.log.info('removing namespaces that nothing uses', { count: left.length });
+    this.#deps.log.info('removing unused network namespaces', { count: left.length });
     await this.#deps.kernel.removeNamespaces(left);
   }
 
@@ -455,7 +460,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       await this.#deps.kernel.removeNamespaces(gone.map(taskNamespace));
     } catch (error) {
       this.#unlisted = true;
-      this.#deps.log.warn('cannot remove namespaces; the next look will', {
+      this.#deps.log.warn('failed to remove network namespaces, will retry', {
         error: messageOf(error),
       });
     }
@@ -476,7 +481,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
     for (const [index, problem] of problems.entries()) {
       if (problem === undefined) continue;
       // Usually the container has exited and the link was deleted with its namespace.
-      this.#deps.log.debug('no link to remove', { ...guests[index], problem });
+      this.#deps.log.debug('network interface was not removed, it is probably already gone', {
+        ...guests[index],
+        problem,
+      });
     }
   }
 
@@ -506,10 +514,10 @@ function isServing(view: NetworkView | undefined): boolean {
 function noIpv4Error(address: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `networks of tasks need IPv4 between hosts, and this one has ${address}: let it join again with an IPv4 --data-path-addr`,
+    `overlay networks require IPv4 between nodes, but the data path address of this node is ${address}: rejoin the cluster with an IPv4 --data-path-addr`,
   );
 }
 
 function stoppedError(): ShoalError {
-  return new ShoalError('unavailable', 'the data plane of this host is closed');
+  return new ShoalError('unavailable', 'overlay networking on this node has been shut down');
 }

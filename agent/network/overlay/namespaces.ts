@@ -72,7 +72,7 @@ export class Namespaces {
   readonly #networks = new Map<string, NetworkSpace>();
   readonly #host: Space = { state: undefined, madeFrom: undefined };
   #hosts: NetworkView['hosts'] = new Map();
-  #lastError = 'a namespace could not be read';
+  #lastError = 'failed to read a network namespace';
 
   constructor(kernel: Kernel, log: Log) {
     this.#kernel = kernel;
@@ -226,7 +226,7 @@ export class Namespaces {
   async remove(names: readonly string[]): Promise<void> {
     await inParallel(names, async (name) => {
       await this.#kernel.removeLinks(name, [VXLAN_LINK, GATEWAY_LINK]).catch((error: unknown) => {
-        this.#log.warn('cannot remove the devices of a network', {
+        this.#log.warn('failed to remove the interfaces of a network', {
           name,
           error: messageOf(error),
         });
@@ -268,10 +268,10 @@ export class Namespaces {
     } catch (error) {
       const fields = { name, error: messageOf(error) };
       if (await this.#kernel.isNamespace(name)) {
-        this.#log.warn('a namespace cannot be read; it is tried again', fields);
+        this.#log.warn('failed to read a network namespace, will retry', fields);
         return undefined;
       }
-      this.#log.warn('remaking a namespace that has nothing behind its name', fields);
+      this.#log.warn('recreating a network namespace whose mount is missing', fields);
       await this.#kernel.removeNamespaces([name]);
       await this.#kernel.makeNamespaces([name]);
       return EMPTY_NAMESPACE;
@@ -438,7 +438,8 @@ export class Namespaces {
     try {
       const changes = diff(actual, desired, VXLAN_LINK);
       const [missing] = changes.makeLinks.keys();
-      if (missing !== undefined) throw new ShoalError('internal', `link ${missing} is not there`);
+      if (missing !== undefined)
+        throw new ShoalError('internal', `network interface ${missing} does not exist`);
       if (!isEmpty(changes) && desired.table !== undefined) {
         const transactions = tableTransactions(shape, desired.table, changes.table, revision);
         if (shape6 !== undefined && desired.table6 !== undefined && changes.table6 !== undefined) {
@@ -453,8 +454,8 @@ export class Namespaces {
     } catch (error) {
       space.state = undefined;
       this.#lastError = messageOf(error);
-      this.#log.warn('cannot bring a namespace up to date; it will be read again', {
-        name: name ?? "the host's own",
+      this.#log.warn('failed to update a network namespace, will retry', {
+        name: name ?? 'host',
         error: messageOf(error),
       });
       return false;

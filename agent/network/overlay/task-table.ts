@@ -198,7 +198,7 @@ export class TaskTable {
     if (address !== undefined) return address;
     throw new ShoalError(
       'resource-exhausted',
-      `all addresses of ${egressPool} are in use on this host: give it a larger pool`,
+      `all addresses of the egress pool ${egressPool} are in use on this host: configure a larger pool`,
     );
   }
 
@@ -225,7 +225,10 @@ export class TaskTable {
         const hold = await ports.hold(protocol, wanted);
         if (hold !== undefined) entry.held.push(hold);
         else if (entry.state === 'making') throw new ShoalError('failed-precondition', taken);
-        else log.warn('the port of a running task is held by another process', { port: wanted });
+        else
+          log.warn('the published port of a running task is in use by another process', {
+            port: wanted,
+          });
         spoken.add(hold?.port ?? wanted);
         held.push({ ...port, protocol, publishedPort: hold?.port ?? wanted });
       }

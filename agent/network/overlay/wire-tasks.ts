@@ -82,7 +82,7 @@ export class TaskWirer {
         for (const waiter of entry.waiters) waiter.resolve(entry.wiring);
         entry.waiters.clear();
       } else if (!good) {
-        this.#failOnce(entry, `its networks could not be brought up to date: ${fault}`);
+        this.#failOnce(entry, `failed to update overlay networks: ${fault}`);
       }
     }
   }
@@ -112,7 +112,7 @@ export class TaskWirer {
 
   async #notWired(entry: Entry, plan: ContainerPlan, problem: string): Promise<void> {
     const { kernel, log } = this.#deps;
-    log.warn('cannot wire a container', { task: entry.task.taskId, problem });
+    log.warn('failed to attach a container to its networks', { task: entry.task.taskId, problem });
     if (entry.state !== 'making') {
       entry.state = 'broken';
       return;
@@ -127,7 +127,10 @@ export class TaskWirer {
     this.#ends.again();
     if (entry.failures < ATTACH_ROUNDS) return;
     const { taskId } = entry.task;
-    this.#refuse(entry, new ShoalError('unavailable', `cannot wire task ${taskId}: ${problem}`));
+    this.#refuse(
+      entry,
+      new ShoalError('unavailable', `cannot set up networking for task ${taskId}: ${problem}`),
+    );
   }
 
   /** Handles a task that cannot be attached. A new task is removed completely. A running task is left as it is. */
@@ -138,7 +141,7 @@ export class TaskWirer {
       this.#ends.giveUp(entry);
     } else {
       entry.state = 'broken';
-      this.#deps.log.warn('cannot keep the wiring of a task', {
+      this.#deps.log.warn('failed to restore the network attachments of a task', {
         task: taskId,
         error: messageOf(error),
       });

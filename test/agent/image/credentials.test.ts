@@ -39,7 +39,7 @@ test('helpers are asked as Docker asks them', (t) => {
   const answer = (value: object) => credentialsFrom(named('x'), JSON.stringify(value));
   t.like(answer({ Username: 'AWS', Secret: 's' }), { username: 'AWS', password: 's' });
   t.like(answer({ Username: '<token>', Secret: 's' }), { username: '', identityToken: 's' });
-  t.throws(() => answer({ Secret: 's3cret' }), { message: /^it did not print/ });
+  t.throws(() => answer({ Secret: 's3cret' }), { message: /^expected output of the form/ });
 });
 
 function program(t: ExecutionContext, script: string): string {

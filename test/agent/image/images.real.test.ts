@@ -175,7 +175,7 @@ test.serial('archives that make no sense are refused', async (t) => {
     ['c.json', '{}'],
     ['manifest.json', JSON.stringify([item])],
   ];
-  t.regex(await load(missing), /^invalid-argument: the archive's manifest names gone.tar/);
+  t.regex(await load(missing), /^invalid-argument: the archive's manifest references gone.tar/);
   const wrong: Entry[] = [
     ['c.json', JSON.stringify({ rootfs: { diff_ids: [sha256('other')] } })],
     ['l.tar', (await layer('x', 'y')).tar],

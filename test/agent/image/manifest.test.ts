@@ -72,7 +72,7 @@ test('what is no manifest is refused', (t) => {
       ),
     );
   }
-  t.throws(() => parseManifest(new Uint8Array([0xff, 0xfe])), { message: /not JSON/ });
+  t.throws(() => parseManifest(new Uint8Array([0xff, 0xfe])), { message: /not valid JSON/ });
 });
 
 test('a configuration with nothing in it is an image without defaults', (t) => {

@@ -128,9 +128,12 @@ test('a registry gets the certificate that certs.d has for it, and is trusted by
   const unknown = await messageFrom(t, withFiles({ [`${at}/README`]: '' }));
   t.regex(unknown, /unknown authority: put .* into \/etc\/docker\/certs.d\/registry.test:5000\/ca/);
   const { [`${at}/client.key`]: _, ...half } = files;
-  t.regex(await messageFrom(t, withFiles(half)), /client.key cannot be read: client.cert needs it/);
+  t.regex(
+    await messageFrom(t, withFiles(half)),
+    /cannot read .*client.key: the file is missing, but client.cert requires it/,
+  );
   const junk = withFiles({ ...files, [`${at}/ca.crt`]: 'hello' });
-  t.regex(await messageFrom(t, junk), /ca.crt cannot be read: it has no PEM certificate or key/);
+  t.regex(await messageFrom(t, junk), /cannot read .*ca.crt: no PEM certificate or key found/);
 });
 
 test('subnets allow insecure registries, by address', async (t) => {
@@ -274,7 +277,7 @@ test('a registry is searched, and one without a search is told by name', async (
   const registry = await new FakeRegistry().start();
   t.teardown(() => registry.stop());
   const search = (term: string) => searchRegistry(term, 7, undefined, {}, soon());
-  const none = `the registry ${registry.host} has no search (GET /v1/search)`;
+  const none = `the registry ${registry.host} does not support search (GET /v1/search)`;
   t.is(await messageFrom(t, search(`${registry.host}/web`)), none);
   const found = { name: 'joe/web', description: 'Serves', star_count: 3, is_official: true };
   registry.fault = (_, response) => {

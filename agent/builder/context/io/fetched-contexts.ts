@@ -87,7 +87,7 @@ export class FetchedContexts implements Contexts {
       const commit = await fetchRepository(source, folder, { proxies, client, signal: limited });
       const chosen = await contextPath(folder, source.folder);
       if (chosen === undefined || !(await stat(chosen)).isDirectory()) {
-        const message = `the repository has no folder "${source.folder}" at ${commit}`;
+        const message = `the repository has no directory "${source.folder}" at ${commit}`;
         throw new ShoalError('not-found', message);
       }
       return new FolderContext(folder, chosen, `git:${commit}:${source.folder}`);
@@ -125,7 +125,7 @@ export class FetchedContexts implements Contexts {
       const { blocks, bavail, files, ffree } = await statfs(folder);
       const isFull = bavail < blocks * LEFT_SHARE || (files > 0 && ffree < files * LEFT_SHARE);
       if (isFull) {
-        const message = `the build context does not fit on this host: the disk of ${this.#options.folder} is nearly full`;
+        const message = `not enough disk space for the build context in ${this.#options.folder}`;
         full.abort(new ShoalError('resource-exhausted', message));
       } else if (!isOver) again();
     };
@@ -202,6 +202,6 @@ async function textOf(bytes: AsyncIterable<Uint8Array>, url: string): Promise<Ui
 }
 
 function tooLarge(name: string): ShoalError {
-  const message = `${name} is larger than ${MOST_TEXT_BYTES} bytes, which no Dockerfile is`;
+  const message = `${name} exceeds the maximum size of ${MOST_TEXT_BYTES} bytes`;
   return new ShoalError('invalid-argument', message);
 }

@@ -135,13 +135,16 @@ function run(
 }
 
 function failure(verb: string, complaint: string, code: number | null): ShoalError {
-  const said = complaint.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git ended with ${code}`;
+  const said = complaint.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
   const hint = said.includes('Host key verification failed')
-    ? " Add the server's key to /etc/ssh/ssh_known_hosts on the host that builds."
+    ? " Add the server's key to /etc/ssh/ssh_known_hosts on the build host."
     : '';
   return new ShoalError('unavailable', `cannot fetch the repository: git ${verb}: ${said}${hint}`);
 }
 
 function missing(): ShoalError {
-  return new ShoalError('unimplemented', 'git is missing on this host: install the package git');
+  return new ShoalError(
+    'unimplemented',
+    'git is not installed on this host: install the git package',
+  );
 }

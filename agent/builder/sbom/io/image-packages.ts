@@ -59,7 +59,7 @@ export class ImagePackages {
         .call(SnapshotsService.view, view, { lease })
         .catch((error: unknown) => {
           if (!isShoalError(error, 'not-found')) throw error;
-          const remedy = 'run a container of it once, then try again';
+          const remedy = 'run a container from the image once, then try again';
           throw new ShoalError(
             'failed-precondition',
             `image ${image.id} is not unpacked on this host: ${remedy}`,

@@ -409,7 +409,10 @@ function contextFiles(name: string, { context, namedContexts }: BuildRequest): C
   const files = name === '' ? context : named?.kind === 'files' ? named.files : undefined;
   if (files === undefined) {
     const what = name === '' ? 'a build context' : `the build context "${name}"`;
-    throw new ShoalError('invalid-argument', `the Dockerfile needs ${what}, but none was given`);
+    throw new ShoalError(
+      'invalid-argument',
+      `the Dockerfile requires ${what}, but none was provided`,
+    );
   }
   return files;
 }

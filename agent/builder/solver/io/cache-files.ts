@@ -76,7 +76,7 @@ export class CacheFiles {
           : replaceFile(path, JSON.stringify(latest));
       })
       .catch((error: unknown) => {
-        this.#log.warn('cannot save a record of the build cache', {
+        this.#log.warn('failed to save a build cache record', {
           path,
           error: messageOf(error),
         });

@@ -132,7 +132,8 @@ export class ImageLayers {
       ref,
       this.#client.call(DiffService.diff, request, call),
     );
-    if (diff === undefined) throw new ShoalError('internal', 'containerd made no layer');
+    if (diff === undefined)
+      throw new ShoalError('internal', 'containerd did not return a layer for the diff');
     return { mediaType: OCI_LAYER, digest: diff.digest, size: diff.size };
   }
 

@@ -64,12 +64,13 @@ export class RemoteSources {
   async get(source: RemoteSource, build: Build, signal: AbortSignal): Promise<RemoteFiles> {
     const { digest, files } = await this.#look(source, build, signal);
     if (files !== undefined) return files;
-    if (source.kind === 'git') throw new ShoalError('internal', `${source.url} has no files`);
+    if (source.kind === 'git')
+      throw new ShoalError('internal', `the checkout of ${source.url} is missing`);
     const now = await this.#once(build, `files ${JSON.stringify(source)}`, (folder) =>
       this.#file(source, {}, folder, signal),
     );
     if (now.digest === digest && now.files !== undefined) return now.files;
-    throw new ShoalError('unavailable', `${source.url} changed during the build: build again`);
+    throw new ShoalError('unavailable', `${source.url} changed during the build: retry the build`);
   }
 
   async endOf(build: object): Promise<void> {
@@ -123,7 +124,7 @@ export class RemoteSources {
     });
     if (checksum !== '' && !commit.startsWith(checksum)) throw mismatch(url, checksum, commit);
     if ((await contextPath(folder, source.folder)) === undefined) {
-      throw new ShoalError('not-found', `${url} has no folder "${source.folder}"`);
+      throw new ShoalError('not-found', `${url} has no directory "${source.folder}"`);
     }
     const digest = `git ${commit} ${source.folder} ${keepGitDir}`;
     return { digest, files: { folder, pattern: source.folder || '.' } };
@@ -137,7 +138,10 @@ export class RemoteSources {
     signal: AbortSignal,
   ): Promise<Found> {
     if (checksum !== '' && !SHA256.test(checksum)) {
-      throw new ShoalError('invalid-argument', `"${checksum}": use a checksum such as sha256:...`);
+      throw new ShoalError(
+        'invalid-argument',
+        `invalid checksum "${checksum}": expected sha256:<64 hex digits>`,
+      );
     }
     const found = await this.#downloads.downloadChanged(url, version, signal);
     const pattern = nameOf(url);

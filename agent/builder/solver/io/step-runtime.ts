@@ -266,7 +266,10 @@ export class StepRuntime {
       cgroupParent: cgroupParent(),
       apparmorProfile: host.apparmor.profile(),
       processOf: () => {
-        throw new ShoalError('internal', 'a step of a build has no other container');
+        throw new ShoalError(
+          'internal',
+          'a build step cannot join the namespaces of another container',
+        );
       },
     };
     return { config, spec: buildSpec(config, facts, paths, readUserFiles(draft.folders)) };
@@ -348,7 +351,7 @@ export class StepRuntime {
 function foreignProgram(program: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `"${program}" is for another processor than this host's: install qemu-user-static here, or run the command in a stage that begins with FROM --platform=$BUILDPLATFORM`,
+    `"${program}" was built for a different CPU architecture: install qemu-user-static on this host, or run the command in a stage that begins with FROM --platform=$BUILDPLATFORM`,
   );
 }
 

@@ -14,7 +14,9 @@ export function eventStarts(pattern: Pattern, log: Log): EventStarts {
       const starts = pattern(lines.map(({ data }) => textOf(data)));
       if (starts !== undefined) return starts;
       isTooSlow = true;
-      log.warn('each line is an event from now on: simplify the multiline pattern');
+      log.warn(
+        'multiline pattern is too slow, sending each line as a separate event: simplify the pattern',
+      );
     }
     return lines.map(() => true);
   };

@@ -52,7 +52,8 @@ type Options = Readonly<Record<string, string>>;
 export function destinationOf(config: ContainerConfig, host: DestinationHost): Destination {
   const { logDriver = 'json-file', logOptions = {} } = config;
   const origin = originOf(config, host.hostname);
-  if (!isForwarding(logDriver)) throw new TypeError(`${logDriver} keeps logs on the host`);
+  if (!isForwarding(logDriver))
+    throw new TypeError(`log driver ${logDriver} does not forward logs`);
   const address = logAddress(logDriver, logOptions);
   switch (logDriver) {
     case 'journald':
@@ -67,7 +68,7 @@ export function destinationOf(config: ContainerConfig, host: DestinationHost): D
     case 'fluentd':
       return fluentd(origin, address, logOptions, host);
     default:
-      throw new TypeError(`${logDriver} sends by HTTP`);
+      throw new TypeError(`log driver ${logDriver} uses HTTP and has no socket destination`);
   }
 }
 

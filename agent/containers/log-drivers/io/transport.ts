@@ -186,13 +186,13 @@ function startSender(program: string, path: string) {
   });
   const fail = (why: string) => finish.reject(new ShoalError('unavailable', why));
   child.once('error', () => fail(`${program} is missing: install gcc, then run "shoal setup"`));
-  child.once('close', () => fail(complaint || `no way to ${path}`));
+  child.once('close', () => fail(complaint || `cannot connect to ${path}`));
   finish.promise.catch(() => undefined);
   return {
     async send(packets: readonly Uint8Array[]): Promise<void> {
       if (packets.length === 0) return;
       const isOver = child.exitCode !== null || child.signalCode !== null;
-      if (isOver) throw new ShoalError('unavailable', complaint || `no way to ${path}`);
+      if (isOver) throw new ShoalError('unavailable', complaint || `cannot connect to ${path}`);
       finish = Promise.withResolvers();
       waiting = packets.length;
       const framed = packets.flatMap((packet) => {
@@ -240,5 +240,5 @@ async function within(
 }
 
 function tooLate(limitMs: number): ShoalError {
-  return new ShoalError('deadline-exceeded', `no answer within ${limitMs / 1_000} s`);
+  return new ShoalError('deadline-exceeded', `no response within ${limitMs / 1_000} s`);
 }

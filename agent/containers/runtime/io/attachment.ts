@@ -66,7 +66,7 @@ export class Attachment implements AttachedStreams {
     if (failure !== undefined) {
       throw new ShoalError(
         'failed-precondition',
-        'its streams cannot be attached to: it was started by an earlier version; start it again',
+        'cannot attach to a container that was started by an earlier version of Shoal: restart the container',
         { cause: failure },
       );
     }

@@ -36,7 +36,8 @@ export function openBelow(root: string, path: string, { isRoot }: { isRoot: bool
       if (!fstatSync(next).isSymbolicLink()) continue;
       leave(opened.length - 1);
       links += 1;
-      if (links > MAX_LINKS) throw new ShoalError('invalid-argument', `${path}: too many links`);
+      if (links > MAX_LINKS)
+        throw new ShoalError('invalid-argument', `${path}: too many levels of symbolic links`);
       const target = readlinkSync(at);
       if (target.startsWith('/')) {
         if (!isRoot) throw leadsOut(path);
@@ -72,5 +73,8 @@ export function readBelow(root: string, path: string, maxBytes: number): string 
 }
 
 function leadsOut(path: string): ShoalError {
-  return new ShoalError('invalid-argument', `${path}: a link leads out of it`);
+  return new ShoalError(
+    'invalid-argument',
+    `${path}: a symbolic link points outside the base directory`,
+  );
 }

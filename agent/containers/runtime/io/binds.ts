@@ -42,7 +42,7 @@ function onKernel(mount: Bind, version: string): Bind {
   if (mount.submounts !== 'forced') return { ...mount, submounts: 'writable' };
   throw new ShoalError(
     'invalid-argument',
-    `bind-recursive=readonly of ${mount.target} needs Linux ${READ_ONLY_SUBMOUNTS_SINCE}, and this host has ${version}: update it, or leave the option out`,
+    `bind-recursive=readonly on ${mount.target} requires Linux ${READ_ONLY_SUBMOUNTS_SINCE}, but this host runs ${version}: upgrade the kernel or remove the option`,
   );
 }
 

@@ -31,7 +31,7 @@ type Tasks = Readonly<{
 /** Returns the endpoint of a task's shim. */
 export function shimOf(id: string, { state, namespace }: Tasks): ShimEndpoint {
   return state === undefined
-    ? { kind: 'unknown', why: 'the state folder of containerd is not known' }
+    ? { kind: 'unknown', why: 'the containerd state directory is unknown' }
     : bundleIn(join(state, TASKS, namespace), id).shim;
 }
 
@@ -56,7 +56,7 @@ function foldersIn(folder: string): string[] {
     return readdirSync(folder).filter((name) => !name.startsWith('.'));
   } catch (error) {
     if (isMissing(error)) return [];
-    throw new ShoalError('internal', `cannot list the tasks of containerd: ${messageOf(error)}`);
+    throw new ShoalError('internal', `cannot list containerd tasks: ${messageOf(error)}`);
   }
 }
 

@@ -48,9 +48,9 @@ export class ApparmorHost {
         return APPARMOR_PROFILE;
       }
       this.#failed = true;
-      this.#log.warn('containers run without AppArmor: its profile cannot be loaded', {
+      this.#log.warn('failed to load the AppArmor profile, containers will run without AppArmor', {
         error: messageOf(error),
-        remedy: 'install the package apparmor, then restart shoald',
+        remedy: 'install the apparmor package, then restart shoald',
       });
       return undefined;
     }
@@ -84,10 +84,13 @@ export function selinuxHost(log: Log): SelinuxContexts | undefined {
       writeFileSync('/sys/fs/selinux/context', context);
     return contexts;
   } catch (error) {
-    log.warn('containers run without SELinux labels: the policy has none for them', {
-      error: messageOf(error),
-      remedy: 'install the package container-selinux, then restart shoald',
-    });
+    log.warn(
+      'the SELinux policy has no container types, containers will run without SELinux labels',
+      {
+        error: messageOf(error),
+        remedy: 'install the container-selinux package, then restart shoald',
+      },
+    );
     return undefined;
   }
 }
@@ -105,7 +108,7 @@ export function openToContainers(
       stdio: ['ignore', 'ignore', 'pipe'],
     });
   } catch (error) {
-    log.warn('containers may be refused their own files: SELinux contexts cannot be set', {
+    log.warn('failed to set SELinux contexts, containers may be denied access to their files', {
       error: messageOf(error),
     });
   }

@@ -174,7 +174,7 @@ export class ContainerFolders {
     if (statfsSync(this.#runDir).type !== TMPFS_MAGIC) {
       throw new ShoalError(
         'failed-precondition',
-        `secrets are only kept in memory, and ${this.#runDir} is not on a tmpfs: choose another --run-dir`,
+        `secrets must be stored in memory, but ${this.#runDir} is not on a tmpfs: choose another --run-dir`,
       );
     }
     mkdirSync(join(this.#runDir, id), { recursive: true, mode: 0o700 });

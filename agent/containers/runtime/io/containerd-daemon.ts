@@ -112,7 +112,7 @@ export async function waitReady(address: string, signal: AbortSignal): Promise<s
   }
   throw new ShoalError(
     'unavailable',
-    `containerd at ${address} is not ready: ${last === undefined ? 'nothing listens there' : messageOf(last)}`,
+    `containerd at ${address} is not ready: ${last === undefined ? 'no process is listening on the socket' : messageOf(last)}`,
     { cause: signal.reason },
   );
 }

@@ -32,9 +32,9 @@ export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS)
         try {
           const spec = parse(readFileSync(path, 'utf8')) as CdiSpec | null;
           if (typeof spec?.kind === 'string') return [spec];
-          throw new Error('it has no "kind"');
+          throw new Error('the CDI spec has no "kind" field');
         } catch (error) {
-          log.warn('devices are left out: their CDI file cannot be read', {
+          log.warn('failed to read a CDI spec file, ignoring its devices', {
             path,
             error: messageOf(error),
           });

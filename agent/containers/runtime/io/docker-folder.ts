@@ -27,9 +27,9 @@ export function dockerFolderSource(
 /** Returns a hint for a missing bind source that only Docker provides, or an empty string for any other source. */
 export function dockerFolderAdvice(source: string): string {
   const rest = posix.relative(DOCKER_FOLDER, source);
-  if (rest === '') return ": bind it read-only to get Shoal's data folder";
+  if (rest === '') return ": mount this path read-only to get Shoal's data directory instead";
   if (!`${rest}/`.startsWith('containers/')) return '';
-  return ': Shoal has no JSON files of logs: read logs through /var/run/docker.sock, or set a log driver';
+  return ': Shoal does not write JSON log files: read logs through /var/run/docker.sock, or set a log driver';
 }
 
 /**

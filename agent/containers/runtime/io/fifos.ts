@@ -52,7 +52,7 @@ export class Fifos {
     try {
       await promisify(execFile)('mkfifo', ['-m', '600', ...paths]);
     } catch (error) {
-      throw new ShoalError('internal', `cannot make named pipes: ${messageOf(error)}`, {
+      throw new ShoalError('internal', `cannot create named pipes: ${messageOf(error)}`, {
         cause: error,
       });
     }

@@ -70,7 +70,7 @@ export async function endOfTask(
   owner: TaskOwner,
   signal: AbortSignal,
 ): Promise<Readonly<{ exitCode: number; atMs: number }>> {
-  if (shim.kind !== 'socket') throw new ShoalError('unavailable', 'its shim has no known address');
+  if (shim.kind !== 'socket') throw new ShoalError('unavailable', 'the shim address is unknown');
   return withShim(optionsOf(shim, owner), async (client) => {
     const { exitStatus, exitedAt } = await client.wait(id, '', signal);
     return { exitCode: exitStatus, atMs: toMs(exitedAt) };
@@ -89,7 +89,7 @@ export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
     (pid) => textOf(`/proc/${pid}/cgroup`).includes(id) && isStarted(pid, owner),
   );
   if (running !== undefined) {
-    throw new ShoalError('failed-precondition', `its process ${running} was started, and runs`);
+    throw new ShoalError('failed-precondition', `container process ${running} is still running`);
   }
   // Stop the process that is becoming the shim or creating the container, so that it cannot continue after the cleanup.
   if (shim.kind === 'none') {
@@ -127,7 +127,10 @@ export async function endShim(
   if (!isAlive(pid) || !stillIdle()) return;
   const running = descendants([pid]).find((each) => !isNeighbour(each) && isStarted(each, owner));
   if (running !== undefined) {
-    throw new ShoalError('failed-precondition', `process ${running} of a container runs in it`);
+    throw new ShoalError(
+      'failed-precondition',
+      `container process ${running} is still running under the shim`,
+    );
   }
   await killTree([pid]);
 }

@@ -20,7 +20,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   });
   stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
   const late = setTimeout(() => {
-    complaint.text = `no answer within ${CONNECT_WITHIN_MS / 1_000} seconds`;
+    complaint.text = `no response within ${CONNECT_WITHIN_MS / 1_000} seconds`;
     child.kill('SIGKILL');
   }, CONNECT_WITHIN_MS);
   const connected = Promise.withResolvers<void>();

@@ -27,6 +27,6 @@ export async function checkTakeover(state: string, path: string): Promise<void> 
   if (path.split(':').some((folder) => existsSync(join(folder, SHIM)))) return;
   throw new ShoalError(
     'failed-precondition',
-    `${SHIM} is not installed: containerd would lose the ${alive.length} containers that run here`,
+    `${SHIM} is not installed: starting containerd would lose track of the ${alive.length} containers running on this host`,
   );
 }

@@ -58,7 +58,7 @@ export class TtrpcConnection {
         reject(error);
       };
       const onAbort = () => fail(signal?.reason);
-      const late = () => fail(unanswered(`no answer to ${method} in ${timeoutMs} ms`));
+      const late = () => fail(unanswered(`no response to ${method} in ${timeoutMs} ms`));
       const timer = timeoutMs === 0 ? undefined : setTimeout(late, timeoutMs);
       this.#waiting.set(stream, {
         resolve: (payload) => {
@@ -89,7 +89,7 @@ export class TtrpcConnection {
     this.#received = Buffer.alloc(0);
     socket.on('data', (chunk) => this.#onData(socket, chunk));
     socket.on('error', (error) => this.#lost(socket, () => unanswered(messageOf(error))));
-    socket.on('close', () => this.#lost(socket, () => unanswered('it hung up')));
+    socket.on('close', () => this.#lost(socket, () => unanswered('connection closed by peer')));
     return socket;
   }
 
@@ -106,7 +106,7 @@ export class TtrpcConnection {
     while (this.#received.length >= HEADER_BYTES) {
       const length = this.#received.readUInt32BE(0);
       if (length > MAX_ANSWER_BYTES || this.#received.readUInt8(8) !== RESPONSE) {
-        this.#lost(socket, () => unanswered('its answer is no ttrpc'));
+        this.#lost(socket, () => unanswered('invalid ttrpc response frame'));
         return;
       }
       const end = HEADER_BYTES + length;
@@ -141,7 +141,7 @@ function answer({ resolve, fail }: Waiter, body: Uint8Array): void {
     if (code === 0) resolve(payload);
     else fail(containerdError({ code, details: message }));
   } catch (error) {
-    fail(unanswered(`its answer cannot be read: ${messageOf(error)}`));
+    fail(unanswered(`cannot decode the response: ${messageOf(error)}`));
   }
 }
 

@@ -71,7 +71,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
     if (problem !== undefined) throw refused(problem);
   }
   for (const name of Object.keys(asked.sysctls)) {
-    refuseIf(!isSysctlName(name), `${JSON.stringify(name)} is not the name of a sysctl`);
+    refuseIf(!isSysctlName(name), `${JSON.stringify(name)} is not a valid sysctl name`);
   }
   refuseIf('' in asked.annotations, EMPTY_ANNOTATION);
   for (const host of asked.extraHosts) checkExtraHost(host);
@@ -118,7 +118,10 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
   const wrong = Object.entries(options).find(
     ([option, value]) => isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(value),
   );
-  refuseIf(wrong !== undefined, `invalid value for ${wrong?.join(': ')}: use for example 10m`);
+  refuseIf(
+    wrong !== undefined,
+    `invalid value for ${wrong?.join(': ')}: expected a size such as 10m`,
+  );
 }
 
 /**
@@ -127,7 +130,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
 function checkStorage(options: HostConfigRequest['storageOpt']): void {
   for (const [name, value] of Object.entries(options)) {
     refuseIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
-    refuseIf(!logNumber(value), `invalid size: '${value}': use for example size=10G`);
+    refuseIf(!logNumber(value), `invalid size: '${value}': expected a size such as size=10G`);
   }
 }
 
@@ -184,7 +187,7 @@ function checkNamespaces(config: ConfigRequest, asked: HostConfigRequest): void 
   }
   refuseIf(
     !['', 'host'].includes(asked.usernsMode),
-    `invalid USER mode: ${asked.usernsMode}: this host maps no users; use --user`,
+    `invalid USER mode: ${asked.usernsMode}: user namespace remapping is not enabled on this host; use --user`,
   );
   refuseIf(
     asked.utsMode === 'host' && config.hostname !== '',

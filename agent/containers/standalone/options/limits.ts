@@ -55,7 +55,7 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
   refuseIf(memory !== 0 && memory < LEAST_MEMORY, 'Minimum memory limit allowed is 6MB');
   refuseIf(
     asked.kernelMemory !== 0 || asked.kernelMemoryTcp !== 0,
-    'kernel memory limits are not supported: Linux has none since 5.4; use --memory, which counts kernel memory too',
+    'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
   );
   const hasMemory = able(
     'MemoryLimit',
@@ -246,7 +246,7 @@ function numbersIn(set: string): number[] | undefined {
 }
 
 function onWindows(fields: string): string {
-  return `invalid option: ${fields} are for Windows containers`;
+  return `invalid option: ${fields} are only supported for Windows containers`;
 }
 
 function refuseIf(isWrong: boolean, message: string): void {

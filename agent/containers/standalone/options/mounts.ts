@@ -74,7 +74,7 @@ export function mountsOf(
     const { readOnly, noCopy, subpath, volume } = one;
     const made = volumes[next++];
     if (made === undefined) {
-      throw new ShoalError('internal', `no volume was made for ${volume.target}`);
+      throw new ShoalError('internal', `no volume was created for ${volume.target}`);
     }
     return {
       type: 'volume',

@@ -27,17 +27,17 @@ export function uselessOptions(asked: HostConfigRequest, host: Confinement): str
     ...(consistency === undefined
       ? []
       : [
-          `The consistency "${consistency}" of a mount has no effect: on Linux all are consistent.`,
+          `The mount consistency "${consistency}" has no effect: mounts on Linux are always consistent.`,
         ]),
     ...logOptions.map(
       (name) =>
-        `The log option "${name}" has no effect: lines wait on this host until they are sent.`,
+        `The log option "${name}" has no effect: logs are always buffered on this host until they are delivered.`,
     ),
     ...(apparmor === 'unconfined' || host.apparmor
       ? []
-      : [`The AppArmor profile "${apparmor}" has no effect: AppArmor is off on this host.`]),
+      : [`The AppArmor profile "${apparmor}" has no effect: AppArmor is disabled on this host.`]),
     ...(label === undefined
       ? []
-      : [`The SELinux label "${label}" has no effect: SELinux is off on this host.`]),
+      : [`The SELinux label "${label}" has no effect: SELinux is disabled on this host.`]),
   ];
 }

@@ -144,7 +144,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     if (isAny || sameValue(volume.options, options)) return volume;
     throw new ShoalError(
       'already-exists',
-      `create ${name}: driver '${volume.driver}' already has volume '${name}' with other options: volume name must be unique: remove it first, or use another name`,
+      `create ${name}: driver '${volume.driver}' already has volume '${name}' with different options: volume name must be unique: remove it first, or use another name`,
     );
   }
 

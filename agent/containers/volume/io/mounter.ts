@@ -46,7 +46,7 @@ export function kernelMounter(folder: string, run: Run = runCommand): Mounter {
         server === undefined
           ? undefined
           : await lookup(server).catch((error: unknown) => {
-              const reason = `cannot resolve the server's name: ${messageOf(error)}`;
+              const reason = `cannot resolve the server hostname: ${messageOf(error)}`;
               throw refuse(reason, error);
             });
       const resolved = address ? withServerAddress(request, address.address) : request;
@@ -91,7 +91,7 @@ function runCommand(...[command, args, extra]: Parameters<Run>): ReturnType<Run>
     });
     child.on('error', reject);
     child.on('close', (code, signal) => {
-      const late = signal === null ? '' : `no answer within ${LIMIT_MS / 1000} s`;
+      const late = signal === null ? '' : `timed out after ${LIMIT_MS / 1000} s`;
       resolve({ status: code ?? -1, printed: printed || late });
     });
   });

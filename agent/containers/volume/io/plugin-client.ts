@@ -72,13 +72,13 @@ export class PluginClient {
     try {
       answer = await post(address, method, JSON.stringify(body), withinMs);
     } catch (error) {
-      const why = `plugin "${name}" does not answer to ${method}: ${messageOf(error)}`;
+      const why = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
       throw new ShoalError('unavailable', why, { cause: error });
     }
     const fields = fieldsOf(answer.text);
     const refusal = textOf(fields?.Err);
     if (refusal !== '' || answer.status !== 200 || fields === undefined) {
-      const quoted = this.#isSecret ? 'not a valid answer' : answer.text.slice(0, 200).trim();
+      const quoted = this.#isSecret ? 'invalid response' : answer.text.slice(0, 200).trim();
       const words = refusal || `status ${answer.status}: ${quoted}`;
       throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${words}`);
     }
@@ -124,7 +124,7 @@ async function post(
       // This timeout covers the whole call. It is not an idle timeout.
       signal: AbortSignal.timeout(withinMs),
     });
-    const late = `no answer within ${withinMs / 1000} s`;
+    const late = `no response within ${withinMs / 1000} s`;
     const failed = (error: Error) =>
       reject(error.name === 'AbortError' ? new Error(late, { cause: error }) : error);
     sent.on('error', failed);
@@ -135,7 +135,7 @@ async function post(
       response.on('data', (part: Buffer) => {
         size += part.length;
         parts.push(part);
-        if (size > ANSWER_MAX_BYTES) sent.destroy(new Error('its answer is too long'));
+        if (size > ANSWER_MAX_BYTES) sent.destroy(new Error('the response is too large'));
       });
       response.on('end', () => {
         resolve({ status: response.statusCode ?? 0, text: Buffer.concat(parts).toString() });

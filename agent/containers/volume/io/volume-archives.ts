@@ -88,7 +88,7 @@ export class VolumeArchives {
   ): Promise<void> {
     checkVolumeName(name);
     const { volumes, directory, tool } = this.#deps;
-    if (this.#restoring.has(name)) throw refused(name, 'another restore of it is under way');
+    if (this.#restoring.has(name)) throw refused(name, 'another restore is in progress');
     this.#restoring.add(name);
     const folder = join(directory, `${UNFINISHED}${name}`);
     try {
@@ -100,7 +100,7 @@ export class VolumeArchives {
       if (top !== TOP || others.length > 0 || !(await lstat(join(folder, TOP))).isDirectory()) {
         throw new ShoalError(
           'invalid-argument',
-          `this is not a volume's archive: all of its files must be below "${TOP}/"`,
+          `invalid volume archive: all files must be under "${TOP}/"`,
         );
       }
       await syncTree(folder);
@@ -141,7 +141,10 @@ export class VolumeArchives {
     if (volume === undefined) return undefined;
     mustBeFolder(volume);
     if ((await readdir(volume.mountpoint)).length > 0) {
-      throw refused(name, 'it has files: remove it first, or restore under another name');
+      throw refused(
+        name,
+        'it is not empty: remove the volume first, or restore under another name',
+      );
     }
     return volume;
   }
@@ -156,10 +159,10 @@ function mustBeFolder(volume: Volume): void {
   if (isFolder(volume)) return;
   throw new ShoalError(
     'unimplemented',
-    `the files of volume ${volume.name} are on a device or with a plugin: back them up there`,
+    `volume ${volume.name} is backed by a device or a plugin: use the backup tools of that storage`,
   );
 }
 
 function refused(name: string, why: string): ShoalError {
-  return new ShoalError('failed-precondition', `volume ${name} cannot be restored: ${why}`);
+  return new ShoalError('failed-precondition', `cannot restore volume ${name}: ${why}`);
 }

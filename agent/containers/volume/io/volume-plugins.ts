@@ -70,7 +70,7 @@ export class VolumePlugins {
     try {
       const { Mountpoint: path } = await this.#call(driver, 'Mount', ticket(name), LONG_MS);
       if (typeof path === 'string' && isAbsolute(path)) return path;
-      const why = `plugin "${driver}" mounted volume ${name} without saying where`;
+      const why = `plugin "${driver}" mounted volume ${name} but returned no mount point`;
       throw new ShoalError('failed-precondition', why);
     } catch (error) {
       // The plugin rejected the mount, so there is nothing to undo.

@@ -163,9 +163,9 @@ export function containerdError(error: unknown): ShoalError {
   if (error instanceof ShoalError) return error;
   const { code, details, message } = (error ?? {}) as Partial<ServiceError>;
   const known = CODES[code ?? status.UNKNOWN] ?? 'internal';
-  const text = details || message || 'no answer';
+  const text = details || message || 'no response';
   if (known === 'unavailable') {
-    return new ShoalError(known, `containerd does not answer: ${text}`, { cause: error });
+    return new ShoalError(known, `containerd is unavailable: ${text}`, { cause: error });
   }
   return new ShoalError(known, text, { cause: error });
 }

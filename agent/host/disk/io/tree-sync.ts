@@ -34,7 +34,7 @@ export async function syncFileSystem(path: string): Promise<void> {
       // Node has no binding for syncfs.
       await promisify(execFile)('sync', ['-f', directory], { timeout: SYNC_TIMEOUT_MS });
     } catch (error) {
-      const message = `cannot write ${directory} to its disk: ${messageOf(error)}`;
+      const message = `cannot write ${directory} to disk: ${messageOf(error)}`;
       throw new ShoalError('internal', message, { cause: error });
     }
   });

@@ -124,12 +124,12 @@ function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
 
 function failure(code: number | null, complaint: string): ShoalError {
   const known = code === null ? undefined : CODES[code];
-  return new ShoalError(known ?? 'internal', complaint || `the file tool ended with ${code}`);
+  return new ShoalError(known ?? 'internal', complaint || `the file tool exited with code ${code}`);
 }
 
 function missing(): ShoalError {
   return new ShoalError(
     'unimplemented',
-    'files of containers cannot be reached on this host: its file tool is missing. Install gcc and libc6-dev, then run "shoal setup"',
+    'cannot access container files: the file tool is not built on this host: install gcc and libc6-dev, then run "shoal setup"',
   );
 }

@@ -62,7 +62,7 @@ export class Supervisor {
   start(): void {
     this.#loop ??= this.#runAll().catch((error) => {
       if (!this.#ending.signal.aborted)
-        this.#log.error('supervision broke', { error: messageOf(error) });
+        this.#log.error('process supervision stopped unexpectedly', { error: messageOf(error) });
     });
   }
 
@@ -82,7 +82,7 @@ export class Supervisor {
     while (isAlive(pid)) {
       const lateMs = this.#clock.monotonicMs() - deadline;
       if (lateMs > KILL_WAIT_MS) {
-        this.#log.error('it does not end: its process is stuck in the kernel', { pid });
+        this.#log.error('process did not exit after SIGKILL: it is stuck in the kernel', { pid });
         return;
       }
       if (lateMs > 0) signal(pid, 'SIGKILL');
@@ -100,20 +100,20 @@ export class Supervisor {
       if (adopted !== 0 && isAlive(adopted)) {
         this.#pid = adopted;
         this.#starts++;
-        this.#log.info('adopted', { pid: adopted });
+        this.#log.info('adopted running process', { pid: adopted });
         while (isAlive(adopted)) await sleep(this.#clock, POLL_MS, ending);
       } else {
         try {
           await this.#spec.check?.();
           if (!ending.aborted) await this.#once(ending);
         } catch (error) {
-          this.#log.error('cannot be started', { error: messageOf(error) });
+          this.#log.error('failed to start process', { error: messageOf(error) });
         }
       }
       if (ending.aborted) return;
       this.#pid = 0;
       if (this.#clock.monotonicMs() - startedAt > WELL_AFTER_MS) delayMs = RESTART_FIRST_MS;
-      this.#log.warn('ended, starting it again', { afterMs: delayMs });
+      this.#log.warn('process exited, restarting', { afterMs: delayMs });
       await sleep(this.#clock, delayMs, ending);
       delayMs = Math.min(delayMs * 2, RESTART_MOST_MS);
     }
@@ -128,7 +128,10 @@ export class Supervisor {
     const { signal: ending } = this.#ending;
     while (logFile !== undefined && !ending.aborted) {
       await trimLog(logFile).catch((error: unknown) =>
-        this.#log.warn('cannot shorten its log', { file: logFile, error: messageOf(error) }),
+        this.#log.warn('failed to truncate the process log file', {
+          file: logFile,
+          error: messageOf(error),
+        }),
       );
       await sleep(this.#clock, TRIM_PERIOD_MS, ending).catch(() => undefined);
     }
@@ -163,7 +166,7 @@ export class Supervisor {
         throw error;
       }
       child.stdin?.on('error', (error) =>
-        this.#log.warn('cannot write its input', { error: error.message }),
+        this.#log.warn('failed to write to the process stdin', { error: error.message }),
       );
       child.stdin?.end(input?.(this.#starts));
     }
@@ -177,7 +180,7 @@ export class Supervisor {
     ending.removeEventListener('abort', release);
     if (why === undefined) return;
     this.#lastEnd = why;
-    this.#log.warn('exited', { why });
+    this.#log.warn('process exited', { why });
   }
 }
 

@@ -77,7 +77,7 @@ export class PeerClient implements Peers {
       default:
         throw new ShoalError(
           'unavailable',
-          `${address} answers ${response.status}: ${await textOf(response)}`,
+          `${address} responded with status ${response.status}: ${await textOf(response)}`,
         );
     }
   }
@@ -127,7 +127,7 @@ export class PeerClient implements Peers {
       const checkServerIdentity = (_name: string, { subject }: PeerCertificate) =>
         holderOf(subject)?.clusterId === identity.holder.clusterId
           ? undefined
-          : new Error('the host is not a node of this cluster');
+          : new Error('the peer is not a node of this cluster');
       const tls = { ...contextOptions(identity), checkServerIdentity };
       this.#made = { from: identity, http: new HttpClient({ tls, limits: LIMITS }) };
     }

@@ -76,7 +76,10 @@ export class PeerServer {
       },
       (request, response) => {
         this.#serve(request, response).catch((error: unknown) => {
-          log.debug('an image was not sent', { path: request.url, error: messageOf(error) });
+          log.debug('failed to send an image to a peer', {
+            path: request.url,
+            error: messageOf(error),
+          });
           response.destroy();
         });
       },
@@ -139,11 +142,14 @@ export class PeerServer {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const gone = new AbortController();
-    response.once('close', () => gone.abort(new ShoalError('cancelled', 'the host has gone')));
+    response.once('close', () =>
+      gone.abort(new ShoalError('cancelled', 'the peer closed the connection')),
+    );
     try {
       const caller = this.#callerOf(request);
       const path = request.url ?? '';
-      if (request.method !== 'GET') throw new ShoalError('not-found', 'use GET');
+      if (request.method !== 'GET')
+        throw new ShoalError('not-found', 'only GET requests are supported');
       if (path.startsWith(NAMES)) {
         await this.#named(caller, decodeURIComponent(path.slice(NAMES.length)), response);
         return;
@@ -169,7 +175,7 @@ export class PeerServer {
   #callerOf({ socket }: IncomingMessage): CertificateHolder {
     const caller = this.#ofCluster(socket as TLSSocket);
     if (caller !== undefined) return caller;
-    throw new ShoalError('permission-denied', 'only nodes of this cluster get images');
+    throw new ShoalError('permission-denied', 'only nodes of this cluster can download images');
   }
 
   #ofCluster(socket: TLSSocket): CertificateHolder | undefined {
@@ -186,14 +192,14 @@ export class PeerServer {
     if (claim.nodeId === caller.nodeId && isManager(managerId)) return claim.digest;
     throw new ShoalError(
       'permission-denied',
-      'the ticket is for another node, or by none of the managers',
+      'the image ticket was issued for another node, or was not issued by a manager',
     );
   }
 
   async #named(caller: CertificateHolder, name: string, response: ServerResponse): Promise<void> {
     const { images } = this.#deps;
     if (!this.#isManagers(caller)) {
-      throw new ShoalError('permission-denied', 'only managers ask for images by name');
+      throw new ShoalError('permission-denied', 'only managers can request images by name');
     }
     const found = await images.named(name);
     respond(response, found === undefined ? 404 : 200, found ?? {});
@@ -208,9 +214,9 @@ export class PeerServer {
     const { signatures, finder } = this.#deps;
     const isManagers = this.#isManagers(caller);
     if (!isManagers && this.#grantedTo(caller, request) !== digest) {
-      throw new ShoalError('permission-denied', 'the ticket is for another image');
+      throw new ShoalError('permission-denied', 'the image ticket was issued for another image');
     }
-    if (!/^sha256:[0-9a-f]{64}$/.test(digest)) throw new ShoalError('not-found', 'not a digest');
+    if (!/^sha256:[0-9a-f]{64}$/.test(digest)) throw new ShoalError('not-found', 'invalid digest');
     const own = await signatures(digest);
     // A calling manager queries all nodes itself, so it only needs the local signatures.
     const others = isManagers ? undefined : await finder()?.signatures(digest, signal);
@@ -228,7 +234,7 @@ function questionOf({ headers }: IncomingMessage, path: string): PeerQuestion {
     : ([DOCUMENTS, 'document'] as const);
   const digest = path.slice(prefix.length);
   if (!path.startsWith(prefix) || !/^sha256:[0-9a-f]{64}$/.test(digest)) {
-    throw new ShoalError('not-found', 'there is no such page');
+    throw new ShoalError('not-found', 'page not found');
   }
   const [, offset = '0'] = /^bytes=(\d{1,15})-$/.exec(headers.range ?? '') ?? [];
   return {
@@ -248,7 +254,7 @@ function ticketIn(text: string): ImageTicket {
   try {
     return ImageTicket.decode(Buffer.from(text, 'base64'));
   } catch (error) {
-    throw new ShoalError('permission-denied', 'the ticket cannot be read', { cause: error });
+    throw new ShoalError('permission-denied', 'malformed image ticket', { cause: error });
   }
 }
 

@@ -32,13 +32,13 @@ export function askProgram(command: readonly string[], signal: AbortSignal): Pro
       const how =
         killedBy === null
           ? `exit code ${code}`
-          : `ended by ${killedBy}, after ${ANSWER_MS / 1000} s at most`;
+          : `killed by ${killedBy} (the time limit is ${ANSWER_MS / 1000} s)`;
       // Allow pending output to arrive first.
       setImmediate(() => {
         const reason = printed.subarray(0, MAX_REASON_BYTES).toString().trim();
         child.stdout.destroy();
         child.stderr.destroy();
-        reject(new Error(`${program} refuses it: ${reason || how}`));
+        reject(new Error(`${program} rejected the image: ${reason || how}`));
       });
     });
   });

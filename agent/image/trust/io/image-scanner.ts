@@ -78,7 +78,7 @@ function inThread(job: ScanJob, signal: AbortSignal): Promise<ScanResult> {
     worker.once('error', (cause) => reject(new Error(cause.message, { cause })));
     worker.once('exit', () => {
       signal.removeEventListener('abort', stop);
-      reject(new Error('the scan for vulnerabilities ended without a result'));
+      reject(new Error('the vulnerability scan exited without a result'));
     });
   });
 }

@@ -4,7 +4,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 /** Parses a PEM public key such as `cosign.pub`. Throws `invalid-argument` unless it is an ECDSA P-256 key. */
 export function publicKey(pem: string): KeyObject {
   const refuse = (cause?: unknown) =>
-    new ShoalError('invalid-argument', 'not a public key of ECDSA on P-256 in PEM', { cause });
+    new ShoalError('invalid-argument', 'not a PEM-encoded ECDSA P-256 public key', { cause });
   // Node would also accept a private key, or a certificate without checking its validity period.
   if (!/^\s*-----BEGIN PUBLIC KEY-----/.test(pem)) throw refuse();
   let key: KeyObject;

@@ -34,7 +34,7 @@ const NETWORK = objectWith({
   ipv6: isBoolean,
   pools: arrayOf(POOL),
 });
-const REMEDY = 'restore the file and restart shoald, or create the missing networks again';
+const REMEDY = 'restore the file and restart shoald, or recreate the missing networks';
 
 /**
  * The networks that users created, as one JSON file. If the file is damaged, the readable networks are loaded, and the next save

@@ -51,7 +51,10 @@ export class LinuxBridgeKernel implements BridgeKernel {
     const { status, stdout, stderr } = await run('sh', [], DUMP);
     const [links, addresses, routes, routes6, table] = stdout.split('\n%%\n');
     if (status !== 0 || table === undefined) {
-      throw new ShoalError('internal', `cannot read the links of this host: ${oneLine(stderr)}`);
+      throw new ShoalError(
+        'internal',
+        `cannot list the network interfaces of this host: ${oneLine(stderr)}`,
+      );
     }
     return parseHostState({
       links: links ?? '',
@@ -99,7 +102,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
   async wire(namespace: string, lines: readonly string[]): Promise<void> {
     const [problem] = await this.#kernel.wire([{ namespace, lines }]);
     if (problem !== undefined) {
-      throw new ShoalError('internal', `cannot wire the container: ${problem}`);
+      throw new ShoalError('internal', `cannot configure container network interfaces: ${problem}`);
     }
   }
 

@@ -56,7 +56,9 @@ export class DnsResolvers {
 
   get warnings(): string[] {
     const reasons = new Set([...this.#failures.values()].map(({ error }) => error));
-    return [...reasons].map((reason) => `a running container cannot resolve names: ${reason}`);
+    return [...reasons].map(
+      (reason) => `DNS resolution is unavailable in a running container: ${reason}`,
+    );
   }
 
   /** Starts the client's server unless it is running. If that fails, no socket stays open. */
@@ -88,7 +90,7 @@ export class DnsResolvers {
       const failure = { namespace, error: messageOf(error) };
       this.#failures.set(client, failure);
       if (failure.error === previous?.error) return;
-      this.#options.log.error('a container cannot resolve names', failure);
+      this.#options.log.error('failed to start the DNS server of a container', failure);
     });
   }
 

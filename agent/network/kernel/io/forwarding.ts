@@ -32,7 +32,7 @@ export class HostForwarding {
   /** Returns true if it set the drop policy. The caller must then add the rules that accept its own traffic. */
   async enableIpv6(): Promise<boolean> {
     if (!existsSync(SYSCTLS.ip6)) {
-      throw new ShoalError('failed-precondition', 'this host has no IPv6');
+      throw new ShoalError('failed-precondition', 'IPv6 is not available on this host');
     }
     return !(await isForwarding('ip6')) && this.#reconcile('ip6');
   }

@@ -197,7 +197,7 @@ export class LinuxKernel implements Kernel {
     const answers = (await this.#scripts.run(script)).split(/^%% \d+\n/m);
     return containers.map(({ lines }, index) => {
       const answer = answers[index];
-      if (answer === undefined) return 'the shell ended early';
+      if (answer === undefined) return 'the shell exited before completing the commands';
       const errors = lineErrors(answer, lines.length, 0);
       // Output that belongs to no line means that the namespace could not be entered.
       if (errors.length === 0) return answer.trim() === '' ? undefined : answer.trim();
@@ -232,7 +232,9 @@ export class LinuxKernel implements Kernel {
       subnets: subnets.join(' '),
     });
     await pinFlows(subnets).catch((error: unknown) => {
-      this.#log.warn('cannot keep the open connections of tasks', { error: messageOf(error) });
+      this.#log.warn('failed to preserve established task connections', {
+        error: messageOf(error),
+      });
     });
   }
 
@@ -324,7 +326,7 @@ export class LinuxKernel implements Kernel {
     if (status === 127) {
       this.#conntrackMissing = true;
       this.#log.warn(
-        'conntrack is not installed: UDP clients keep a removed back-end until they pause for 2 minutes; install the package "conntrack"',
+        'conntrack is not installed: UDP clients keep sending to a removed backend until they are idle for 2 minutes; install the "conntrack" package',
       );
     }
     return stdout;

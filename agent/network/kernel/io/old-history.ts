@@ -22,10 +22,11 @@ export async function removeOldHistory(
   try {
     if (!(await isOwn(path, signal))) return;
     await unlink(path);
-    log.info('removed a file of old nft commands', { path });
+    log.info('removed a stale nft history file', { path });
   } catch (error) {
     const isExpected = signal.aborted || (error as NodeJS.ErrnoException).code === 'ENOENT';
-    if (!isExpected) log.warn('cannot remove old nft commands', { path, error: messageOf(error) });
+    if (!isExpected)
+      log.warn('failed to remove a stale nft history file', { path, error: messageOf(error) });
   }
 }
 

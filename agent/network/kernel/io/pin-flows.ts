@@ -52,5 +52,5 @@ async function exemptNarrowerRoutes(subnet: string): Promise<void> {
 async function ip(family: string, args: readonly string[], input?: string): Promise<string> {
   const { status, stdout, stderr } = await run('ip', [`-${family}`, ...args], input);
   if (status === 0) return stdout;
-  throw new ShoalError('internal', `cannot convert the routes of overlays: ${stderr.trim()}`);
+  throw new ShoalError('internal', `cannot migrate overlay network routes: ${stderr.trim()}`);
 }

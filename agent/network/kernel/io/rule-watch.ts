@@ -57,7 +57,7 @@ export class RuleWatch extends RuleChanges {
       if (this.#child !== child) return; // The watch was closed.
       this.#failures += 1;
       if (this.#failures === 1) {
-        this.#log.warn('changes of firewalls are noticed once a minute only', { reason });
+        this.#log.warn('cannot watch firewall changes, polling once a minute instead', { reason });
       }
       this.#retry = this.#clock.after(doubledMs(this.#failures, RETRY), () => this.#start());
     });

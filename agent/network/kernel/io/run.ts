@@ -41,7 +41,7 @@ export function run(
       resolve({
         status: code ?? -1,
         stdout: Buffer.concat(out).toString(),
-        stderr: Buffer.concat(err).toString() + (signal === null ? '' : `ended by ${signal}`),
+        stderr: Buffer.concat(err).toString() + (signal === null ? '' : `killed by ${signal}`),
       });
     });
     if (child.stdin !== null) {

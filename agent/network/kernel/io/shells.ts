@@ -139,7 +139,7 @@ abstract class Shell {
     };
     child.on('error', (error) => fail(error.message));
     // Use `close` rather than `exit`, because the error message may still be in the pipe.
-    child.on('close', (code, signal) => fail(`ended (${signal ?? code})`));
+    child.on('close', (code, signal) => fail(`exited (${signal ?? code})`));
     child.stdin?.on('error', () => undefined); // The `close` handler reports the failure.
     child.stderr?.setEncoding('utf8');
     const heard = () => {

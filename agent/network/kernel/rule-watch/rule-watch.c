@@ -79,7 +79,7 @@ int main(int count, char **words) {
   struct sockaddr_nl address = {.nl_family = AF_NETLINK};
   if (rules < 0 || bind(rules, (struct sockaddr *)&address, sizeof address) < 0 ||
       setsockopt(rules, SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, &group, sizeof group) < 0) {
-    perror("shoal-rule-watch: cannot watch packet filters");
+    perror("shoal-rule-watch: cannot watch firewall rules");
     return 1;
   }
   /* The buffer uses memory only while messages are queued. */

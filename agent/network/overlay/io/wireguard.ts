@@ -145,12 +145,15 @@ export class WireGuard implements EncryptedWay {
     if (byKernel.status !== 0) {
       const started = await run('wireguard-go', [DEVICE]).catch(() => undefined);
       if (started?.status !== 0) {
-        const why = 'install wireguard-tools, and wireguard-go where the kernel has no WireGuard';
+        const why =
+          'install wireguard-tools, and wireguard-go if the kernel does not support WireGuard';
         throw new ShoalError('failed-precondition', `this host cannot encrypt networks: ${why}`);
       }
       // wireguard-go daemonizes, and it exits if its device is moved before it has initialized. Wait until it responds.
       await must('wg', ['show', DEVICE, 'public-key']);
-      this.#log.info('networks are encrypted by wireguard-go: the kernel has no WireGuard');
+      this.#log.info(
+        'the kernel does not support WireGuard, using wireguard-go to encrypt networks',
+      );
     }
     await must('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
   }

@@ -95,15 +95,15 @@ test('what cannot be is refused in words that clients know', async (t) => {
   for (const [line, words] of [
     ['--subnet 10.9.0.0/16 wide', /Pool overlaps with other one on this address space/],
     ['--subnet 10.9.1.1/24 odd', /invalid subnet 10.9.1.1\/24: it should be 10.9.1.0\/24/],
-    ['-d macvlan -o parent=eth7 x', /this host has no link eth7/],
-    ['-d macvlan x', /invalid value "" of option parent/],
+    ['-d macvlan -o parent=eth7 x', /parent interface eth7 does not exist/],
+    ['-d macvlan x', /invalid value "" for option parent/],
     ['-d ipvlan -o parent=eth0 -o ipvlan_mode=l4 x', /invalid value "l4" .* use l2, l3, l3s/],
     ['-d other x', /could not find plugin other: use bridge, macvlan, ipvlan or overlay/],
     ['-o com.docker.network.bridge.enable_icc=perhaps x', /invalid value "perhaps"/],
     ['-o com.docker.network.bridge.inhibit_ipv4=true x', /not supported yet/],
     ['-o com.docker.network.bridge.gateway_mode_ipv4=open x', /invalid value "open"/],
     ['-o com.docker.network.bridge.gateway_mode_ipv6=isolated x', /only .* an internal network/],
-    ['-o com.docker.network.bridge.trusted_host_interfaces=a,b x', /separated by colons/],
+    ['-o com.docker.network.bridge.trusted_host_interfaces=a,b x', /colon-separated list/],
   ] as const) {
     t.regex(await docker(t, `network create ${line}`), words, line);
   }

@@ -43,7 +43,7 @@ test('a container is made of an image once it is signed', async (t) => {
     httpJson(host.socketPath, 'POST', '/containers/create', { Image: 'web:1', Cmd: ['true'] });
   const refused = await create();
   t.is(refused.status, 403);
-  t.regex(refused.body, /refused by the image policy of this host/);
+  t.regex(refused.body, /rejected by the image policy of this host/);
   t.is(host.runtime.containers.size, 0);
   const signature = { Payload: Buffer.from(PAYLOAD).toString('base64'), Signature: SIGNATURE };
   const path = '/images/web:1/signatures';

@@ -187,7 +187,9 @@ test.serial('remote() fetches a branch, tag, commit or folder of a repository', 
     await made.files.close();
   }
   await t.throwsAsync(contexts.remote(`${url}#none`, signal), { message: /cannot fetch/ });
-  await t.throwsAsync(contexts.remote(`${url}#main:none`, signal), { message: /no folder "none"/ });
+  await t.throwsAsync(contexts.remote(`${url}#main:none`, signal), {
+    message: /no directory "none"/,
+  });
   t.deepEqual(readdirSync(kept), []);
 });
 
@@ -214,7 +216,9 @@ test.serial(
     await t.throwsAsync(
       fetchWith({ GIT_AUTH_TOKEN: 'all', [`GIT_AUTH_HEADER.${host}`]: 'Bearer own' }),
     );
-    await t.throwsAsync(fetchWith({ GIT_AUTH_TOKEN: 'two\nlines' }), { message: /use one line/ });
+    await t.throwsAsync(fetchWith({ GIT_AUTH_TOKEN: 'two\nlines' }), {
+      message: /must be a single line/,
+    });
     t.deepEqual(seen, [`Basic ${btoa('x-access-token:all')}`, 'Bearer own']);
   },
 );

@@ -93,12 +93,12 @@ test('expand() takes another escape character', (t) => {
 
 test('expand() stops variables that double without end', (t) => {
   const long = 'x'.repeat(600_000);
-  t.throws(() => expand('$A$A', () => long, OPTIONS), { message: /longer than 1 MB/ });
+  t.throws(() => expand('$A$A', () => long, OPTIONS), { message: /variables exceed 1 MB/ });
 });
 
 test('expand() rejects a pattern that would take too long to match', (t) => {
   const text = `\${A#*${'x'.repeat(30_000)}y}`;
   t.throws(() => expand(text, () => 'x'.repeat(600_000), OPTIONS), {
-    message: /patterns are too long/,
+    message: /pattern substitution is too expensive/,
   });
 });

@@ -132,7 +132,7 @@ const ERRORS: readonly [text: string, message: string][] = [
     'FROM a AS 1b',
     'invalid name for build stage: "1b", name can\'t start with a number or contain symbols',
   ],
-  ['RUN <<EOF\nx', 'unterminated heredoc: no line is "EOF"'],
+  ['RUN <<EOF\nx', 'unterminated heredoc: missing closing delimiter "EOF"'],
 ];
 
 for (const [text, message] of ERRORS) {

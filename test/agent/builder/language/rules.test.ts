@@ -331,9 +331,9 @@ ONBUILD RUN x`;
 });
 
 const REFUSED: readonly [text: string, message: string | RegExp][] = [
-  ['COPY <<../../x /x\n../../x', /^the heredoc "..\/..\/x" cannot become a file/],
-  ['COPY <<.. /x\n..', /^the heredoc ".." cannot become a file/],
-  ['RUN <<../x\n#!/bin/sh\n../x', /^the heredoc "..\/x" cannot become a file/],
+  ['COPY <<../../x /x\n../../x', /^heredoc name "..\/..\/x" is not a valid file name/],
+  ['COPY <<.. /x\n..', /^heredoc name ".." is not a valid file name/],
+  ['RUN <<../x\n#!/bin/sh\n../x', /^heredoc name "..\/x" is not a valid file name/],
   ['COPY http://h/x /x', "source can't be a URL for COPY"],
   ['COPY git@h:x /x', "source can't be a git ref for COPY"],
   ['ADD --checksum=x a /x', 'checksum requires HTTP(S) or Git sources'],

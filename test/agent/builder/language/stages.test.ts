@@ -170,7 +170,7 @@ test('other front ends are refused by name, that of Docker is built in', (t) => 
     t.notThrows(() => planOf(`# syntax=${syntax}\nFROM a`));
   }
   const message =
-    'the front end "r.io/other:1" is not supported: only docker/dockerfile is built in';
+    'the frontend "r.io/other:1" is not supported: only docker/dockerfile is built in';
   t.throws(() => planOf('# syntax=r.io/other:1\nFROM a'), { code: 'unimplemented', message });
   t.throws(() => planOf('FROM a', { args: { BUILDKIT_SYNTAX: 'r.io/other:1' } }), { message });
 });

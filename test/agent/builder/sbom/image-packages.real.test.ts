@@ -107,7 +107,7 @@ test('lists what the layers of an image leave, and follows no link', async (t) =
   t.like(document, {
     spdxVersion: 'SPDX-2.3',
     name: 'box:1',
-    comment: 'Not read:\n/opt/yarn.lock: it is not text',
+    comment: 'Not read:\n/opt/yarn.lock: not a text file',
     packages: { 0: { versionInfo: image.id }, 1: { sourceInfo: 'found in /var/lib/dpkg/status' } },
   });
   t.is(document.relationships.length, 3);

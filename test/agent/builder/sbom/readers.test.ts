@@ -312,9 +312,9 @@ test('files that are too large, binary or broken are named, and the others read'
     ),
     [
       'pkg:golang/x.org/y@v1.0.0',
-      '/a/yarn.lock: it is too large (1000000000 bytes)',
-      '/b/go.sum: it is not text',
-      '/c/composer.lock: it is not an object',
+      '/a/yarn.lock: file is too large (1000000000 bytes)',
+      '/b/go.sum: not a text file',
+      '/c/composer.lock: expected an object',
     ],
   );
 });

@@ -233,7 +233,7 @@ const COPIES: readonly (readonly [string, string | RegExp])[] = [
   ['COPY p.json /dangling', 'new:0'],
   ['COPY --link --chmod=644 p.json /dangling/', 'new/p.json:0'],
   ['WORKDIR /dangling/in\nADD pack.tgz .', 'new/in/home.md:7'],
-  ['COPY p.json /loop/', /too many links/],
+  ['COPY p.json /loop/', /too many levels of symbolic links/],
 ];
 for (const [lines, expected] of COPIES) {
   test.serial(`${JSON.stringify(lines)} gives ${expected}`, async (t) => {

@@ -31,5 +31,5 @@ test('a description that is damaged has no steps', (t) => {
   const read = (text: string) => sharedSteps({ layers: [] }, Buffer.from(text), () => undefined);
   t.deepEqual(read('{"steps": [{"inputs": 1}, null]}'), []);
   t.deepEqual(read('{}'), []);
-  t.throws(() => read('steps'), { message: /is not JSON/ });
+  t.throws(() => read('steps'), { message: /is not valid JSON/ });
 });

@@ -105,7 +105,7 @@ const wrong: [app: string, templating: string, message: RegExp][] = [
   ],
   ['{{config "none"}}', 'golang', /config target none not found/],
   ['{{.Nope}}', 'golang', /can't evaluate field Nope/],
-  ['x', 'jinja', /template driver jinja is unknown/],
+  ['x', 'jinja', /unknown template driver jinja/],
 ];
 for (const [app, templating, message] of wrong) {
   test(`a config is refused on the host: ${app} by ${templating}`, (t) => {
@@ -113,7 +113,7 @@ for (const [app, templating, message] of wrong) {
     t.true(isShoalError(error));
     t.regex(
       error?.message ?? '',
-      templating === 'golang' ? message : /template driver jinja is unknown/,
+      templating === 'golang' ? message : /unknown template driver jinja/,
     );
   });
 }

@@ -16,5 +16,5 @@ test('a path begins at the root, and says at its end what is meant', (t) => {
     t.is(baseName(whole), name, path);
   }
   t.throws(() => absolutePath(''), { message: /missing required query parameter/ });
-  t.throws(() => absolutePath('a\0b'), { message: /zero byte/ });
+  t.throws(() => absolutePath('a\0b'), { message: /NUL byte/ });
 });

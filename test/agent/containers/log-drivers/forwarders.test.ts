@@ -191,7 +191,7 @@ test('a log that cannot be read is sent on once it can', async (t) => {
   renameSync(path, `${path}.kept`);
   mkdirSync(path);
   all.follow(sentBy(`tcp://127.0.0.1:${receiver.port}`), log.folder);
-  await until(() => warnings.includes('log waits: it cannot be read'));
+  await until(() => warnings.includes('failed to read container log, retrying'));
   rmdirSync(path);
   renameSync(`${path}.kept`, path);
   await until(() => receiver.numbers().length === 3);
@@ -216,7 +216,7 @@ test('with mode=non-blocking a log loses its oldest lines rather than fall behin
   });
   log.lines(20_000);
   all.follow(config, log.folder);
-  await until(() => warnings.includes('lines of a log are left out'));
+  await until(() => warnings.includes('dropped log lines because the buffer is full'));
   await receiver.listen(t);
   await until(() => receiver.numbers().at(-1) === 20_000);
   const numbers = receiver.numbers();

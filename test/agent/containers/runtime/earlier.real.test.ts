@@ -32,7 +32,7 @@ test('they run on, do all that they did, and can be attached to from their next 
   for (const each of [id, plain]) {
     t.is((await runtime.get(each))?.state.status, 'running');
     t.is((await host.exec(each, 'echo in')).stdout, 'in\n');
-    await t.throwsAsync(runtime.attach(each, ALL, soon()), { message: /start it again/ });
+    await t.throwsAsync(runtime.attach(each, ALL, soon()), { message: /restart the container/ });
     await runtime.pause(each);
     await runtime.unpause(each);
     await runtime.update(each, {

@@ -230,5 +230,5 @@ test('a named resource of a task is the CDI device of its class and name, if the
   t.deepEqual(got('gpu', 'GPU-45cbf7b3'), ['GOT=nvidia.com/gpu GPU-45cbf7b3-f919']);
   t.deepEqual(got('AMD-GPU', 'left'), ['GOT=amd.com/gpu left']);
   t.deepEqual([...got('seat', 'left'), ...got('gpu', 'le')], []);
-  t.throws(() => got('gpu', 'left'), { message: /fits several CDI devices/ });
+  t.throws(() => got('gpu', 'left'), { message: /matches several CDI devices/ });
 });

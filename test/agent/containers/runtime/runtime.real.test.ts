@@ -209,8 +209,8 @@ test.serial('a part of a volume or an image is never a part of the host', async 
   t.deepEqual(await host.outputOf('cat /part/file; echo y > /part/new', part('link')), ['1part']);
   t.deepEqual(await host.outputOf('cat /part', part('in/side/new')), ['1y']);
   for (const [subpath, why] of Object.entries({
-    up: 'up: a link leads out of it',
-    'away/secret': 'away/secret: a link leads out of it',
+    up: 'up: a symbolic link points outside the base directory',
+    'away/secret': 'away/secret: a symbolic link points outside the base directory',
     none: 'no such file or directory',
   })) {
     const id = await host.create('ls /part', part(subpath));

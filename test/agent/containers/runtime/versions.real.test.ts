@@ -95,7 +95,7 @@ test('containers run on while containerd is replaced by later versions, and by e
     // containerd 2 started the last container, and 1.x would kill it.
     const { state } = host.daemon.paths;
     const refused = await t.throwsAsync(checkTakeover(state, containerdPath('1.7')));
-    t.regex(refused?.message ?? '', /^containerd 1\.7\S* would end the 1 containers that contai/);
+    t.regex(refused?.message ?? '', /^containerd 1\.7\S* would kill the 1 containers that contai/);
     await t.notThrowsAsync(checkTakeover(state, containerdPath('2')));
     for (const id of [...running.keys()].slice(0, 2)) {
       const end = host.runtime.wait(id, soon());

@@ -133,7 +133,7 @@ test('options of a volume never change; without any it is found as it is', async
     t.true(isShoalError(error, 'already-exists'));
     t.regex(
       error.message,
-      /already has volume '\w+' with other options: volume name must be unique/,
+      /already has volume '\w+' with different options: volume name must be unique/,
     );
   }
 });

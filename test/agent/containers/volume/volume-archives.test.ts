@@ -131,11 +131,11 @@ test('an archive that leads out of the volume, or is none, changes nothing', asy
       await tarOf({ name: 'data/evil', type: 'link', linkname: '../../../etc/passwd' }),
       /outside of/,
     ],
-    ['files beside the volume', await tarOf({ name: 'more/file' }), /below "data\/"/],
+    ['files beside the volume', await tarOf({ name: 'more/file' }), /under "data\/"/],
     ['half an archive', good.subarray(0, 1024 + 100), /archive/],
-    ['an archive without its end', good.subarray(0, 1536), /ends too early/],
+    ['an archive without its end', good.subarray(0, 1536), /is truncated/],
     ['something else', Buffer.from('x'.repeat(2_000)), /archive|tar/],
-    ['nothing', new Uint8Array(), /ends too early/],
+    ['nothing', new Uint8Array(), /is truncated/],
   ];
   for (const [what, tar, message] of bad) {
     const error = await t.throwsAsync(
@@ -159,7 +159,7 @@ test('a volume that is in use or has files is left alone, and so is one whose re
   await t.throwsAsync(used, { message: /in use by web/ });
   await writeFile(join(mountpoint, 'mine'), '');
   await t.throwsAsync(archives.restore('data', streamOf(tar), nobody, never), {
-    message: /has files/,
+    message: /is not empty/,
   });
   await rm(join(mountpoint, 'mine'));
 

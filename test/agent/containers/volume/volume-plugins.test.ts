@@ -91,15 +91,15 @@ test('a plugin that refuses, is down or missing is named, and leaves no volume',
   await writeFile(at('files/tapes.spec'), `unix://${at('nobody.sock')}\n`);
   await t.throwsAsync(make('tapes'), {
     code: 'unavailable',
-    message: /^create data: .*plugin "tapes" does not answer to Plugin.Activate: connect ENOENT/,
+    message: /^create data: .*plugin "tapes" did not respond to Plugin.Activate: connect ENOENT/,
   });
   t.deepEqual(await volumes.list(), []);
-  t.regex(volumes.warnings.join(), /^list tapes: plugin "tapes" does not answer/);
+  t.regex(volumes.warnings.join(), /^list tapes: plugin "tapes" did not respond/);
 
   await make('disks');
   await plugin.close();
   await t.throwsAsync(volumes.mount('data'), {
-    message: /plugin "disks" (does not answer|not found)/,
+    message: /plugin "disks" (did not respond|not found)/,
   });
   await t.throwsAsync(volumes.remove('data', { force: false, users: [] }), { message: /"disks"/ });
   await volumes.remove('data', { force: true, users: [] });
@@ -112,7 +112,7 @@ test('one that hangs is not waited for without end', async (t) => {
   const client = new PluginClient({ sockets: at('sockets'), files: [] });
   await t.throwsAsync(client.call('disks', 'VolumeDriver.List', {}, 50), {
     code: 'unavailable',
-    message: 'plugin "disks" does not answer to VolumeDriver.List: no answer within 0.05 s',
+    message: 'plugin "disks" did not respond to VolumeDriver.List: no response within 0.05 s',
   });
 });
 

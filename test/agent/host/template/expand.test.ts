@@ -66,7 +66,7 @@ const WRONG: readonly [template: string, message: RegExp][] = [
   ['{{}}', /^template: line 1: missing value for command$/],
   [
     'a\n\n{{.Task.Nothing}}',
-    /^template: line 3: can't evaluate field Nothing in type struct: known are Slot$/,
+    /^template: line 3: can't evaluate field Nothing in type struct: available fields are Slot$/,
   ],
   ['{{.Service.Labels.none}}', /line 1: map has no entry for key "none"/],
   ['\n{{if true}}x', /line 2: {{if}} has no {{end}}/],
@@ -82,18 +82,15 @@ const WRONG: readonly [template: string, message: RegExp][] = [
   ['{{(1}}', /unclosed left parenthesis/],
   ['{{/* a }}', /unexpected|unclosed/],
   // Templates that would exhaust the daemon's CPU or memory.
-  [
-    '{{define "x"}}{{template "x"}}{{end}}{{template "x"}}',
-    /too many templates inside of each other/,
-  ],
-  ['{{range 1000000}}{{end}}', /needs more than 200000 steps/],
+  ['{{define "x"}}{{template "x"}}{{end}}{{template "x"}}', /templates are nested too deeply/],
+  ['{{range 1000000}}{{end}}', /exceeds the limit of 200000 steps/],
   [
     '{{$x := "0123456789"}}{{range 40}}{{$x = print $x $x}}{{end}}',
-    /makes more than 4194304 characters/,
+    /output exceeds 4194304 characters/,
   ],
-  [`{{printf "${'%999999d'.repeat(50)}" 1 1 1}}`, /the widths are more than/],
-  ['{{if 1}}'.repeat(100_000), /more than 100 blocks inside of each other/],
-  [`{{${'('.repeat(100_000)}}}`, /more than 100 parentheses inside of each other/],
+  [`{{printf "${'%999999d'.repeat(50)}" 1 1 1}}`, /total field width exceeds/],
+  ['{{if 1}}'.repeat(100_000), /more than 100 nested blocks/],
+  [`{{${'('.repeat(100_000)}}}`, /more than 100 nested parentheses/],
 ];
 for (const [template, message] of WRONG) {
   test(`expand() refuses ${JSON.stringify(template.slice(0, 60))} (${template.length})`, (t) => {
@@ -106,7 +103,7 @@ test('expand() bounds the work of functions on long values', (t) => {
   const template = '{{$long := printf "%999999s" ""}}{{range 20000}}{{$n := len $long}}{{end}}';
   t.throws(() => expand(template, data()), { message: /takes too long/ });
   const joined = `{{$long := printf "%999999s" ""}}{{join $long${' ""'.repeat(2_000)}}}`;
-  t.throws(() => expand(joined, data()), { message: /more than 4194304 characters/ });
+  t.throws(() => expand(joined, data()), { message: /exceeds 4194304 characters/ });
 });
 
 test('templates that share their data share one work budget', (t) => {

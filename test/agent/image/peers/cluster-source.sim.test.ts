@@ -289,7 +289,7 @@ test("an image that nobody knows of is found by a managers' host, and one that n
   const missing = worker.get(located);
   await world.run([missing]);
   await t.throwsAsync(missing, {
-    message: 'no node of the cluster has it, and its registry: manifest unknown',
+    message: 'no cluster node has the image, and the registry pull failed: manifest unknown',
   });
   holder.own();
   found = [holder.address];

@@ -120,7 +120,7 @@ test('a node without the right ticket gets nothing', async (t) => {
   };
   for (const [which, ticket] of Object.entries(tickets)) {
     const refused = as(worker).ask(address, ticket, asked(LAYER), signal);
-    await t.throwsAsync(refused, { message: /answers 403/ }, which);
+    await t.throwsAsync(refused, { message: /responded with status 403/ }, which);
   }
   const forOther = as(worker).ask(
     address,

@@ -43,7 +43,7 @@ test('a signature of an image that no registry has stays on this host', async (t
   t.is(parts.pushed.size, 0);
   await t.notThrowsAsync(trust.verify(candidate, [other.publicPem, ci.publicPem], signal));
   await t.throwsAsync(trust.verify(candidate, [other.publicPem], signal), {
-    message: /is not signed by a trusted key: its signatures are by other keys/,
+    message: /is not signed by a trusted key: all of its signatures are from other keys/,
   });
   t.deepEqual(await trust.list(candidate, signal), {
     repository: 'registry.example/web',
@@ -58,7 +58,7 @@ test('a signature that another node keeps counts, and is kept here', async (t) =
   const among = (...signatures: (typeof good)[]) => ({ signatures: async () => signatures });
   const candidate = { image: made, name: NAME };
   await t.throwsAsync(trust.admit({ ...candidate, neighbours: among(wrong) }, signal), {
-    message: /its signatures are by other keys$/,
+    message: /all of its signatures are from other keys$/,
   });
   await t.notThrowsAsync(trust.admit({ ...candidate, neighbours: among(wrong, good) }, signal));
   t.deepEqual(await trust.kept(made.targetDigest), [good]);
@@ -106,14 +106,14 @@ test('a signature of another image does not count, and cannot be added', async (
 
 // Each case has a description, a policy, a setup function and the expected error message.
 const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => void, RegExp][] = [
-  ['it is not signed', {}, () => undefined, /it has no signature: manifest unknown$/],
+  ['it is not signed', {}, () => undefined, /no signature found: manifest unknown$/],
   [
     'its registry is away',
     {},
     (parts) => {
       parts.registryFailure = new ShoalError('unavailable', 'no route');
     },
-    /it has no signature: no route$/,
+    /no signature found: no route$/,
   ],
   ['the key cannot be read', { signedBy: ['/gone.pub'] }, () => undefined, /no such file/],
   [
@@ -123,9 +123,14 @@ const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => v
       parts.keys.set('/ci.pub', 'x');
       parts.kept.set(pulled.targetDigest, [signatureFor(pulled.targetDigest)]);
     },
-    /not a public key/,
+    /not a PEM-encoded ECDSA P-256 public key/,
   ],
-  ['the policy names nothing', { signedBy: [] }, () => undefined, /neither keys nor a program/],
+  [
+    'the policy names nothing',
+    { signedBy: [] },
+    () => undefined,
+    /specifies no keys, command or vulnerability scan/,
+  ],
   [
     'it has known vulnerabilities',
     { signedBy: [], scan: { db: '/osv.zip', least: 'high' } },
@@ -151,7 +156,7 @@ for (const [what, change, arrange, reason] of REFUSALS) {
       code: 'permission-denied',
       message: reason,
     });
-    t.regex(error?.message ?? '', /^refused by the image policy of this host: /);
+    t.regex(error?.message ?? '', /^rejected by the image policy of this host: /);
     const elsewhere = imageFixture({ tags: ['web:1'] });
     await t.notThrowsAsync(trust.admit({ image: elsewhere, name: 'web:1' }, signal));
   });

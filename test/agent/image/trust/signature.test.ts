@@ -25,7 +25,7 @@ test('a signature of cosign is read, byte for byte as this program would make it
 
 test('only public keys of ECDSA on P-256 are taken', (t) => {
   for (const pem of ['', 'text', SIGNER.replaceAll('PUBLIC', 'PRIVATE'), SIGNER.slice(0, 90)]) {
-    t.throws(() => publicKey(pem), { message: /not a public key of ECDSA on P-256/ });
+    t.throws(() => publicKey(pem), { message: /not a PEM-encoded ECDSA P-256 public key/ });
   }
 });
 
@@ -74,7 +74,7 @@ test('there is an end to signatures', (t) => {
     withSignature(before, { payload, signature: SIGNATURE }, sha256).manifest;
   let manifest: Uint8Array | undefined;
   for (let count = 0; count < MAX_SIGNATURES; count += 1) manifest = add(manifest);
-  t.throws(() => add(manifest), { message: /64 signatures already/ });
+  t.throws(() => add(manifest), { message: /already has the maximum of 64 signatures/ });
 });
 
 for (let seed = 1; seed <= 5; seed += 1) {

@@ -185,7 +185,7 @@ test('a VLAN that a network names as its parent is made, and goes with the last 
   await networks.remove('other');
   t.deepEqual(removals(), ['link del eth0.10']);
   await t.throwsAsync(networks.create(spec('x', 'macvlan', { parent: 'eth7.10' })), {
-    message: 'this host has no link eth7: make it first',
+    message: 'parent interface eth7 does not exist on this host: create it first',
   });
   await networks.close();
 });

@@ -233,7 +233,10 @@ test.serial(
     await host.start();
     await host.call('networks.adopt', broken);
     const warnings = async () => (await host.call<string[]>('networks.warnings')).join();
-    t.regex(await warnings(), /cannot resolve names: .* cannot create a socket in /);
+    t.regex(
+      await warnings(),
+      /DNS resolution is unavailable in a running container: .* cannot create a socket in /,
+    );
     await host.call('networks.detach', containerIdOf('walled'));
     t.is(await warnings(), '');
   },

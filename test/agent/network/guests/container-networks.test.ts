@@ -121,7 +121,7 @@ test('settings of an interface name it as it is called in the container', async 
     'net.ipv4.conf.eth1.proxy_arp': '1',
   });
   await t.throwsAsync(networks.connect(web.containerId, { network: 'inside', sysctls }), {
-    message: /stop it first/,
+    message: /stop the container first/,
   });
 });
 

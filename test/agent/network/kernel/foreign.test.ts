@@ -182,7 +182,7 @@ test('native nftables is the administrator’s: what to do is said, until it is 
   };
   t.deepEqual(passCommands([fwd]), []);
   t.deepEqual(foreignWarnings([fwd, { ...FORWARD, policy: 'drop' }]), [
-    'chain forwarding of table inet fw drops traffic of services (published ports and the way out of containers do not work); run this, and add the rules to the file that makes the table: nft insert rule inet fw forwarding iifname "sw-*" accept; nft insert rule inet fw forwarding oifname "sw-*" accept',
+    'chain forwarding of table inet fw drops traffic of services (published ports and outbound traffic from containers do not work); run these commands, and add the rules to the file that defines the table: nft insert rule inet fw forwarding iifname "sw-*" accept; nft insert rule inet fw forwarding oifname "sw-*" accept',
   ]);
   t.deepEqual(foreignWarnings([{ ...fwd, text: 'iifname "sw-*" accept' }]), []);
 });

@@ -125,7 +125,7 @@ test('a host whose data path has an IPv6 address rejects tasks with advice', asy
   const { plane } = await make(new ModelKernel(), [], 'fd00::2');
   await t.throwsAsync(plane.attach(task('web1', '10.0.1.11'), new AbortController().signal), {
     code: 'failed-precondition',
-    message: /has fd00::2: let it join again with an IPv4 --data-path-addr$/,
+    message: /is fd00::2: rejoin the cluster with an IPv4 --data-path-addr$/,
   });
 });
 
@@ -305,7 +305,10 @@ test('attach() says so after three rounds that failed', async (t) => {
   const wiring = world.plane.attach(task('web1', '10.0.1.11'), SIGNAL);
   wiring.catch(() => undefined);
   await world.run(2_000);
-  await t.throwsAsync(wiring, { code: 'unavailable', message: /cannot wire task web1/ });
+  await t.throwsAsync(wiring, {
+    code: 'unavailable',
+    message: /cannot set up networking for task web1/,
+  });
   await attached(world, task('web1', '10.0.1.11'));
   t.true(world.kernel.space(NS).links.has('cweb1'));
 });
@@ -497,7 +500,7 @@ test('addresses of the pool run out with a clear error', async (t) => {
   for (let i = 0; i < 5; i++) await attached(world, task(`t${i}`));
   await t.throwsAsync(attached(world, task('t5')), {
     code: 'resource-exhausted',
-    message: /all addresses of 172.26.0.0\/29 are in use/,
+    message: /all addresses of the egress pool 172.26.0.0\/29 are in use/,
   });
   void world.plane.detach('t3');
   await world.run();
@@ -538,7 +541,7 @@ test('what stands in the way on the host is looked for at start and once a minut
   t.deepEqual(plane.warnings, []);
   kernel.failing.set('passForeign', 1);
   await run(61_000);
-  t.regex(plane.warnings.join(), /cannot look for filters/);
+  t.regex(plane.warnings.join(), /cannot check for third-party firewall rules/);
   plane.setView(view());
   await run();
   t.is(plane.appliedRevision, 1, 'the rest is done all the same');

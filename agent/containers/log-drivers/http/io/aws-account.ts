@@ -105,7 +105,7 @@ async function ofInstance({ addresses, metadata }: CloudHost, path: string): Pro
   if (answer.status === 200) return answer;
   throw new ShoalError(
     'unavailable',
-    `the metadata service answered with status ${answer.status} for ${path}`,
+    `the metadata service responded with status ${answer.status} for ${path}`,
   );
 }
 
@@ -114,7 +114,7 @@ function leaseOf({ clock }: CloudHost, { status, fields }: Answer): Lease<AwsKey
   if (id === '' || secret === '') {
     throw new ShoalError(
       'unavailable',
-      `the credentials endpoint answered with status ${status} and no keys`,
+      `the credentials endpoint responded with status ${status} and no keys`,
     );
   }
   const validMs = Date.parse(textOf(fields.Expiration)) - clock.now() || VALID_MS;

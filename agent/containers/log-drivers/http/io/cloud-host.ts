@@ -20,4 +20,4 @@ export type HttpLogHost = Readonly<{
 /** The dependencies of an HTTP log driver. `remote` uses the configured proxy, and `metadata` never does. */
 export type CloudHost = HttpLogHost & Readonly<{ remote: Exchange; metadata: Exchange }>;
 
-export const REJECTED = 'lines of a log are lost: the receiver rejects them';
+export const REJECTED = 'dropped log lines that the logging service rejected';

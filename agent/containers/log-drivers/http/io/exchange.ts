@@ -32,7 +32,7 @@ export function exchangeBy(clock: Clock, options: HttpOptions, withinMs = 30_000
       // ECS.
       const cause = error instanceof Error ? error.cause : undefined;
       const why = signal.aborted
-        ? `no answer within ${withinMs / 1_000} s`
+        ? `no response within ${withinMs / 1_000} s`
         : messageOf(cause ?? '') || messageOf(error);
       const { origin, pathname } = new URL(url);
       throw new ShoalError('unavailable', `${origin}: ${redact(why, [pathname])}`, { cause });
@@ -50,5 +50,5 @@ export function refusal(
 ): ShoalError {
   // Some JSON encoders escape slashes, which would hide a secret from redact().
   const said = redact(text.replaceAll('\\/', '/'), secrets);
-  return new ShoalError('unavailable', `${who} answered with status ${status}: ${said}`);
+  return new ShoalError('unavailable', `${who} responded with status ${status}: ${said}`);
 }

@@ -51,7 +51,10 @@ async function requestOf(
   const project = options['gcp-project'] || machine?.project;
   if (!project) {
     account.machine.forget();
-    throw new ShoalError('unavailable', 'no metadata service names a project: set gcp-project');
+    throw new ShoalError(
+      'unavailable',
+      'cannot get the project ID from the metadata service: set gcp-project',
+    );
   }
   const { 'gcp-meta-zone': zone, 'gcp-meta-name': name, 'gcp-meta-id': id } = options;
   const instance = machine?.instance ?? (zone || name || id ? { zone, name, id } : undefined);

@@ -41,7 +41,7 @@ async function findMachine(host: CloudHost): Promise<Lease<Machine | undefined>>
     const instance = { zone: zone.replace(/^.*\//, ''), name, id };
     return { value: { project, instance }, validMs: Number.POSITIVE_INFINITY };
   } catch (error) {
-    host.log.debug('this host is not a machine of Compute Engine', { error: messageOf(error) });
+    host.log.debug('this host is not a Compute Engine instance', { error: messageOf(error) });
     return { value: undefined, validMs: HOUR_S * 1_000 };
   }
 }
@@ -54,12 +54,12 @@ async function findToken(host: CloudHost): Promise<Lease<string>> {
       ? byFile(host, path)
       : ofMachine(host, 'instance/service-accounts/default/token'));
     const value = textOf(fields.access_token);
-    if (value === '') throw new ShoalError('unavailable', 'the answer has no access token');
+    if (value === '') throw new ShoalError('unavailable', 'the response contains no access token');
     return { value, validMs: (Number(fields.expires_in) || HOUR_S) * 1_000 };
   } catch (cause) {
     const what = path
-      ? `cannot sign in to Google with ${path}`
-      : 'no Google credentials (use GOOGLE_APPLICATION_CREDENTIALS or a service account of the machine)';
+      ? `cannot authenticate to Google with ${path}`
+      : 'no Google credentials (use GOOGLE_APPLICATION_CREDENTIALS or attach a service account to the instance)';
     throw new ShoalError('unavailable', `${what}: ${messageOf(cause)}`, { cause });
   }
 }
@@ -97,7 +97,7 @@ function grantOf(file: JsonFields, aud: string, iat: number): Record<string, str
   if (file.type !== 'service_account') {
     throw new ShoalError(
       'invalid-argument',
-      'use a JSON file of the type service_account or authorized_user',
+      'the credentials file must be JSON of type service_account or authorized_user',
     );
   }
   const content = [

@@ -155,7 +155,7 @@ for (const [driver, rejection] of [
     t.is(warnings.length, 0);
     cloud.intercept = ({ body }) => (body.includes('a line') ? [400, rejection] : undefined);
     await send('a line');
-    t.regex(warnings.join(), /lines of a log are lost/);
+    t.regex(warnings.join(), /dropped log lines that the logging service rejected/);
   });
 }
 
@@ -216,7 +216,7 @@ test('awslogs gives up a stored JavaScript pattern that would stop the daemon', 
     'c',
   );
   t.is(json().logEvents.length, 2);
-  t.regex(warnings.join(), /simplify the multiline pattern/);
+  t.regex(warnings.join(), /multiline pattern is too slow/);
 });
 
 test('gcplogs takes project, instance and token from the machine', async (t) => {
@@ -247,7 +247,7 @@ test('gcplogs signs in by a file outside of the cloud', async (t) => {
   await t.throwsAsync(send('a'), { message: /no Google credentials/ });
   write(GOOGLE_FILE, '{"private_key": hidden');
   await t.throwsAsync(send('a'), {
-    message: /json: use a JSON file of the type service_account or authorized_user$/,
+    message: /json: the credentials file must be JSON of type service_account or authorized_user$/,
   });
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
@@ -287,6 +287,6 @@ test('a receiver that stays silent is given up', async (t) => {
   t.teardown(() => silent.close());
   const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
   await t.throwsAsync(sender('splunk', { 'splunk-url': url })('a'), {
-    message: /no answer within 30 s/,
+    message: /no response within 30 s/,
   });
 });

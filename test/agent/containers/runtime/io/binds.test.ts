@@ -18,6 +18,6 @@ test('before Linux 5.12 mounts below a read-only bind stay writable, unless that
   t.deepEqual(await prepareBinds(both, undefined, '6.1.0-18-amd64'), both);
   t.like(await prepareBinds([bind('read-only')], undefined, '5.10.0'), [{ submounts: 'writable' }]);
   await t.throwsAsync(prepareBinds(both, undefined, '5.10.0'), {
-    message: /^bind-recursive=readonly of \/m needs Linux 5.12, and this host has 5.10.0/,
+    message: /^bind-recursive=readonly on \/m requires Linux 5.12, but this host runs 5.10.0/,
   });
 });

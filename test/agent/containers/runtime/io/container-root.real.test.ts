@@ -82,7 +82,7 @@ for (const name of Object.keys(TOOLS)) {
     t.is(readFileSync(join(root, 'existing'), 'utf8'), 'covered');
     await t.throwsAsync(
       roots.show(mounts, [bind(file, '/dangling')], OPTIONS, async () => undefined),
-      { message: 'cannot mount there: the link dangling is in the way' },
+      { message: 'invalid mount target: path component dangling is a symbolic link' },
     );
     t.deepEqual(readdirSync(outside), []);
     t.false(readFileSync('/proc/self/mountinfo', 'utf8').includes(here(`${name} roots`)));

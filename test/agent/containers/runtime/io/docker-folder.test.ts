@@ -27,7 +27,7 @@ test('binds of Docker’s data get ours on a host without it', (t) => {
 });
 
 test('a missing source that only Docker has comes with advice', (t) => {
-  t.regex(dockerFolderAdvice('/var/lib/docker/'), /bind it read-only/);
+  t.regex(dockerFolderAdvice('/var/lib/docker/'), /mount this path read-only/);
   t.regex(dockerFolderAdvice('/var/lib/docker/containers'), /or set a log driver/);
   t.is(dockerFolderAdvice('/srv/containers'), '');
 });

@@ -60,7 +60,7 @@ test('what is no ttrpc ends the connection', async (t) => {
   const lost = ask(connection, 'Wait');
   await shim.called(1);
   shim.calls[0]?.socket.write('HTTP/1.1 400 Bad Request\r\n\r\n');
-  await t.throwsAsync(lost, { code: 'unavailable', message: /no ttrpc/ });
+  await t.throwsAsync(lost, { code: 'unavailable', message: /invalid ttrpc response/ });
 });
 
 test('a call ends with its limit, its signal and its connection', async (t) => {

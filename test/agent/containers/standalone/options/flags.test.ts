@@ -306,9 +306,9 @@ test('what has no effect on this host is said', async (t) => {
     { confinement: { apparmor: false, selinux: false } },
   );
   t.deepEqual(warnings, [
-    'The log option "fluentd-retry-wait" has no effect: lines wait on this host until they are sent.',
-    'The AppArmor profile "mine" has no effect: AppArmor is off on this host.',
-    'The SELinux label "type:t" has no effect: SELinux is off on this host.',
+    'The log option "fluentd-retry-wait" has no effect: logs are always buffered on this host until they are delivered.',
+    'The AppArmor profile "mine" has no effect: AppArmor is disabled on this host.',
+    'The SELinux label "type:t" has no effect: SELinux is disabled on this host.',
   ]);
 });
 
@@ -325,7 +325,7 @@ test('an option that no network driver knows is kept, and said to have no effect
 test('what has no effect on Linux is said', async (t) => {
   t.regex(
     (await planned('-v /a:/b:cached')).warnings[0] ?? '',
-    /"cached" of a mount has no effect/,
+    /mount consistency "cached" has no effect/,
   );
 });
 

@@ -54,7 +54,7 @@ for (const [hostConfig, message] of [
   [{ MemorySwappiness: 101 }, 'Invalid value: 101, valid memory swappiness range is 0-100'],
   [
     { KernelMemory: 64 * MIB },
-    'kernel memory limits are not supported: Linux has none since 5.4; use --memory, which counts kernel memory too',
+    'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
   ],
   [{ NanoCpus: 3e9 }, 'range of CPUs is from 0.01 to 2.00, as there are only 2 CPUs available'],
   [
@@ -75,7 +75,7 @@ for (const [hostConfig, message] of [
   [{ LogConfig: { Config: { size: '1' } } }, "unknown log opt 'size' for json-file log driver"],
   [
     { LogConfig: { Config: { 'max-size': '1x' } } },
-    'invalid value for max-size: 1x: use for example 10m',
+    'invalid value for max-size: 1x: expected a size such as 10m',
   ],
   [{ OomScoreAdj: 2000 }, 'Invalid value 2000, range for oom score adj is [-1000, 1000]'],
   [{ PidMode: 'mine' }, 'invalid PID mode: mine'],
@@ -84,7 +84,10 @@ for (const [hostConfig, message] of [
     /non-shareable IPC \(hint: use IpcMode:shareable for the donor container\)$/,
   ],
   [{ PidMode: 'container:gone' }, 'No such container: gone'],
-  [{ UsernsMode: 'auto' }, 'invalid USER mode: auto: this host maps no users; use --user'],
+  [
+    { UsernsMode: 'auto' },
+    'invalid USER mode: auto: user namespace remapping is not enabled on this host; use --user',
+  ],
   [{ Runtime: 'runsc' }, 'unknown or invalid runtime name: runsc'],
   [{ Isolation: 'hyperv' }, "invalid isolation 'hyperv' on linux"],
   [{ PortBindings: { '99999/tcp': [] } }, 'invalid port specification: "99999/tcp"'],
