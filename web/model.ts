@@ -1,3 +1,4 @@
+import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
 import type { NodeJson, NodeLoadJson, PortJson, ServiceJson, TaskJson } from './types.ts';
 
@@ -214,7 +215,7 @@ function share(tasks: readonly Task[], of: (task: Task) => number, all: number) 
 
 /** Shortens an image reference by removing its digest and the default registry prefix. */
 export function imageName(image: string): string {
-  return image.replace(/@sha256:.*$/, '').replace(/^docker\.io\/(library\/)?/, '');
+  return withoutDigest(image).replace(/^docker\.io\/(library\/)?/, '');
 }
 
 /** Sorts tasks. Tasks that should be running come first, by service and slot. The others follow, newest first. */

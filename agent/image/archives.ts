@@ -1,3 +1,4 @@
+import { familiarName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { danglingName, noSuchImage, savedNames } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
@@ -6,7 +7,6 @@ import { loadArchive } from './io/load.ts';
 import { saveArchive } from './io/save.ts';
 import type { LocalImages } from './local-images.ts';
 import type { Platform } from './manifest.ts';
-import { familiarName, normalisedName, parseReference } from './reference.ts';
 import { noSuchPlatform, platformText } from './variants.ts';
 
 type ImageArchivesDeps = Readonly<{

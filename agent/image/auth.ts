@@ -1,5 +1,5 @@
 import { parseChallenges } from './challenges.ts';
-import { loginDomain } from './reference.ts';
+import { loginDomain } from './registry-names.ts';
 import type { RegistryAuth } from './types.ts';
 
 /** An authentication scheme that a registry offers in a 401 response. */

@@ -1,11 +1,11 @@
-import { ShoalError } from '../../shared/errors.ts';
 import {
   familiarFull,
   familiarName,
   familiarRepository,
   parseReference,
   type Reference,
-} from './reference.ts';
+} from '../../shared/docker/reference.ts';
+import { ShoalError } from '../../shared/errors.ts';
 import type { ImageUser } from './types.ts';
 
 /** An image name in containerd and the image that it refers to. */

@@ -1,4 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
+import { normalisedName, parseReference } from '../../shared/docker/reference.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { danglingName, findImage, noSuchImage } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
@@ -7,7 +8,6 @@ import type { ImageStore } from './io/image-store.ts';
 import { importRootfs } from './io/import.ts';
 import type { LocalImages } from './local-images.ts';
 import { type Descriptor, type Platform, parsePlatform } from './manifest.ts';
-import { normalisedName, parseReference } from './reference.ts';
 import type { CommitOptions, Image, Images } from './types.ts';
 
 type ImageCreatorDeps = Readonly<{

@@ -1,11 +1,11 @@
 import type { Clock } from '../../shared/clock.ts';
+import { parseReference } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { danglingName, isDangling, type NamedImage } from './catalog.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
 import type { Descriptor } from './manifest.ts';
-import { parseReference } from './reference.ts';
 
 /** How long the list of names is cached. Changes made through this object are visible immediately. */
 const NAMES_FRESH_MS = 5_000;

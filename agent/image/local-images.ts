@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { digestOfName } from '../../shared/model/image/image-digest.ts';
+import { digestOfName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
 import { findImage, isMadeHere, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
 import type { FoundImage } from './found-image.ts';
 import type { Catalog, ImageNames } from './image-names.ts';
@@ -13,7 +13,6 @@ import {
   parseManifest,
   parsePlatform,
 } from './manifest.ts';
-import { normalisedName, parseReference } from './reference.ts';
 import type { Image, ImageIndex } from './types.ts';
 import { matchesPlatform } from './variants.ts';
 

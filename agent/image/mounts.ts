@@ -1,5 +1,5 @@
+import { parseReference, type Reference } from '../../shared/docker/reference.ts';
 import type { Catalog } from './image-names.ts';
-import { parseReference, type Reference } from './reference.ts';
 
 /** Maximum number of source repositories. Each adds a scope to the token request. */
 const MAX_SOURCES = 8;

@@ -1,9 +1,15 @@
 import type { Clock } from '../../shared/clock.ts';
+import {
+  digestOfName,
+  familiarFull,
+  normalisedName,
+  parseReference,
+  type Reference,
+} from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
-import { digestOfName } from '../../shared/model/image/image-digest.ts';
 import { noSuchImage } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
@@ -13,7 +19,6 @@ import type { LocalImages } from './local-images.ts';
 import { type Descriptor, type Platform, parsePlatform } from './manifest.ts';
 import { ClusterSource } from './peers/cluster-source.ts';
 import type { ImageNeighbours } from './peers/types.ts';
-import { familiarFull, normalisedName, parseReference, type Reference } from './reference.ts';
 import type { Registries } from './registries.ts';
 import { SharedWork } from './shared-work.ts';
 import type { Transits } from './transits.ts';

@@ -1,3 +1,4 @@
+import { familiarName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Limiter } from '../../shared/limiter.ts';
@@ -15,7 +16,6 @@ import {
   parsePlatform,
 } from './manifest.ts';
 import { mountSources } from './mounts.ts';
-import { familiarName, normalisedName, parseReference } from './reference.ts';
 import type { Registries } from './registries.ts';
 import type { BlobTarget, LayersTarget, LooseLayers } from './source.ts';
 import type { ImageProgress, Images, PushedImage } from './types.ts';

@@ -1,4 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
+import { parseReference, type Reference } from '../../shared/docker/reference.ts';
 import { isShoalError } from '../../shared/errors.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
@@ -6,7 +7,7 @@ import { login, Repository } from './io/registry.ts';
 import type { RegistryOptions } from './io/registry-host.ts';
 import { searchRegistry } from './io/search.ts';
 import { isIndexDocument, parseConfig, parseManifest } from './manifest.ts';
-import { loginDomain, parseReference, type Reference } from './reference.ts';
+import { loginDomain } from './registry-names.ts';
 import type { ImageSource } from './source.ts';
 import type { FoundRepository, ImageProgress, Images, RegistryAuth } from './types.ts';
 

@@ -1,8 +1,8 @@
+import { normalisedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { danglingName, findImage, noSuchImage, planRemoval } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
-import { normalisedName, parseReference } from './reference.ts';
 import type { Images, RemovedImage } from './types.ts';
 import type { ImageUnpacker } from './unpacker.ts';
 

@@ -1,10 +1,10 @@
 import { parseDuration } from '../../shared/docker/duration.ts';
+import { parseSize } from '../../shared/docker/size.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { isImagePattern } from '../../shared/model/image/image-pattern.ts';
 import { isLogDriver } from '../../shared/model/logging/log-driver.ts';
-import { logNumber } from '../../shared/model/logging/log-number.ts';
 import { isForwardingOption } from '../../shared/model/logging/log-options.ts';
 import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
@@ -407,7 +407,7 @@ function integer(value: unknown): number {
 
 /** Parses a size, which is a number of bytes or a string with a unit such as `64M`. */
 function bytes(value: unknown): number {
-  const found = typeof value === 'string' ? logNumber(value) : positive(value);
+  const found = typeof value === 'string' ? parseSize(value) : positive(value);
   if (found !== undefined && found > 0) return found;
   throw new Error('expected a size, for example "64M"');
 }

@@ -1,4 +1,4 @@
-import { byteText } from '../../shared/docker/byte-text.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
 import type { AutoscalingJson, ReadingJson, RecordJson } from '../engine/types.ts';
 import { table } from '../terminal/table.ts';
 
@@ -201,9 +201,9 @@ export function quantity(value: number | undefined, name: string, effective: Eff
   if (effective[name]?.endsWith('%')) return `${round(value * 100)}%`;
   switch (name) {
     case 'memory':
-      return byteText(value);
+      return formatBinarySize(value);
     case 'network':
-      return `${byteText(value)}/s`;
+      return `${formatBinarySize(value)}/s`;
     case 'requests':
     case 'connections':
       return `${round(value)}/s`;

@@ -1,4 +1,5 @@
 import { isTree } from '../../shared/compose/reader.ts';
+import { DEFAULT_DOMAIN, qualifyReference } from '../../shared/docker/reference.ts';
 
 const DOCKER_HUB = 'https://index.docker.io/v1/';
 
@@ -16,7 +17,6 @@ export function imageOfCall(path: string, body: unknown): string | undefined {
 
 /** Returns the key under which `docker login` stores the credentials for an image's registry. */
 export function registryOf(image: string): string {
-  const [first = '', ...rest] = image.split('/');
-  const isHost = rest.length > 0 && /[.:]|^localhost$/.test(first);
-  return isHost && first !== 'docker.io' ? first : DOCKER_HUB;
+  const { domain } = qualifyReference(image);
+  return domain === DEFAULT_DOMAIN ? DOCKER_HUB : domain;
 }

@@ -1,3 +1,4 @@
+import { withTag } from '../../shared/docker/reference.ts';
 import type { Image } from './docker-types.ts';
 
 const NO_NAME = '<none>';
@@ -11,6 +12,5 @@ export function isLocal({ RepoDigests }: Image): boolean {
 
 /** Reports whether `reference` refers to the image. The reference is an image ID, or a name with an optional tag. */
 export function isCalled(image: Image, reference: string): boolean {
-  const name = /[:@][^/]*$/.test(reference) ? reference : `${reference}:latest`;
-  return image.Id === reference || namesOf(image).includes(name);
+  return image.Id === reference || namesOf(image).includes(withTag(reference));
 }

@@ -1,3 +1,4 @@
+import { withoutDigest } from '../../shared/docker/reference.ts';
 import type {
   ContainerJson,
   ImageJson,
@@ -53,7 +54,7 @@ export function serviceRows(services: readonly ServiceJson[]): Listing {
       service.Spec.Name,
       modeText(service),
       replicasText(service),
-      imageName(service.Spec.TaskTemplate.ContainerSpec.Image),
+      withoutDigest(service.Spec.TaskTemplate.ContainerSpec.Image),
       (service.Endpoint?.Ports ?? [])
         .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
         .join(', '),
@@ -88,7 +89,7 @@ export function taskRows(
       return [
         short(task.ID),
         shown,
-        imageName(task.Spec.ContainerSpec.Image),
+        withoutDigest(task.Spec.ContainerSpec.Image),
         hostnames.get(task.NodeID ?? '') ?? '',
         capital(task.DesiredState),
         `${capital(task.Status.State)} ${ageText(nowMs - Date.parse(task.Status.Timestamp))} ago`,
@@ -110,7 +111,7 @@ export function containerRows(containers: readonly ContainerJson[]): Listing {
     headings: ['CONTAINER ID', 'IMAGE', 'COMMAND', 'STATUS', 'NAMES'],
     rows: containers.map(({ Id, Image, Command, Status, Names }) => [
       short(Id),
-      imageName(Image),
+      withoutDigest(Image),
       `"${Command.slice(0, 30)}"`,
       Status,
       Names.map((name) => name.replace(/^\//, '')).join(','),
@@ -129,9 +130,4 @@ export function imageRows(images: readonly ImageJson[]): Listing {
       ]),
     ),
   };
-}
-
-/** Strips the pinned digest from an image reference, as docker does for display. */
-function imageName(image: string): string {
-  return image.replace(/@sha256:[0-9a-f]+$/, '');
 }

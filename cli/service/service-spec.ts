@@ -1,3 +1,5 @@
+import { splitReference } from '../../shared/docker/reference.ts';
+import { parseSize } from '../../shared/docker/size.ts';
 import type { ServiceSpecJson } from '../engine/types.ts';
 
 /** Flags of `service create`. */
@@ -81,10 +83,9 @@ function portOf(text: string): object {
 }
 
 function bytesOf(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)\s*([kmgt]?)b?$/i.exec(text);
-  if (match === null) throw new Error(`--limit-memory is a number with k, m or g, not "${text}"`);
-  const power = ['', 'k', 'm', 'g', 't'].indexOf((match[2] ?? '').toLowerCase());
-  return Math.round(Number(match[1]) * 1024 ** power);
+  const bytes = parseSize(text, Math.round);
+  if (bytes !== undefined) return bytes;
+  throw new Error(`invalid --limit-memory "${text}": use a size, for example 512m or 2GiB`);
 }
 
 function numberOf(flag: string, text: string): number {
@@ -115,8 +116,7 @@ export function scalePair(text: string): { service: string; replicas: number } {
 
 /** Returns the repository name for images built for a service, which is its current image without tag and digest. */
 export function imageRepository({ TaskTemplate }: ServiceSpecJson): string {
-  const name = TaskTemplate.ContainerSpec.Image.replace(/@.*$/, '');
-  return name.replace(/:[^/:]*$/, '');
+  return splitReference(TaskTemplate.ContainerSpec.Image).name;
 }
 
 export function withImage(spec: ServiceSpecJson, image: string): ServiceSpecJson {

@@ -1,4 +1,5 @@
 import { Entry, type Tree, wrong } from '../../shared/compose/reader.ts';
+import { splitReference } from '../../shared/docker/reference.ts';
 import type { BuildOptions } from '../build/build.ts';
 
 /** The `build:` section of a Compose service. */
@@ -43,7 +44,7 @@ export function buildsOfCompose(
         pull: flag('pull'),
       };
       const image = settings.at('image').isGiven ? settings.at('image').text : '';
-      const repository = image === '' ? `${project}-${service}` : image.replace(/:[^/:]*$/, '');
+      const repository = image === '' ? `${project}-${service}` : splitReference(image).name;
       return [{ service, repository, options }];
     },
   );

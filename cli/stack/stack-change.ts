@@ -8,10 +8,10 @@ import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
 import type { ServiceSpec } from '../../shared/compose/spec.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
+import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
-import { isSameImageName } from '../../shared/model/image/image-digest.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -239,9 +239,7 @@ async function withWantedImages(
       const now = live.get(spec.Name);
       const isNamedSo =
         now !== undefined &&
-        [imageOf(now), imageOf(now).replace(/@.*/, '')].some((name) =>
-          isSameImageName(name, image),
-        );
+        [imageOf(now), withoutDigest(imageOf(now))].some((name) => isSameImageName(name, image));
       if (resolve === 'never' || (resolve === 'changed' && isNamedSo)) {
         return isNamedSo ? withImage(spec, imageOf(now)) : spec;
       }

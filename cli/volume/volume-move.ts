@@ -1,4 +1,4 @@
-import { byteText } from '../../shared/docker/byte-text.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
 
 /** The response of `GET /nodes/NODE/volumes/NAME/state`. */
@@ -66,7 +66,9 @@ export function checkMove(volume: string, from: Asked, to: Asked): void {
     throw new Error(`containers on ${target} have a volume ${volume} already: ${names}`);
   }
   if (from.state.UsedBytes >= FreeBytes) {
-    const [needed, free] = [from.state.UsedBytes, FreeBytes].map((bytes) => byteText(bytes, ' '));
+    const [needed, free] = [from.state.UsedBytes, FreeBytes].map((bytes) =>
+      formatBinarySize(bytes, ' '),
+    );
     throw new Error(`no room on ${target}: volume ${volume} takes ${needed}, and ${free} are free`);
   }
 }

@@ -1,4 +1,4 @@
-import { byteText } from '../../shared/docker/byte-text.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 
 /** The unit in which a metric is displayed. */
@@ -30,9 +30,9 @@ export function quantity(value: number, unit: Unit): string {
     case 'cores':
       return `${round(value, 3)} cores`;
     case 'bytes':
-      return byteText(value, ' ');
+      return formatBinarySize(value, ' ');
     case 'bytes/s':
-      return `${byteText(value, ' ')}/s`;
+      return `${formatBinarySize(value, ' ')}/s`;
     case '/s':
       return `${round(value, 1)}/s`;
     case '':

@@ -1,6 +1,6 @@
 import { isObject } from '../../shared/codec.ts';
+import { repositoryOf } from '../../shared/docker/reference.ts';
 import type { ContainerSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { repositoryOf } from '../../shared/model/image/image-digest.ts';
 
 /**
  * Returns the stored registry login that an update to `image` inherits, or an empty string. With `isConfined`, the caller may

@@ -1,7 +1,7 @@
+import { digestOfName } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type { ImageSources } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { digestOfName } from '../../shared/model/image/image-digest.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../shared/random.ts';

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../shared/docker/duration.ts';
+import { parseLabelDuration } from '../../shared/docker/duration.ts';
 import {
   REBALANCE_AFTER_LABEL,
   REBALANCE_BUDGET_LABEL,
@@ -23,7 +23,7 @@ type Labels = Readonly<Record<string, string>>;
 const WORDS = {
   after: {
     read(text: string): number | undefined {
-      const afterMs = parseDuration(text);
+      const afterMs = parseLabelDuration(text);
       return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
         ? afterMs
         : undefined;

@@ -1,6 +1,6 @@
+import { withTag } from '../docker/reference.ts';
 import { messageOf } from '../errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
-import { withTag } from '../model/image/image-digest.ts';
 import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';

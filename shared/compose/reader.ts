@@ -1,4 +1,5 @@
 import { parseDuration } from '../docker/duration.ts';
+import { parseSize } from '../docker/size.ts';
 import { msToNs } from '../docker/units.ts';
 import { ShoalError } from '../errors.ts';
 
@@ -85,10 +86,9 @@ export class Entry {
 
   /** The value as a size such as `512m` or `1.5g`. A plain number means bytes. */
   get bytes(): number {
-    const match = /^(\d+(?:\.\d+)?) *([kmgt]?)(?:i?b)?$/i.exec(this.text.trim());
-    if (match === null) throw wrong(this.path, 'a size, for example 512m', this.value);
-    const power = ['', 'k', 'm', 'g', 't'].indexOf((match[2] ?? '').toLowerCase());
-    return Math.round(Number(match[1]) * 1024 ** power);
+    const bytes = parseSize(this.text.trim(), Math.round);
+    if (bytes !== undefined) return bytes;
+    throw wrong(this.path, 'a size, for example 512m', this.value);
   }
 
   get list(): readonly Entry[] {

@@ -1,5 +1,7 @@
+import { formatSingleUnitDuration } from '../docker/duration.ts';
+import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts';
+import { formatExactSize } from '../docker/size.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
-import { isSameImageName, withTag } from '../model/image/image-digest.ts';
 import { escaped } from './interpolate.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
@@ -121,9 +123,9 @@ function serviceTree(
 /** Returns the image name as written in the original Compose file, unless the image has been changed since. */
 function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
   const named = Labels?.[STACK_IMAGE_LABEL];
-  const live = TaskTemplate.ContainerSpec?.Image?.replace(/@sha256:.*$/, '');
-  const isSame =
-    named !== undefined && isSameImageName(withTag(named).replace(/@sha256:.*$/, ''), live ?? '');
+  const image = TaskTemplate.ContainerSpec?.Image;
+  const live = image === undefined ? undefined : withoutDigest(image);
+  const isSame = named !== undefined && isSameImageName(withoutDigest(withTag(named)), live ?? '');
   return isSame ? named : live;
 }
 
@@ -342,30 +344,10 @@ function resources(given: ResourcesSpec | undefined): Tree {
   });
 }
 
-const SIZES = [
-  ['g', 2 ** 30],
-  ['m', 2 ** 20],
-  ['k', 2 ** 10],
-] as const;
-
-/** Formats a size exactly, in the largest unit that divides it. */
-function sizeText(bytes: number): string {
-  const [unit, size] = SIZES.find(([, each]) => bytes % each === 0) ?? ['', 1];
-  return `${bytes / size}${unit}`;
-}
-
-const UNITS = [
-  ['h', 3_600e9],
-  ['m', 60e9],
-  ['s', 1e9],
-  ['ms', 1e6],
-  ['us', 1e3],
-] as const;
+const sizeText = (bytes: number) => formatExactSize(bytes, ['', 'k', 'm', 'g']);
 
 function duration(ns: number | undefined): string | undefined {
-  if (ns === undefined) return undefined;
-  const [unit, size] = UNITS.find(([, each]) => ns !== 0 && ns % each === 0) ?? ['ns', 1];
-  return ns === 0 ? '0s' : `${ns / size}${unit}`;
+  return ns === undefined ? undefined : formatSingleUnitDuration(ns);
 }
 
 /** Escapes dollar signs in all strings, so that they are not interpolated when the file is loaded. */

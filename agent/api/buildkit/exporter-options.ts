@@ -1,7 +1,7 @@
+import { parseReference } from '../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Exporter } from '../../../shared/gen/buildkit/control.ts';
 import type { Annotation } from '../../builder/types.ts';
-import { parseReference } from '../../image/reference.ts';
 import { notSupported } from '../engine/http.ts';
 
 const TYPES = ['moby', 'image', 'local', 'tar', 'docker', 'oci'] as const;

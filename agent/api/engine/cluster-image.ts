@@ -1,12 +1,13 @@
 import { sleep } from '../../../shared/clock.ts';
-import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { sameValue } from '../../../shared/model/equal.ts';
 import {
   digestOfName,
   isSameImageName,
+  withoutDigest,
   withTag,
-} from '../../../shared/model/image/image-digest.ts';
+} from '../../../shared/docker/reference.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { RegistryAuth } from '../../image/types.ts';
 import type { EngineDeps } from './deps.ts';
@@ -80,7 +81,7 @@ async function pin(
   const unchanged = { spec, warnings: [] };
   if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const current = before?.task?.container?.image ?? '';
-  const isSameTag = isSameImageName(current.replace(/@.*/, ''), name);
+  const isSameTag = isSameImageName(withoutDigest(current), name);
   if (before !== undefined && isSameTag && keepsTasks(before, spec, call)) {
     return { spec: withImageOf(before, spec), warnings: [] };
   }

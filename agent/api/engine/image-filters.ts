@@ -1,5 +1,5 @@
+import { familiarRepository, parseReference } from '../../../shared/docker/reference.ts';
 import { linearRegExp } from '../../../shared/io/linear-regexp.ts';
-import { familiarRepository, parseReference } from '../../image/reference.ts';
 import type { Image } from '../../image/types.ts';
 import { booleanIn, type Filters, labelsMatch, valuesIn } from './filters.ts';
 import { HttpError } from './http.ts';

@@ -1,5 +1,5 @@
 import { isObject } from '../../../shared/codec.ts';
-import { loginDomain } from '../../image/reference.ts';
+import { loginDomain } from '../../image/registry-names.ts';
 import type { RegistryAuth } from '../../image/types.ts';
 
 /**

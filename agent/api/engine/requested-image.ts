@@ -1,8 +1,8 @@
 // Terraform's Docker provider compares a service's image with the string that it sent, and plans an update if Shoal added a digest.
 // The provider identifies itself only by Go's default user agent, so all such clients read back the name that they sent.
+import { withTag } from '../../../shared/docker/reference.ts';
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { REQUESTED_IMAGE_LABEL } from '../../../shared/labels/names.ts';
-import { withTag } from '../../../shared/model/image/image-digest.ts';
 import type { Call } from './http.ts';
 
 /** Reports whether the client expects to read back the image name that it sent. */

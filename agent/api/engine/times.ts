@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../shared/docker/duration.ts';
+import { parseSignedDuration } from '../../../shared/docker/duration.ts';
 import { HttpError } from './http.ts';
 
 /**
@@ -8,7 +8,7 @@ import { HttpError } from './http.ts';
 export function parseTime(name: string, raw: string | null, nowMs: number): number | undefined {
   if (raw === null || raw === '' || raw === '0') return undefined;
   if (/^-?\d{1,19}(\.\d+)?$/.test(raw)) return Number(raw) * 1000;
-  const duration = parseDuration(raw);
+  const duration = parseSignedDuration(raw);
   if (duration !== undefined) return nowMs - duration;
   const at = /^\d{4}-\d{2}-\d{2}/.test(raw) ? Date.parse(raw) : Number.NaN;
   if (Number.isNaN(at)) {

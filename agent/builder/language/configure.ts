@@ -1,6 +1,7 @@
+import { formatGoDuration } from '../../../shared/docker/duration.ts';
 import { signalNumber } from '../../../shared/model/container/signal.ts';
 import { type ExpandOptions, expand, expandWords, type Lookup } from './expand.ts';
-import { goDuration, plainList, quotedList } from './go-text.ts';
+import { plainList, quotedList } from './go-text.ts';
 import type { Command, InstructionOf, Pair } from './instructions.ts';
 import { exposedPorts } from './ports.ts';
 import { refusal } from './source.ts';
@@ -107,6 +108,6 @@ export function withShell(state: StageState, command: Command): string[] {
 
 function healthText({ test, times }: InstructionOf<'healthcheck'>): string {
   const names = ['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const;
-  const shown = names.map((name) => `${name}:${goDuration(times[name] ?? 0)}`);
+  const shown = names.map((name) => `${name}:${formatGoDuration(times[name] ?? 0)}`);
   return `{Test:${plainList(test)} ${shown.join(' ')} Retries:${times.Retries ?? 0}}`;
 }

@@ -1,5 +1,5 @@
+import { parseReference } from '../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { parseReference } from '../../image/reference.ts';
 import type { Warning } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 import type { Known } from './base-images.ts';

@@ -1,5 +1,5 @@
+import type { IgnoreRules } from '../../../shared/docker/dockerignore.ts';
 import type { Dockerfile } from './dockerfile.ts';
-import type { IgnoreRules } from './ignore.ts';
 import type { Instruction, InstructionOf } from './instructions.ts';
 import { isSecretName } from './secret-name.ts';
 import type { Stage } from './stages.ts';

@@ -1,3 +1,4 @@
+import { parseSize } from '../../../shared/docker/size.ts';
 import type { FilesFrom, RunMount } from '../plan-types.ts';
 import { didYouMean } from './flags.ts';
 import { inFolder, insideRoot } from './paths.ts';
@@ -204,12 +205,9 @@ function numberOf(fields: Fields, key: string, radix: 8 | 10): number | undefine
   return value;
 }
 
-const UNITS = ['', 'k', 'm', 'g', 't', 'p'];
-
 function sizeOf(text: string | undefined): { sizeBytes?: number } {
   if (text === undefined) return {};
-  const [, amount = '', unit = ''] = /^(\d{1,15}(?:\.\d{1,9})?) ?([kmgtp]?)i?b?$/i.exec(text) ?? [];
-  if (amount === '') throw refusal(`invalid value for size: ${text}`);
-  const sizeBytes = Math.floor(Number(amount) * 1024 ** UNITS.indexOf(unit.toLowerCase()));
+  const sizeBytes = parseSize(text);
+  if (sizeBytes === undefined) throw refusal(`invalid value for size: ${text}`);
   return sizeBytes === 0 ? {} : { sizeBytes };
 }

@@ -1,5 +1,9 @@
+import {
+  familiarRepository,
+  parseReference,
+  type Reference,
+} from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
-import { familiarRepository, parseReference, type Reference } from '../../image/reference.ts';
 import type { FilesFrom } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 import { type Platform, platformName } from './platform.ts';

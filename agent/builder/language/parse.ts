@@ -1,4 +1,5 @@
 import { parseDuration } from '../../../shared/docker/duration.ts';
+import { msToNs } from '../../../shared/docker/units.ts';
 import { didYouMean, readFlags } from './flags.ts';
 import { type Heredoc, heredocWord } from './heredocs.ts';
 import type { Command, HealthTimes, Instruction, InstructionBody, Pair } from './instructions.ts';
@@ -215,7 +216,6 @@ const TIMES = {
   'start-period': 'StartPeriod',
   'start-interval': 'StartInterval',
 } as const;
-const NS_PER_MS = 1e6;
 
 function healthcheck(parts: Parts): InstructionBody {
   const [, word = '', rest = ''] = /^(\S+)\s*([\s\S]*)$/.exec(parts.rest) ?? [];
@@ -245,12 +245,12 @@ function healthTimes(given: readonly string[]): HealthTimes {
   const times: { -readonly [Name in keyof HealthTimes]: HealthTimes[Name] } = {};
   for (const [flag, name] of Object.entries(TIMES)) {
     const value = flags[flag as keyof typeof TIMES];
-    if (value === undefined || value === '' || value === '0') continue;
+    if (value === undefined || value === '') continue;
     const ms = parseDuration(value);
     if (ms === undefined)
       throw refusal(`time: invalid duration "${value}" for --${flag}: use a unit, as in 30s`);
     if (ms > 0 && ms < 1) throw refusal(`Interval "${flag}" cannot be less than 1ms`);
-    if (ms > 0) times[name] = Math.round(ms * NS_PER_MS);
+    if (ms > 0) times[name] = msToNs(ms);
   }
   if (retries !== undefined && retries !== '') {
     if (/^-\d+$/.test(retries)) throw refusal(`--retries cannot be negative (${retries})`);

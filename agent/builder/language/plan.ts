@@ -1,10 +1,10 @@
+import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import type { Plan } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 import type { Known, NeededImage } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { checkFrontEnd } from './front-end.ts';
 import { givenArg, targetPlatform } from './global-args.ts';
-import { parseIgnore } from './ignore.ts';
 import { lintFile, lintStage } from './lint.ts';
 import { lintFrom, unusedArgs } from './lint-args.ts';
 import { Planner } from './planner.ts';

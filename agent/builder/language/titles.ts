@@ -1,4 +1,4 @@
-import { normalisedName, parseReference } from '../../image/reference.ts';
+import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
 import { expand, type Lookup } from './expand.ts';
 import { heredocWord, textOf } from './heredocs.ts';
 import type { Instruction } from './instructions.ts';

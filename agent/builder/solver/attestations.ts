@@ -1,3 +1,4 @@
+import { splitReference } from '../../../shared/docker/reference.ts';
 import { sha256 } from '../../image/io/digest.ts';
 import { type Descriptor, OCI_CONFIG } from '../../image/manifest.ts';
 import type { BuildRequest } from '../types.ts';
@@ -123,8 +124,7 @@ function digestOf(digest: string): object {
 
 /** Returns the package URL of an image, such as `pkg:docker/alpine@3?platform=linux%2Famd64`. */
 function purl(reference: string, platform: string): string {
-  const [, path = reference, tag = 'latest'] =
-    /^(.+?)(?::([^/:@]+))?(?:@.*)?$/.exec(reference) ?? [];
-  const escaped = path.split('/').map(encodeURIComponent).join('/');
+  const { name, tag = 'latest' } = splitReference(reference);
+  const escaped = name.split('/').map(encodeURIComponent).join('/');
   return `pkg:docker/${escaped}@${tag}?platform=${encodeURIComponent(platform)}`;
 }

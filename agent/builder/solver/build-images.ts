@@ -1,4 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
+import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
@@ -6,7 +7,6 @@ import { sha256 } from '../../image/io/digest.ts';
 import type { ImageContent } from '../../image/io/image-store.ts';
 import { documentFrom } from '../../image/io/loose-layers.ts';
 import { isIndexDocument, parseJson, parseManifest } from '../../image/manifest.ts';
-import { normalisedName, parseReference } from '../../image/reference.ts';
 import type { FetchedManifest, ImageSource } from '../../image/source.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, ImageProgress } from '../../image/types.ts';

@@ -1,4 +1,4 @@
-import { PathPattern } from '../language/path-pattern.ts';
+import { PathPattern } from '../../../shared/docker/path-pattern.ts';
 
 /**
  * Reports whether a file name matches a pattern in the syntax of Go's path.Match, which supports `*`, `?`, `[a-z]` and

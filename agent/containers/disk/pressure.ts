@@ -1,4 +1,4 @@
-import { byteText } from '../../../shared/docker/byte-text.ts';
+import { formatBinarySize } from '../../../shared/docker/size.ts';
 
 /** Usage of the file system that holds `path`. */
 export type DiskUsage = Readonly<{
@@ -61,7 +61,7 @@ export function pressureReason(disk: DiskStatus, settings: PressureSettings): st
   const { path, causes } = disk;
   if (causes.includes('read-only')) return `the disk of ${path} is read-only`;
   if (causes.includes('space')) {
-    return `the disk of ${path} is low on space (minimum ${byteText(minFreeBytes(disk, settings), ' ')} free)`;
+    return `the disk of ${path} is low on space (minimum ${formatBinarySize(minFreeBytes(disk, settings), ' ')} free)`;
   }
   if (causes.includes('inodes')) {
     return `the disk of ${path} is low on inodes (minimum ${minFreeInodes(disk, settings)} free)`;
@@ -77,7 +77,7 @@ export function remedyFor({ isWritable }: DiskUsage): string {
 export function usageText(disk: DiskUsage): string {
   if (!disk.isWritable) return `the disk of ${disk.path} is read-only`;
   const inodes = disk.totalInodes === 0 ? '' : ` and ${disk.freeInodes} inodes`;
-  return `the disk of ${disk.path} has ${byteText(disk.freeBytes, ' ')}${inodes} free`;
+  return `the disk of ${disk.path} has ${formatBinarySize(disk.freeBytes, ' ')}${inodes} free`;
 }
 
 function minFreeBytes({ totalBytes }: DiskUsage, { minFree }: PressureSettings): number {

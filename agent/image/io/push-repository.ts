@@ -1,7 +1,8 @@
+import type { Reference } from '../../../shared/docker/reference.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type HttpRequest, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import type { Descriptor } from '../manifest.ts';
-import { type Reference, registryName } from '../reference.ts';
+import { registryName } from '../registry-names.ts';
 import type { BlobSource, BlobTarget } from '../source.ts';
 import type { RegistryAuth } from '../types.ts';
 import { credentialSources, registryMessage } from './registry.ts';

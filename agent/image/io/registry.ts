@@ -1,3 +1,8 @@
+import {
+  familiarFull,
+  familiarRepository,
+  type Reference,
+} from '../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { bodyOf, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import { isForRegistry } from '../auth.ts';
@@ -9,7 +14,7 @@ import {
   OCI_INDEX,
   OCI_MANIFEST,
 } from '../manifest.ts';
-import { familiarFull, familiarRepository, type Reference, registryName } from '../reference.ts';
+import { registryName } from '../registry-names.ts';
 import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
 import type { RegistryAuth } from '../types.ts';
 import { sha256 } from './digest.ts';

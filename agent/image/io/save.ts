@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
+import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
 import { OCI_INDEX, OCI_MANIFEST } from '../manifest.ts';
-import { normalisedName, parseReference } from '../reference.ts';
 import { sha256 } from './digest.ts';
 import type { ImageContent, ImageStore } from './image-store.ts';
 import { manifestDocument } from './load.ts';

@@ -1,5 +1,9 @@
+import {
+  familiarRepository,
+  parseReference,
+  type Reference,
+} from '../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { familiarRepository, parseReference, type Reference } from '../reference.ts';
 import type { Image, RegistryAuth } from '../types.ts';
 import { holdsFor, type ImagePolicy, type ScanPolicy } from './policy.ts';
 import {

@@ -1,7 +1,7 @@
+import { parseReference } from '../../../shared/docker/reference.ts';
 import type { ImagePolicy as ClusterImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
 import { severityNamed } from '../../../shared/scan/scan.ts';
 import type { Severity } from '../../../shared/scan/severity.ts';
-import { parseReference } from '../reference.ts';
 import type { Image } from '../types.ts';
 
 /** Restricts which images can run. An image must pass every check that the policy configures. */

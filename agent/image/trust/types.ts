@@ -1,5 +1,5 @@
+import type { Reference } from '../../../shared/docker/reference.ts';
 import type { ImageNeighbours } from '../peers/types.ts';
-import type { Reference } from '../reference.ts';
 import type { Image, RegistryAuth } from '../types.ts';
 import type { Signature } from './signature.ts';
 

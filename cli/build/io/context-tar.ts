@@ -2,8 +2,14 @@ import { lstat, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { Pack } from 'tar-stream';
+import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
-import { type IgnoreRules, parseIgnoreFile } from '../ignore-file.ts';
+
+type ContextFilter = Readonly<{
+  ignores(path: string): boolean;
+  /** Reports whether an ignored directory must still be traversed, because a path under it can be included. */
+  looksInto(directory: string): boolean;
+}>;
 
 /** Packs a build context as `docker build` does, omitting the paths that `.dockerignore` excludes. */
 export async function contextTar(folder: string, dockerfile: string): Promise<Readable> {
@@ -12,13 +18,13 @@ export async function contextTar(folder: string, dockerfile: string): Promise<Re
     join(folder, `${dockerfile}.dockerignore`),
     join(folder, '.dockerignore'),
   ]);
-  const rules = parseIgnoreFile(ignore);
+  const rules = parseIgnore(ignore, 'cli');
   // The daemon needs these files even if they are ignored. It keeps ignored ones out of the image.
   const always = new Set([dockerfile, `${dockerfile}.dockerignore`, '.dockerignore']);
-  const chosen: IgnoreRules = {
-    ignores: (path) => !always.has(path) && rules.ignores(path),
+  const chosen: ContextFilter = {
+    ignores: (path) => !always.has(path) && rules.isIgnored(path),
     looksInto: (path) =>
-      rules.looksInto(path) || [...always].some((each) => each.startsWith(`${path}/`)),
+      !rules.canSkip(path) || [...always].some((each) => each.startsWith(`${path}/`)),
   };
   return tarOf((tar) => addFolder(tar, folder, '', chosen));
 }
@@ -38,7 +44,12 @@ async function firstText(paths: readonly string[]): Promise<string> {
   return '';
 }
 
-async function addFolder(tar: Pack, root: string, path: string, rules: IgnoreRules): Promise<void> {
+async function addFolder(
+  tar: Pack,
+  root: string,
+  path: string,
+  rules: ContextFilter,
+): Promise<void> {
   for (const name of (await readdir(join(root, path))).sort()) {
     const here = path === '' ? name : `${path}/${name}`;
     const isIgnored = rules.ignores(here);

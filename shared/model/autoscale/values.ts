@@ -1,5 +1,6 @@
-import { parseDuration } from '../../docker/duration.ts';
-import { KIB, MIB, msToNs, NS_PER_MS } from '../../docker/units.ts';
+import { formatCompactDuration, parseLabelDuration } from '../../docker/duration.ts';
+import { formatExactSize, parseLabelSize } from '../../docker/size.ts';
+import { msToNs } from '../../docker/units.ts';
 import type { ScalingPolicy } from '../../gen/shoal/v1/autoscale.ts';
 
 /** The parser and formatter for one type of setting value. `write(read(text))` is equivalent to `text`. */
@@ -55,33 +56,13 @@ export const amount: Words<number> = {
 /** A Go duration, parsed to nanoseconds. */
 export const duration: Words<number> = {
   read(text) {
-    const lengthMs = text === '0' ? 0 : parseDuration(text);
+    const lengthMs = text === '0' ? 0 : parseLabelDuration(text);
     const lengthNs = lengthMs === undefined ? undefined : msToNs(lengthMs);
     return Number.isSafeInteger(lengthNs) ? lengthNs : undefined;
   },
-  write: writeDuration,
+  write: formatCompactDuration,
   expected: 'a duration, like 30s or 5m',
 };
-
-const STEPS: readonly (readonly [unit: string, lengthNs: number])[] = [
-  ['h', 3_600_000 * NS_PER_MS],
-  ['m', 60_000 * NS_PER_MS],
-  ['s', 1_000 * NS_PER_MS],
-  ['ms', NS_PER_MS],
-  ['us', 1_000],
-  ['ns', 1],
-];
-
-function writeDuration(lengthNs: number): string {
-  let rest = lengthNs;
-  let text = '';
-  for (const [unit, stepNs] of STEPS) {
-    const whole = Math.floor(rest / stepNs);
-    if (whole > 0) text += `${whole}${unit}`;
-    rest -= whole * stepNs;
-  }
-  return text === '' ? '0s' : text;
-}
 
 /** Removes floating-point noise. For example, 0.07 * 100 is 7.000000000000001. */
 const rounded = (value: number) => Number(value.toPrecision(15));
@@ -103,32 +84,10 @@ export const share: Words<number> = {
   expected: 'a percentage, like 10%',
 };
 
-const SIZES: readonly (readonly [unit: string, bytes: number])[] = [
-  ['TiB', MIB * MIB],
-  ['GiB', KIB * MIB],
-  ['MiB', MIB],
-  ['KiB', KIB],
-  ['B', 1],
-];
-
-/**
- * A size in bytes. The unit is required, because a bare `80` is unlikely to mean 80 bytes. As in Docker, `m`, `MB` and
- * `MiB` are equivalent.
- */
+/** A size in bytes. As in Docker, `m`, `MB` and `MiB` are equivalent. */
 const size: Words<number> = {
-  read(text) {
-    const match = /^([\d.e+]+?)\s*(?:([kmgt])(?:i?b)?|b)$/i.exec(text);
-    const value = numberIn(match?.[1]);
-    if (value === undefined) return undefined;
-    return value * KIB ** ['', 'k', 'm', 'g', 't'].indexOf((match?.[2] ?? '').toLowerCase());
-  },
-  write(bytes) {
-    const [unit, unitBytes] = SIZES.find(([, each]) => bytes >= each && bytes % each === 0) ?? [
-      'B',
-      1,
-    ];
-    return `${bytes / unitBytes}${unit}`;
-  },
+  read: parseLabelSize,
+  write: (bytes) => formatExactSize(bytes),
   expected: 'a size, like 512MiB',
 };
 

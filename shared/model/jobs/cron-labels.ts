@@ -1,4 +1,4 @@
-import { parseDuration } from '../../docker/duration.ts';
+import { parseLabelDuration } from '../../docker/duration.ts';
 import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
 import { CRON_PREFIX, CRON_SCHEDULE_LABEL } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
@@ -54,7 +54,7 @@ const WORDS = {
   } satisfies Words<CronSettings['concurrency']>,
   'catch-up': {
     read(text) {
-      const lengthMs = parseDuration(text);
+      const lengthMs = parseLabelDuration(text);
       return lengthMs !== undefined && lengthMs >= MINUTE_MS && lengthMs <= 31 * DAY_MS
         ? lengthMs
         : undefined;

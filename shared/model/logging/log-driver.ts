@@ -1,3 +1,5 @@
+import { parseSize } from '../../docker/size.ts';
+import { MIB } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import type { LogDriver } from '../../gen/shoal/v1/objects.ts';
 import {
@@ -18,7 +20,6 @@ import {
 export const LOG_DRIVERS = ['json-file', 'local', 'none', ...FORWARDING_DRIVERS] as const;
 export type LogDriverName = (typeof LOG_DRIVERS)[number];
 
-const MIB = 1024 * 1024;
 const LOCAL = { maxBytes: 20 * MIB, maxFiles: 5 };
 const KEPT = {
   'json-file': { maxBytes: 10 * MIB, maxFiles: 3 },
@@ -72,8 +73,8 @@ export function logKept(
     driver === 'local' ? options.compress !== 'false' : isOn(options[`${prefix}compress`]);
   const neverWaits = driver !== 'none' && options.mode === 'non-blocking';
   return {
-    logMaxBytes: size === UNLIMITED_LOG ? 0 : (logNumber(size) ?? maxBytes),
-    logMaxFiles: logNumber(options[`${prefix}${COUNT_OPTION}`] ?? '') ?? maxFiles,
+    logMaxBytes: size === UNLIMITED_LOG ? 0 : (parseSize(size) ?? maxBytes),
+    logMaxFiles: logNumber(COUNT_OPTION, options[`${prefix}${COUNT_OPTION}`] ?? '') ?? maxFiles,
     ...(isCompressed && { logCompress: true }),
     ...(neverWaits && { logBufferBytes: logBufferBytes(options) }),
   };
@@ -81,7 +82,7 @@ export function logKept(
 
 /** Returns the buffer size for a log with `mode=non-blocking`. */
 export function logBufferBytes(options: Readonly<Record<string, string>>): number {
-  return logNumber(options['max-buffer-size'] ?? '') ?? MIB;
+  return parseSize(options['max-buffer-size'] ?? '') ?? MIB;
 }
 
 /** Reports whether Docker's `local` and `json-file` drivers support an option. */
@@ -148,7 +149,7 @@ export function checkLogDriver(field: string, driver: LogDriver | undefined): vo
     if (!KNOWN_OPTIONS.includes(option)) {
       throw refuse(`unknown log opt '${option}' for log driver local`);
     }
-    if (isKeptLogOption(option) && logNumber(value) === undefined) {
+    if (isKeptLogOption(option) && logNumber(option, value) === undefined) {
       const example = option === SIZE_OPTION ? '10m' : '3';
       throw refuse(
         `invalid value for ${option}: ${JSON.stringify(value)}: use for example ${example}`,

@@ -1,12 +1,11 @@
+import { parseSize } from '../../docker/size.ts';
+
 /**
- * Parses a `max-size` value (10k, 5m, 1g) to bytes, or a `max-file` value to a count. Returns undefined if it is
- * invalid.
+ * Parses the value of a numeric log option. `max-file` and `cache-max-file` are counts, and the other options are sizes
+ * in bytes. Returns undefined if the value is invalid.
  */
-export function logNumber(value: string): number | undefined {
-  const match = /^(\d+)([kmgt]?)b?$/i.exec(value);
-  if (match === null) return undefined;
-  const unit =
-    { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 }[(match[2] ?? '').toLowerCase()] ??
-    1;
-  return Number(match[1]) * unit;
+export function logNumber(option: string, value: string): number | undefined {
+  // A count must be an integer. It can have a unit, because stored services can have a count such as `1k`.
+  if (option.endsWith('max-file') && !/^\+?\d+[kmgt]?b?$/i.test(value)) return undefined;
+  return parseSize(value);
 }

@@ -204,7 +204,7 @@ export function wrongLogMode(options: Options): string | undefined {
 
 function wrongNumber(options: Options, name: string): string | undefined {
   const value = options[name];
-  return value !== undefined && !logNumber(value)
+  return value !== undefined && !logNumber(name, value)
     ? `invalid value for ${name}: "${value}"`
     : undefined;
 }

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../docker/duration.ts';
+import { parseLabelDuration } from '../../docker/duration.ts';
 import { DRAIN_DELAY_LABEL } from '../../labels/names.ts';
 
 /** The maximum is one hour. For longer shutdowns, use the stop grace period of the process. */
@@ -10,6 +10,6 @@ const MOST_MS = 3_600_000;
 export function drainDelayMs(labels: Readonly<Record<string, string>>): number | undefined {
   const raw = labels[DRAIN_DELAY_LABEL];
   if (raw === undefined) return 0;
-  const delayMs = parseDuration(raw);
+  const delayMs = parseLabelDuration(raw);
   return delayMs === undefined || delayMs > MOST_MS ? undefined : delayMs;
 }

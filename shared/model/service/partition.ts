@@ -1,4 +1,4 @@
-import { parseDuration } from '../../docker/duration.ts';
+import { parseLabelDuration } from '../../docker/duration.ts';
 import { PARTITION_LABEL } from '../../labels/names.ts';
 
 /**
@@ -33,7 +33,7 @@ function read(text: string): PartitionPolicy | undefined {
   const [word = '', time = '', ...more] = text.trim().split(/\s+/);
   if (word === 'keep' && time === '') return KEEP;
   if ((word !== 'stop-after' && word !== 'replace-after') || more.length > 0) return undefined;
-  const afterMs = parseDuration(time);
+  const afterMs = parseLabelDuration(time);
   return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
     ? { kind: word, afterMs }
     : undefined;

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../docker/duration.ts';
+import { parseLabelDuration } from '../../docker/duration.ts';
 import {
   PRE_STOP_LABEL,
   UPDATE_CANARY_LABEL,
@@ -23,7 +23,7 @@ type Labels = Readonly<Record<string, string>>;
 const WORDS = {
   deadline: {
     read(text: string): number | undefined {
-      const lengthMs = parseDuration(text);
+      const lengthMs = parseLabelDuration(text);
       return lengthMs !== undefined && lengthMs >= SECOND_MS && lengthMs <= DAY_MS
         ? lengthMs
         : undefined;

@@ -7,8 +7,8 @@ import { PushRepository } from '../../../agent/image/io/push-repository.ts';
 import { Repository, type StoredDocuments } from '../../../agent/image/io/registry.ts';
 import type { RegistryOptions } from '../../../agent/image/io/registry-host.ts';
 import { retrying } from '../../../agent/image/io/retrying.ts';
-import { parseReference } from '../../../agent/image/reference.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import { parseReference } from '../../../shared/docker/reference.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { FakeRegistry, refuse } from '../../support/fake-registry.ts';
 

@@ -3,10 +3,15 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { parseIgnoreFile } from '../../../cli/build/ignore-file.ts';
 import { contextTar } from '../../../cli/build/io/context-tar.ts';
 import { buildsOfCompose } from '../../../cli/stack/compose-file.ts';
+import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { loadFiles } from '../../support/compose.ts';
+
+function ignoredBy(text: string): (path: string) => boolean {
+  const rules = parseIgnore(text, 'cli');
+  return (path) => rules.isIgnored(path);
+}
 
 const IGNORED: readonly (readonly [rules: string, ignored: string, kept: string])[] = [
   ['a', 'a a/b', 'b b/a ab'],
@@ -23,11 +28,14 @@ const IGNORED: readonly (readonly [rules: string, ignored: string, kept: string]
   ['a[^b]e', 'ace', 'abe'],
   ['a.b+c', 'a.b+c', 'axbc'],
   ['a\\*', 'a*', 'ab'],
+  ['logs/**.txt', 'logs/a.txt logs/a/b.txt', 'a.txt logs/a.md'],
+  ['a[^x]c', 'abc a/c', 'axc'],
+  ['../secret', 'secret', 'a/secret'],
   [' x \r\n#y\n\n!', 'x', '#y y'],
 ];
 for (const [rules, ignored, kept] of IGNORED) {
   test(`.dockerignore: ${JSON.stringify(rules)}`, (t) => {
-    const { ignores } = parseIgnoreFile(rules);
+    const ignores = ignoredBy(rules);
     t.deepEqual(
       ignored.split(' ').filter((path) => !ignores(path)),
       [],
@@ -133,7 +141,7 @@ test('buildsOfCompose() reads what services are built from', (t) => {
 });
 
 test('an ignore pattern with many wildcards does not backtrack', (t) => {
-  const { ignores } = parseIgnoreFile(`${'*a'.repeat(30)}b`);
+  const ignores = ignoredBy(`${'*a'.repeat(30)}b`);
   t.false(ignores('a'.repeat(200)));
   t.true(ignores(`${'a'.repeat(200)}b`));
 });

@@ -11,6 +11,8 @@ test('the registry of an image is named as docker login names it', (t) => {
     ['web:1', hub],
     ['team/web', hub],
     ['docker.io/team/web', hub],
+    ['index.docker.io/team/web', hub],
+    ['Registry/web', 'Registry'],
     ['registry.example/web:1', 'registry.example'],
     ['localhost:5000/web', 'localhost:5000'],
   ] as const) {

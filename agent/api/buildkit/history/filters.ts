@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../../shared/docker/duration.ts';
+import { parseSignedDuration } from '../../../../shared/docker/duration.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Timestamp } from '../../../../shared/gen/buildkit/common.ts';
 import type { BuildHistoryRecord } from '../../../../shared/gen/buildkit/control.ts';
@@ -63,7 +63,7 @@ function conditionOf(text: string, nowMs: number): Condition {
 
 /** Parses the bound of a comparison. A time can be a timestamp or a duration before now. */
 function boundOf(field: string, value: string, nowMs: number): number | undefined {
-  const ms = parseDuration(value);
+  const ms = parseSignedDuration(value);
   if (field === 'duration') return ms;
   const at = ms === undefined ? Date.parse(value) : nowMs - ms;
   return Number.isNaN(at) ? undefined : at;

@@ -1,9 +1,9 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { ignorePatterns } from '../../../../shared/docker/dockerignore.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Contexts, FetchedContext } from '../../../builder/context/types.ts';
-import { ignorePatterns } from '../../../builder/language/ignore.ts';
 import type { BuildRequest, ContextFiles, NamedContext } from '../../../builder/types.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import { notSupported } from '../../engine/http.ts';

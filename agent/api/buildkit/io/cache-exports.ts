@@ -1,9 +1,9 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { parseReference } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { CacheOptionsEntry } from '../../../../shared/gen/buildkit/control.ts';
 import type { Built } from '../../../builder/types.ts';
 import { sha256 } from '../../../image/io/digest.ts';
-import { parseReference } from '../../../image/reference.ts';
 import type { LayersTarget } from '../../../image/source.ts';
 import type { BuildsDeps } from '../builds.ts';
 import { internalStep } from '../internal-step.ts';

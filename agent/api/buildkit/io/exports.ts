@@ -1,11 +1,11 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { parseReference } from '../../../../shared/docker/reference.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
 import type { Built } from '../../../builder/types.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { sha256 } from '../../../image/io/digest.ts';
-import { parseReference } from '../../../image/reference.ts';
 import type { Images } from '../../../image/types.ts';
 import { publishBuilt } from '../../engine/build/image-events.ts';
 import type { EngineDeps } from '../../engine/deps.ts';

@@ -1,4 +1,4 @@
-import { familiarName, parseReference } from '../../../image/reference.ts';
+import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
 import type { EngineDeps } from '../deps.ts';
 
 /** Publishes the events of a finished build: `create` for the image, and `tag` for each name. */

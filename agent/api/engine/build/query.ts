@@ -1,7 +1,7 @@
 import { isObject } from '../../../../shared/codec.ts';
+import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
 import type { BuildLimits, BuildRequest } from '../../../builder/types.ts';
 import { parsePlatform } from '../../../image/manifest.ts';
-import { familiarName, parseReference } from '../../../image/reference.ts';
 import { HttpError, isTrue } from '../http.ts';
 import { buildLimits } from './limits.ts';
 

@@ -1,3 +1,4 @@
+import { humanDuration } from '../../../../shared/docker/duration.ts';
 import type { HealthView } from '../../../containers/common/health-book.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
@@ -11,7 +12,6 @@ import {
   networksJson,
   requestedMacAddress,
 } from './container-networks.ts';
-import { humanDuration } from './human.ts';
 import { healthcheckJson } from './image.ts';
 import { rfc3339 } from './meta.ts';
 import { portMapJson, portsJson } from './ports.ts';

@@ -1,6 +1,6 @@
 import { struct, text } from '../../../../shared/codec.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { loginDomain } from '../../../image/reference.ts';
+import { loginDomain } from '../../../image/registry-names.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { withDeadline } from './common.ts';

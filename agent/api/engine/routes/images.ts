@@ -1,8 +1,8 @@
 import { Channel } from '../../../../shared/channel.ts';
+import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { applyChanges } from '../../../builder/language/changes.ts';
 import type { Platform } from '../../../image/manifest.ts';
-import { familiarName, parseReference } from '../../../image/reference.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image, ImageProgress, RegistryAuth } from '../../../image/types.ts';
 import { matchesPlatform } from '../../../image/variants.ts';

@@ -4,7 +4,7 @@ import { BuildError } from '../../../builder/errors.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import type { ImageProgress } from '../../../image/types.ts';
 import type { Reply } from '../http.ts';
-import { progressBar } from '../json/human.ts';
+import { progressBar } from '../json/progress-bar.ts';
 
 /** Maximum number of lines queued for a slow reader. Further progress lines are dropped, but results never are. */
 export const QUEUED_LINES = 512;

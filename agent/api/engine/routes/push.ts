@@ -1,6 +1,6 @@
 import { Channel } from '../../../../shared/channel.ts';
+import { familiarRepository, parseReference } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { familiarRepository, parseReference } from '../../../image/reference.ts';
 import type { PushedImage, RegistryAuth } from '../../../image/types.ts';
 import { platformText } from '../../../image/variants.ts';
 import type { EngineDeps } from '../deps.ts';

@@ -7,6 +7,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
+import { IgnoreRules, ignorePatterns } from '../../../../shared/docker/dockerignore.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -14,7 +15,6 @@ import { unreachable } from '../../../../shared/unreachable.ts';
 import { placeIn, readUserFiles } from '../../../containers/runtime/io/user-files.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { sha256 } from '../../../image/io/digest.ts';
-import { IgnoreRules, ignorePatterns } from '../../language/ignore.ts';
 import type { CopySource, CopyStep, FilesFrom, Step } from '../../plan-types.ts';
 import type { BuildRequest, ContextFiles } from '../../types.ts';
 import { CommandFailedError } from '../command-failed.ts';

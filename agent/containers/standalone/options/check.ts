@@ -1,3 +1,4 @@
+import { parseSize } from '../../../../shared/docker/size.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { healthcheckProblem } from '../../../../shared/model/container/healthcheck.ts';
 import { signalNumber } from '../../../../shared/model/container/signal.ts';
@@ -116,7 +117,8 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
     `unknown log opt '${unknown}' for ${name || 'json-file'} log driver`,
   );
   const wrong = Object.entries(options).find(
-    ([option, value]) => isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(value),
+    ([option, value]) =>
+      isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(option, value),
   );
   refuseIf(
     wrong !== undefined,
@@ -130,7 +132,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
 function checkStorage(options: HostConfigRequest['storageOpt']): void {
   for (const [name, value] of Object.entries(options)) {
     refuseIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
-    refuseIf(!logNumber(value), `invalid size: '${value}': expected a size such as size=10G`);
+    refuseIf(!parseSize(value), `invalid size: '${value}': expected a size such as size=10G`);
   }
 }
 

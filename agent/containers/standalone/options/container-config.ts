@@ -1,3 +1,4 @@
+import { parseSize } from '../../../../shared/docker/size.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import {
   checkMergedLogOptions,
@@ -6,7 +7,6 @@ import {
   logKept,
   storedLogOptions,
 } from '../../../../shared/model/logging/log-driver.ts';
-import { logNumber } from '../../../../shared/model/logging/log-number.ts';
 import { hasLogOption } from '../../../../shared/model/logging/log-options.ts';
 import type { Image } from '../../../image/types.ts';
 import type { HostNameFiles } from '../../common/name-files.ts';
@@ -232,7 +232,7 @@ function networkOf({ config, hostConfig: { networkMode } }: CreateRequest): Cont
 
 /** Returns the storage limit. `checkRequest` has already validated it. */
 function storageOf({ storageOpt }: HostConfigRequest): Pick<ContainerConfig, 'storageBytes'> {
-  const [storageBytes] = Object.values(storageOpt).map(logNumber);
+  const [storageBytes] = Object.values(storageOpt).map((size) => parseSize(size));
   return storageBytes === undefined ? {} : { storageBytes };
 }
 

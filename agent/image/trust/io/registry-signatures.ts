@@ -1,10 +1,10 @@
+import type { Reference } from '../../../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { sha256 } from '../../io/digest.ts';
 import { PushRepository } from '../../io/push-repository.ts';
 import { Repository } from '../../io/registry.ts';
 import type { RegistryOptions } from '../../io/registry-host.ts';
 import { OCI_MANIFEST } from '../../manifest.ts';
-import type { Reference } from '../../reference.ts';
 import type { RegistryAuth } from '../../types.ts';
 import {
   MAX_SIGNATURES,

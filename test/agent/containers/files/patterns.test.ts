@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test from 'ava';
-import { IgnoreRules } from '../../../../agent/builder/language/ignore.ts';
 import { FileTool } from '../../../../agent/host/file-tool/io/file-tool.ts';
+import { IgnoreRules } from '../../../../shared/docker/dockerignore.ts';
 import { sanitized } from '../../../support/c-programs.ts';
 import { soon } from '../../../support/container-host.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,7 +1,7 @@
 // Signatures in Docker's own registry.
 import test from 'ava';
-import { parseReference } from '../../../../agent/image/reference.ts';
 import { RegistrySignatures } from '../../../../agent/image/trust/io/registry-signatures.ts';
+import { parseReference } from '../../../../shared/docker/reference.ts';
 import { soon } from '../../../support/container-host.ts';
 import { PAYLOAD, SIGNATURE, SIGNED_DIGEST } from '../../../support/cosign-vectors.ts';
 import { startDockerRegistry } from '../../../support/docker-registry.ts';

@@ -59,15 +59,10 @@ test('any driver may compress old files or lose lines, as Docker has it', (t) =>
 });
 
 test('logNumber() reads sizes with their units', (t) => {
-  t.deepEqual(['10', '1k', '2M', '3gb', '4t', '-1', ''].map(logNumber), [
-    10,
-    1024,
-    2 * 1024 ** 2,
-    3 * 1024 ** 3,
-    4 * 1024 ** 4,
-    undefined,
-    undefined,
-  ]);
+  t.deepEqual(
+    ['10', '1k', '2M', '3gb', '4t', '-1', ''].map((value) => logNumber('max-size', value)),
+    [10, 1024, 2 * 1024 ** 2, 3 * 1024 ** 3, 4 * 1024 ** 4, undefined, undefined],
+  );
 });
 
 test('drivers that send logs elsewhere take their own options, and refuse what is wrong in Docker’s words', (t) => {
@@ -132,4 +127,12 @@ test('eventPattern() reads the formats of strftime and the patterns of Go, and n
   }
   const texts = fc.string({ unit: fc.constantFrom(...'%Yq\\()?i[]:*P<') });
   fc.assert(fc.property(texts, (text) => void eventPattern({ 'awslogs-datetime-format': text })));
+});
+
+test('a log size can have a fraction and a binary unit, but a file count cannot', (t) => {
+  t.is(logNumber('max-size', '1.5MiB'), 1.5 * 1024 ** 2);
+  t.is(logNumber('max-file', '3'), 3);
+  t.is(logNumber('max-file', '1k'), 1024);
+  t.is(logNumber('max-file', '1.5'), undefined);
+  t.is(logNumber('cache-max-file', '1.5'), undefined);
 });

@@ -7,11 +7,6 @@ import {
   statusText,
 } from '../../../../../agent/api/engine/json/container.ts';
 import { configJson, secretJson, secretSpec } from '../../../../../agent/api/engine/json/files.ts';
-import {
-  humanDuration,
-  humanSize,
-  progressBar,
-} from '../../../../../agent/api/engine/json/human.ts';
 import { historyJson, imageJson } from '../../../../../agent/api/engine/json/image.ts';
 import {
   clusterNetworkSpec,
@@ -19,10 +14,13 @@ import {
   networkRequest,
 } from '../../../../../agent/api/engine/json/network.ts';
 import { nodeJson, nodeSpec } from '../../../../../agent/api/engine/json/node.ts';
+import { progressBar } from '../../../../../agent/api/engine/json/progress-bar.ts';
 import { statsJson } from '../../../../../agent/api/engine/json/stats.ts';
 import { taskJson } from '../../../../../agent/api/engine/json/task.ts';
 import { tlsInfo } from '../../../../../agent/api/engine/json/tls-info.ts';
 import { topJson } from '../../../../../agent/api/engine/json/top.ts';
+import { humanDuration } from '../../../../../shared/docker/duration.ts';
+import { humanSize } from '../../../../../shared/docker/size.ts';
 import {
   Cluster,
   NodeDescription,

@@ -1,10 +1,6 @@
 import test from 'ava';
-import {
-  IgnoreRules,
-  ignorePatterns,
-  parseIgnore,
-} from '../../../../agent/builder/language/ignore.ts';
-import { SeededRandom } from '../../../support/seeded-random.ts';
+import { IgnoreRules, ignorePatterns, parseIgnore } from '../../../shared/docker/dockerignore.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 
 const TABLE: readonly [rules: string, ignored: string, kept: string][] = [
   ['tmp', 'tmp tmp/a/b', 'a/tmp tmpx'],
@@ -79,3 +75,20 @@ for (let seed = 1; seed <= 20; seed++) {
     }
   });
 }
+
+for (const [pattern, path] of [
+  ['logs/**.txt', 'logs/a.txt'],
+  ['../secret', 'secret'],
+] as const) {
+  test(`only the dialect of shoal build matches ${path} with ${pattern}`, (t) => {
+    t.true(parseIgnore(pattern, 'cli').isIgnored(path));
+    t.false(parseIgnore(pattern).isIgnored(path));
+  });
+}
+
+test('long patterns are parsed and matched without backtracking', (t) => {
+  for (const part of ['a', '*a', '**/', '[ab]', '\\*']) {
+    t.false(parseIgnore(`${part.repeat(50_000)}b*`).isIgnored('a/'.repeat(5).concat('a')));
+  }
+  t.true(parseIgnore(`[${'a'.repeat(200_000)}]`).isIgnored('a'));
+});
