@@ -1,6 +1,8 @@
 // Enforces the layering rules. Core files must not import Node modules or npm packages. Every file is a core file except
 // those matched here: io/ directories, composition roots and generated code.
-const edge = ['(^|/)main\\.ts$', '^agent/parts\\.ts$', '/io/', '^shared/gen/'];
+const roots = ['(^|/)main\\.ts$', '^agent/[^/]+/open\\.ts$'];
+const edge = [...roots, '/io/', '^shared/gen/'];
+const PATHS = '^agent/settings/paths\\.ts$';
 module.exports = {
   forbidden: [
     {
@@ -52,13 +54,19 @@ module.exports = {
     {
       name: 'io-at-the-edge',
       severity: 'error',
-      from: { path: '^(shared|manager|agent|cli)/', pathNot: edge },
+      from: { path: '^(shared|manager|agent|cli)/', pathNot: [...edge, PATHS] },
       to: { dependencyTypes: ['core', 'npm'] },
+    },
+    {
+      name: 'paths-only-joins',
+      severity: 'error',
+      from: { path: PATHS },
+      to: { dependencyTypes: ['core', 'npm'], pathNot: '^(node:)?path$' },
     },
     {
       name: 'compose-in-main',
       severity: 'error',
-      from: { pathNot: ['(^|/)main\\.ts$', '^agent/parts\\.ts$'] },
+      from: { pathNot: roots },
       to: { path: 'node_modules/(tsyringe|reflect-metadata)/' },
     },
     {

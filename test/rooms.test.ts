@@ -14,7 +14,7 @@ function roomOf(file: string): string {
 
 /** Reports whether a file is a composition root, which assembles a program and which no module imports. */
 const isComposition = (file: string): boolean =>
-  file.endsWith('/main.ts') || file === 'agent/parts.ts';
+  file.endsWith('/main.ts') || file.endsWith('/open.ts');
 
 /** Maps each module to the modules that it imports. */
 function imports(): Map<string, Set<string>> {

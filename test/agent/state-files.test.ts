@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeptResult } from '../../agent/builder/solver/cache-table.ts';
 import { CacheFiles } from '../../agent/builder/solver/io/cache-files.ts';
-import { prepareStateDirectory } from '../../agent/cluster/node/io/state-directory.ts';
 import { assignmentFile } from '../../agent/cluster/task/io/assignment-file.ts';
 import { readPlace } from '../../agent/containers/log-drivers/io/place-file.ts';
 import { ContainerFolders } from '../../agent/containers/runtime/io/container-folder.ts';
@@ -14,6 +13,7 @@ import { HalfDoneFiles } from '../../agent/containers/standalone/io/half-done.ts
 import { SignatureFiles } from '../../agent/image/trust/io/signature-files.ts';
 import { definitionFile } from '../../agent/network/bridge/io/definition-file.ts';
 import type { HostNetwork } from '../../agent/network/bridge/types.ts';
+import { prepareStateDirectory } from '../../agent/settings/io/state-directory.ts';
 import { Assignments } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { silentLog } from '../../shared/log.ts';
 import { containerConfig } from '../support/container-config.ts';

@@ -21,13 +21,13 @@ import type {
   NodeStanding,
   RestoreRequest,
 } from '../../api/engine/types.ts';
+import { StartLimit } from '../../host/process/start-limit.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import { type HostAddresses, whereAsked, whereNow } from './addresses.ts';
 import { readBackup } from './backup.ts';
 import type { ClusterSide, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
 import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
-import { StartLimit } from './start-limit.ts';
 
 const ALREADY_PART =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';

@@ -156,6 +156,10 @@ export type NetworkChange = Readonly<{
   containerId?: string;
 }>;
 
+/** A change to a local or a cluster network, with the fields that its event needs. */
+export type NamedNetworkChange = Pick<NetworkChange, 'action' | 'containerId'> &
+  Readonly<{ network: Readonly<{ id: string; name: string; driver: string }> }>;
+
 /**
  * Manages the host-local networks and their containers, whether or not the host is in a cluster. The kernel state
  * outlives shoald, so the connections of running containers continue.

@@ -2,6 +2,7 @@ import { Channel } from '../../../../shared/channel.ts';
 import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { applyChanges } from '../../../builder/language/changes.ts';
+import { imageUsers } from '../../../containers/common/image-users.ts';
 import type { Platform } from '../../../image/manifest.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image, ImageProgress, RegistryAuth } from '../../../image/types.ts';
@@ -13,7 +14,6 @@ import { type Call, empty, HttpError, isTrue, json, notSupported, type Reply } f
 import { filterImages, IMAGE_FILTERS } from '../image-filters.ts';
 import { availableImages, imageFor, parsePlatformQuery } from '../image-platforms.ts';
 import { filterFound, SEARCH_FILTERS, searchLimit } from '../image-search.ts';
-import { imageUsers } from '../image-users.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
 import { primed } from '../primed.ts';
 import { registryAuth } from '../registry-auth.ts';

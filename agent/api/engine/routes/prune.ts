@@ -1,10 +1,10 @@
 import { ShoalError } from '../../../../shared/errors.ts';
+import { imageUsers } from '../../../containers/common/image-users.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import { isPredefined } from '../../../network/bridge/definitions.ts';
 import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { type Call, HttpError, json, type Reply } from '../http.ts';
-import { imageUsers } from '../image-users.ts';
 import { orNull } from '../json/meta.ts';
 import type { Route } from '../router.ts';
 import { parseTime } from '../times.ts';

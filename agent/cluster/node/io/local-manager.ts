@@ -14,9 +14,9 @@ import {
   serverStream,
   unary,
 } from '../../../../shared/rpc/io/client.ts';
+import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { Supervisor } from '../../../host/process/io/supervisor.ts';
 import type { LocalManager } from '../member-side.ts';
-import { cpuDemandMs } from './cpu-demand.ts';
 
 const STOP_GRACE_MS = 5_000;
 const CALL_WITHIN_MS = 5_000;

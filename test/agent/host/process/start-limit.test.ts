@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
-import { cpuDemandMs } from '../../../../agent/cluster/node/io/cpu-demand.ts';
-import { StartLimit } from '../../../../agent/cluster/node/start-limit.ts';
+import { cpuDemandMs } from '../../../../agent/host/process/io/cpu-demand.ts';
+import { StartLimit } from '../../../../agent/host/process/start-limit.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 test('a process that works is waited for, for ten minutes', async (t) => {

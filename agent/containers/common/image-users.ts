@@ -1,5 +1,5 @@
-import type { Runtime } from '../../containers/runtime/types.ts';
 import type { ImageUser } from '../../image/types.ts';
+import type { Runtime } from '../runtime/types.ts';
 
 /** Returns a function that finds a container that uses an image. It prefers a running container. */
 export async function imageUsers(

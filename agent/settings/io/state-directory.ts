@@ -1,8 +1,8 @@
 import { dirname, join, resolve } from 'node:path';
-import { messageOf } from '../../../../shared/errors.ts';
-import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
-import { removeTemporaryFiles } from '../../../../shared/io/replace-file.ts';
-import type { Log } from '../../../../shared/log.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { removeTemporaryFiles } from '../../../shared/io/replace-file.ts';
+import type { Log } from '../../../shared/log.ts';
 
 /** Directories with state files that nothing else cleans. Those of containers and volumes are removed with their object. */
 const DIRECTORIES = ['.', 'certificates', 'containerd', 'signatures', 'tasks'];

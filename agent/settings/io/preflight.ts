@@ -1,7 +1,7 @@
 import { accessSync, constants } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 
 /** Commands that shoald requires. Optional ones are not listed. */
 const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];

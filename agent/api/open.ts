@@ -1,0 +1,262 @@
+// Connects the Engine API to the other subsystems and opens its listeners.
+
+import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import { processMetrics } from '../../shared/io/process-metrics.ts';
+import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
+import { BUILDER, CONTEXTS, PACKAGES } from '../builder/open.ts';
+import {
+  CONTAINERD_PROCESS,
+  DISK,
+  EVENTS,
+  FILES,
+  HEALTH,
+  RUNTIME,
+  type RuntimeStart,
+  STANDALONE,
+  VOLUME_ARCHIVES,
+  VOLUME_CLAIMS,
+  VOLUMES,
+} from '../containers/open.ts';
+import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
+import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
+import { linkToPort } from '../containers/runtime/io/port-link.ts';
+import { CONTAINERD, FILE_TOOL, provide, resolve, token } from '../host/open.ts';
+import { IMAGES, TRUST } from '../image/open.ts';
+import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
+import { HOST_NETWORKS } from '../network/open.ts';
+import type { DaemonContext } from '../settings/open.ts';
+import { plainHostWarnings } from '../settings/tcp-host.ts';
+import { identifyBy } from './access/identify.ts';
+import { ManagerAccess } from './access/io/manager-access.ts';
+import { BuildkitDoor } from './buildkit/io/door.ts';
+import { KeptFolders } from './buildkit/io/kept-folders.ts';
+import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
+import { withKeptContexts } from './buildkit/kept-contexts.ts';
+import { Sessions } from './buildkit/sessions.ts';
+import { openHostDashboard } from './dashboard/io/of-host.ts';
+import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
+import { ControlAccess } from './engine/control-access.ts';
+import type { EngineDeps } from './engine/deps.ts';
+import { engineDispatch } from './engine/dispatch.ts';
+import { managerControl } from './engine/io/control-client.ts';
+import { daemonFacts } from './engine/io/daemon-facts.ts';
+import { openKeptSocket } from './engine/io/kept-socket.ts';
+import { serveMetrics } from './engine/io/metrics-server.ts';
+import { processTable } from './engine/io/process-table.ts';
+import { waitForWritableDisk } from './engine/io/read-only-start.ts';
+import { EngineServer } from './engine/io/server.ts';
+import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
+import { engineRoutes } from './engine/routes/all.ts';
+import { metricsRoutes } from './engine/routes/metrics.ts';
+import type { Membership } from './engine/types.ts';
+import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
+import { TaskServer } from './relay/io/task-server.ts';
+import { relayedRoutes } from './relay/relayed-routes.ts';
+import { taskRoutes } from './relay/task-routes.ts';
+import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
+
+export const TASK_SERVER = token<TaskServer>('TaskServer');
+const KEPT_CONTEXTS = token<KeptFolders>('KeptContexts');
+
+/** What this subsystem needs from the cluster subsystem above it. */
+export type NodePorts = Readonly<{
+  membership: Membership & ExamineDeps['membership'];
+  /** Returns the cluster's users. Throws if they cannot be read. */
+  hostUsers: () => HostUsers | undefined;
+  /** Returns the node's certificate and key while it is an active member. */
+  identity: () => IdentitySource | undefined;
+  /** Reads the node's certificate and key from disk. */
+  storedIdentity: () => Promise<TlsIdentity | undefined>;
+  inboundProblem: ExamineDeps['inboundProblem'];
+}>;
+
+type ServeOptions = Readonly<{
+  node: NodePorts;
+  runtime: RuntimeStart;
+  /** The file descriptor that `keepSocket` returned. */
+  keptSocket: number | undefined;
+}>;
+
+export function openApi(context: DaemonContext) {
+  const { flags, paths, lifetime, log } = context;
+  provide(TASK_SERVER, () => new TaskServer(log.with({ part: 'relay' })));
+  provide(
+    KEPT_CONTEXTS,
+    () => new KeptFolders(paths.keptContexts, clock, paths.keptContextsMarker),
+  );
+  return {
+    waitForWritableDisk: (): Promise<void> =>
+      waitForWritableDisk(
+        { disk: resolve(DISK), socketPath: paths.apiSocket, clock, log },
+        lifetime.signal,
+      ),
+
+    /** Throws if a TCP port or certificate is unusable. Call it before anything is started. */
+    async checkListeners(): Promise<void> {
+      await checkTcpHosts(flags.tcpHosts, log);
+      for (const warning of plainHostWarnings(flags.tcpHosts)) log.warn(warning);
+    },
+
+    /**
+     * Opens the socket that survives a restart of shoald. Call it before the first container starts, which may
+     * bind-mount it. Without it, containers get the daemon's own socket, which stops working at the next restart.
+     */
+    keepSocket: (): Promise<number | undefined> =>
+      openKeptSocket(paths.keptSocket, {
+        place: (argv) => resolve(CONTAINERD_PROCESS).detachedCommand(argv),
+      }).catch((error: unknown) => {
+        log.warn('cannot open the persistent API socket for containers', {
+          error: messageOf(error),
+        });
+        return undefined;
+      }),
+
+    pruneCachedContexts(): void {
+      lifetime.background(resolve(KEPT_CONTEXTS).sweep(), 'cannot prune cached build contexts');
+    },
+
+    serve: (options: ServeOptions) => serve(context, options),
+  };
+}
+
+/** Serves the Engine API to managers and clients, then the metrics and the dashboard if they are configured. */
+async function serve(context: DaemonContext, options: ServeOptions): Promise<void> {
+  const { flags, paths, lifetime, log } = context;
+  const { membership, hostUsers, identity } = options.node;
+  const control = managerControl(paths.managerSocket);
+  const access = new ControlAccess(membership, control.by);
+  const authenticator = new ManagerAccess({
+    socketPath: paths.managerSocket,
+    isManager: () => membership.standing().isManager,
+    hostUsers,
+  });
+  lifetime.defer(() => authenticator.close());
+  const deps = await engineDeps(context, options, access, authenticator);
+  const { runtime } = deps;
+  const routes = engineRoutes(deps);
+
+  const taskServer = resolve(TASK_SERVER);
+  taskServer.open(engineDispatch([...taskRoutes(routes, runtime), ...volumeRoutes(routes)]));
+  lifetime.defer(() => taskServer.close());
+
+  const relay = {
+    control: (caller: Caller) => access.controlIfManager(caller),
+    hosts: new RemoteTaskHosts(identity),
+    nodeId: () => membership.standing().nodeId,
+  };
+  const api = engineDispatch([
+    ...relayedRoutes(routes, { ...relay, runtime, log }),
+    ...volumeRoutesOfNodes(routes, relay),
+  ]);
+  const server = new EngineServer(api, {
+    socketPath: paths.apiSocket,
+    keptSocket: options.keptSocket,
+    tcpHosts: flags.tcpHosts,
+    identify: identifyBy(authenticator, hostUsers, clock),
+    http2: new BuildkitDoor({
+      deps,
+      tool: resolve(FILE_TOOL),
+      historyDir: paths.buildHistory,
+      hostGateway: flags.hostGateway,
+    }),
+    log,
+  });
+  lifetime.defer(() => server.close());
+  await server.listen();
+
+  if (flags.metricsAddress !== undefined) {
+    const dispatch = engineDispatch(metricsRoutes(deps));
+    lifetime.defer(await serveMetrics(dispatch, flags.metricsAddress, log));
+  }
+  if (flags.dashboard !== undefined) {
+    const dashboard = await openHostDashboard(flags.dashboard, {
+      api,
+      authenticator,
+      membership,
+      control: () => control.by(SOCKET_CALLER),
+      hostname: flags.hostname,
+      clock,
+      log,
+    });
+    lifetime.defer(() => dashboard.close());
+  }
+}
+
+async function engineDeps(
+  { flags, paths, log }: DaemonContext,
+  { node, runtime: { containerdVersion } }: ServeOptions,
+  access: ControlAccess,
+  authenticator: ManagerAccess,
+): Promise<EngineDeps> {
+  const runtime = resolve(RUNTIME);
+  const contexts = resolve(CONTEXTS);
+  const keptContexts = resolve(KEPT_CONTEXTS);
+  const networks = resolve(HOST_NETWORKS);
+  const { address, namespace } = resolve(CONTAINERD);
+  const namedRoutes = async () => ({ ...(await hostRoutes()), hostname: flags.hostname });
+  const doctor: ExamineDeps = {
+    stateDir: paths.stateDir,
+    membership: node.membership,
+    networks,
+    forwarding: flags.forwarding,
+    dnsServers: flags.taskDefaults.nameservers,
+    hostRoutes: namedRoutes,
+    inboundProblem: node.inboundProblem,
+    objects: async (signal) => {
+      const control = access.controlIfManager(SOCKET_CALLER);
+      return (
+        control && {
+          nodes: (await control.list('node', {}, signal)).objects,
+          networks: (await control.list('network', {}, signal)).objects,
+        }
+      );
+    },
+    identity: node.storedIdentity,
+    clock,
+  };
+  return {
+    membership: node.membership,
+    builder: withKeptContexts(resolve(BUILDER), keptContexts),
+    access,
+    people: (caller) => authenticator.by(caller),
+    images: resolve(IMAGES),
+    packages: resolve(PACKAGES),
+    trust: resolve(TRUST),
+    runtime,
+    linkToPort: (pid, port) => linkToPort(paths.portLinkProgram, pid, port),
+    ...resolve(STANDALONE),
+    volumes: resolve(VOLUMES),
+    volumeArchives: resolve(VOLUME_ARCHIVES),
+    volumeClaims: resolve(VOLUME_CLAIMS),
+    files: resolve(FILES),
+    networks,
+    health: resolve(HEALTH),
+    contexts,
+    events: resolve(EVENTS),
+    disk: resolve(DISK),
+    host: await daemonFacts(flags, {
+      containerd: { address, namespace },
+      containerdVersion,
+      ociRuntime: runtime.ociRuntime,
+    }),
+    processes: processTable(),
+    ownMetrics: () => processMetrics('shoald'),
+    cdiDevices: () => cdiDeviceNames(readCdiSpecs(log)),
+    sessions: new Sessions(clock),
+    hostRoutes: namedRoutes,
+    examine: (signal) => examineHost(doctor, signal),
+    sessionInputs: openSessionInputs({
+      contexts,
+      folders: keptContexts,
+      runDir: paths.buildRun,
+      clock,
+      log,
+    }),
+    clock,
+    random,
+    log,
+  };
+}

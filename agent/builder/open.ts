@@ -1,0 +1,90 @@
+// Registers the image builder, its build contexts and the package lister.
+
+import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import type { TaskDefaults } from '../containers/common/task-defaults.ts';
+import { CONTAINERD_PROCESS } from '../containers/open.ts';
+import type { ProxySettings } from '../host/http/proxy.ts';
+import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { IMAGES, TRUST } from '../image/open.ts';
+import { HOST_NETWORKS } from '../network/open.ts';
+import { FetchedContexts } from './context/io/fetched-contexts.ts';
+import { ImagePackages } from './sbom/io/image-packages.ts';
+import type { EngineBuilder } from './solver/builder.ts';
+import { openBuilder as createBuilder } from './solver/io/open-builder.ts';
+
+export const BUILDER = token<EngineBuilder>('Builder');
+export const CONTEXTS = token<FetchedContexts>('Contexts');
+export const PACKAGES = token<ImagePackages>('Packages');
+
+type Context = OpenContext<
+  { hostGateway: string; proxies: ProxySettings; taskDefaults: TaskDefaults },
+  'buildContexts' | 'buildRun' | 'buildState' | 'fileTool' | 'logger' | 'packageMounts'
+>;
+
+const listPackages: ImagePackages['document'] = (...args) => resolve(PACKAGES).document(...args);
+
+export function openBuilder(context: Context) {
+  const { lifetime } = context;
+  register(context);
+  return {
+    listPackages,
+    isBuilding: (): boolean => resolve(BUILDER).isAtWork,
+
+    /** Creates the builder's directories and removes the contexts that a previous shoald left in them. */
+    prepareDirectories(): void {
+      lifetime.background(resolve(CONTEXTS).open(), 'cannot remove leftover build contexts');
+      resolve(BUILDER);
+    },
+
+    /** Removes the containers and mounts of builds that a crash interrupted. Call it after the networks are ready. */
+    start(): void {
+      const builder = resolve(BUILDER);
+      lifetime.defer(() => builder.close());
+      lifetime.background(builder.begin(), 'cannot clean up after interrupted builds');
+    },
+  };
+}
+
+function register({ flags, paths, log }: Context): void {
+  provide(
+    PACKAGES,
+    () =>
+      new ImagePackages({
+        client: resolve(CONTAINERD),
+        tool: resolve(FILE_TOOL),
+        folder: paths.packageMounts,
+        clock,
+      }),
+  );
+  provide(CONTEXTS, () => {
+    const images = resolve(IMAGES);
+    return new FetchedContexts({
+      folder: paths.buildContexts,
+      tool: resolve(FILE_TOOL),
+      download: (url, signal) => images.download(url, signal),
+      proxies: flags.proxies,
+      clock,
+    });
+  });
+  provide(BUILDER, () => {
+    const containerd = resolve(CONTAINERD_PROCESS);
+    return createBuilder({
+      client: resolve(CONTAINERD),
+      images: resolve(IMAGES),
+      packages: listPackages,
+      gate: resolve(TRUST),
+      networks: resolve(HOST_NETWORKS),
+      stateDir: paths.buildState,
+      runDir: paths.buildRun,
+      toolPath: paths.fileTool,
+      loggerPath: paths.logger,
+      cgroupParent: () => containerd.cgroupParent(),
+      hostGateway: flags.hostGateway,
+      proxies: flags.proxies,
+      defaults: flags.taskDefaults,
+      clock,
+      random,
+      log: log.with({ part: 'builds' }),
+    });
+  });
+}

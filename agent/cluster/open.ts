@@ -1,0 +1,153 @@
+// Registers this host's cluster membership and resumes it at startup. `node/io/start-side.ts` creates the components
+// that exist only while the host is a member.
+
+import { fileURLToPath } from 'node:url';
+import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
+import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { type NodePorts, TASK_SERVER } from '../api/open.ts';
+import { TASKS_PROTOCOL } from '../api/relay/protocol.ts';
+import { DISK, EVENTS, HEALTH, RUNTIME, VOLUME_CLAIMS, VOLUMES } from '../containers/open.ts';
+import { provide, resolve, token } from '../host/open.ts';
+import { Supervisor } from '../host/process/io/supervisor.ts';
+import { IMAGES, TRUST } from '../image/open.ts';
+import {
+  CLUSTER_LINKS,
+  CONTAINER_NAMES,
+  HOST_NETWORKS,
+  HOST_PORTS,
+  RULE_WATCH,
+} from '../network/open.ts';
+import type { DaemonContext } from '../settings/open.ts';
+import { hostInterfaces } from './node/io/description.ts';
+import { enroll, foundCluster, refoundCluster } from './node/io/enroll.ts';
+import { describeBy, endTasks, type HostParts } from './node/io/host-work.ts';
+import { NodeStore } from './node/io/node-store.ts';
+import { startSide } from './node/io/start-side.ts';
+import { NodeMembership } from './node/membership.ts';
+import { nodeLocalAttachment } from './task/wiring.ts';
+
+const MEMBERSHIP = token<NodeMembership>('Membership');
+const NODE_STORE = token<NodeStore>('NodeStore');
+
+const MANAGER_PROGRAM = fileURLToPath(new URL('../../manager/main.ts', import.meta.url));
+const STOP_MANAGER_MS = 5_000;
+
+/** The membership on disk. It is undefined if this host is not in a cluster. */
+type SavedMembership = Awaited<ReturnType<NodeStore['load']>> | DamagedFileError;
+
+export function openCluster(context: DaemonContext) {
+  provide(NODE_STORE, () => new NodeStore(context.paths.stateDir));
+  provide(MEMBERSHIP, () => createMembership(context));
+  return {
+    imagePolicy: () => resolve(NODE_STORE).imagePolicy,
+    overlaySubnets: () =>
+      resolve(MEMBERSHIP)
+        .networks()
+        .flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)),
+    taskAttachment: nodeLocalAttachment,
+    taskImages: () => resolve(MEMBERSHIP).side?.taskImages() ?? [],
+
+    /**
+     * Reads the saved membership. Call it before any container starts, so that the cluster's image policy applies and
+     * containers on cluster networks wait for the session.
+     */
+    async load(): Promise<SavedMembership> {
+      const saved = await resolve(NODE_STORE).load().catch(ifDamaged);
+      const isMember = !(saved instanceof DamagedFileError) && saved?.identity !== undefined;
+      if (isMember) resolve(CLUSTER_LINKS).expect();
+      return saved;
+    },
+
+    resume: (saved: SavedMembership) => resume(context, saved),
+  };
+}
+
+/** Rejoins the cluster, or enters the locked or error state. */
+async function resume(context: DaemonContext, saved: SavedMembership): Promise<NodePorts> {
+  const store = resolve(NODE_STORE);
+  const membership = resolve(MEMBERSHIP);
+  if (saved instanceof DamagedFileError) membership.damaged(saved.message);
+  else if (saved?.identity !== undefined) await membership.resume(saved.record, saved.identity);
+  else if (saved !== undefined) {
+    // Stop a manager that outlived the previous shoald, because it still has the unlock key in memory.
+    await stopLeftoverManager(context);
+    membership.lock(saved.record);
+    context.log.warn('this node is locked: unlock it with docker swarm unlock');
+  }
+  context.lifetime.defer(() => membership.close());
+  return {
+    membership,
+    hostUsers: () => store.hostUsers,
+    identity: () => membership.side?.identity,
+    storedIdentity: async () => (await store.load())?.identity,
+    inboundProblem: (signal) => membership.side?.inboundProblem(signal),
+  };
+}
+
+function createMembership(context: DaemonContext): NodeMembership {
+  const { flags, paths, log } = context;
+  const store = resolve(NODE_STORE);
+  const trust = resolve(TRUST);
+  const taskServer = resolve(TASK_SERVER);
+  const host: HostParts = {
+    flags,
+    runtime: resolve(RUNTIME),
+    images: resolve(IMAGES),
+    gate: trust,
+    volumes: resolve(VOLUMES),
+    volumeClaims: resolve(VOLUME_CLAIMS),
+    events: resolve(EVENTS),
+    disk: resolve(DISK),
+    health: resolve(HEALTH),
+    networks: resolve(HOST_NETWORKS),
+    containerNames: resolve(CONTAINER_NAMES),
+    guests: resolve(CLUSTER_LINKS),
+    ports: resolve(HOST_PORTS),
+    rules: resolve(RULE_WATCH),
+    log,
+  };
+  const membership: NodeMembership = new NodeMembership({
+    store,
+    clock,
+    log,
+    hostname: flags.hostname,
+    advertiseAddress: flags.advertiseAddress,
+    interfaces: hostInterfaces,
+    describe: () => describeBy(flags, ''),
+    found: (validityMs) => foundCluster(random, clock.now(), validityMs),
+    refound: (root, validityMs) => refoundCluster(root, random, clock.now(), validityMs),
+    enroll,
+    endManager: () => stopLeftoverManager(context),
+    endTasks: (record) => endTasks(host, record),
+    startSide: (record, identity, mode) =>
+      startSide(
+        {
+          ...host,
+          store,
+          managerProgram: MANAGER_PROGRAM,
+          managerSocket: paths.managerSocket,
+          managerPidFile: paths.managerPidFile,
+          signatures: (digest) => trust.kept(digest),
+          managerConnections: {
+            protocol: TASKS_PROTOCOL,
+            accept: (socket) => taskServer.accept(socket),
+          },
+          dismissed: () => membership.dismissed(),
+        },
+        record,
+        identity,
+        mode,
+      ),
+  });
+  return membership;
+}
+
+/** Stops a manager process that a previous shoald left running, if there is one. */
+function stopLeftoverManager({ paths, log }: DaemonContext): Promise<void> {
+  const manager = {
+    name: 'shoal-manager',
+    argv: ['false'] as const,
+    pidFile: paths.managerPidFile,
+  };
+  return new Supervisor(manager, clock, log).stop(STOP_MANAGER_MS);
+}

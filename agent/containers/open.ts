@@ -1,0 +1,355 @@
+// Registers the container runtime, volumes and standalone containers, and starts them in phases.
+
+import { messageOf } from '../../shared/errors.ts';
+import { newId } from '../../shared/ids.ts';
+import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { SERVICE_ID_LABEL } from '../../shared/labels/names.ts';
+import type { ProxySettings } from '../host/http/proxy.ts';
+import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
+import { StartLimit } from '../host/process/start-limit.ts';
+import { IMAGES, TRUST } from '../image/open.ts';
+import type { HostAttachment, NamedNetworkChange } from '../network/bridge/types.ts';
+import { HOST_NETWORKS } from '../network/open.ts';
+import { HealthBook } from './common/health-book.ts';
+import { imageUsers } from './common/image-users.ts';
+import { hostNameFiles } from './common/io/name-files.ts';
+import type { TaskDefaults } from './common/task-defaults.ts';
+import { VolumeClaims } from './common/volume-claims.ts';
+import { DiskReserve } from './disk/io/reserve.ts';
+import { stateDisks } from './disk/io/usage.ts';
+import { DiskMonitor } from './disk/monitor.ts';
+import type { PressureSettings } from './disk/pressure.ts';
+import { publishContainerLives, publishHealth } from './events/container-events.ts';
+import { eventedRuntime } from './events/evented-runtime.ts';
+import { type EventBus, LocalEventBus } from './events/events.ts';
+import { networkEvent } from './events/network-events.ts';
+import { volumeEvent } from './events/volume-events.ts';
+import { ContainerFiles } from './files/container-files.ts';
+import { ContainerLayers } from './files/io/container-layers.ts';
+import type { LogForwarders } from './log-drivers/forwarders.ts';
+import { hostForwarders } from './log-drivers/io/host-forwarders.ts';
+import { cgroupMounts } from './runtime/io/cgroup-files.ts';
+import { hostConfinement } from './runtime/io/confinement.ts';
+import { waitReady } from './runtime/io/containerd-daemon.ts';
+import { type ContainerdPathName, ContainerdProcess } from './runtime/io/containerd-process.ts';
+import { dockerFolderSource } from './runtime/io/docker-folder.ts';
+import { engineSocketSource } from './runtime/io/engine-socket.ts';
+import { limitFacts } from './runtime/io/host.ts';
+import { isGoingDown } from './runtime/io/systemd.ts';
+import { ContainerdRuntime } from './runtime/runtime.ts';
+import { shimGroups } from './runtime/shim-group.ts';
+import type { ContainerConfig } from './runtime/types.ts';
+import { HostConnections } from './standalone/connections.ts';
+import { StandaloneContainers } from './standalone/containers.ts';
+import { HalfDoneFiles } from './standalone/io/half-done.ts';
+import { Lifecycle } from './standalone/lifecycle.ts';
+import { LocalVolumes } from './volume/io/local-volumes.ts';
+import { kernelMounter } from './volume/io/mounter.ts';
+import { DOCKERS_FOLDERS, PluginClient } from './volume/io/plugin-client.ts';
+import { VolumeArchives } from './volume/io/volume-archives.ts';
+import { VolumePlugins } from './volume/io/volume-plugins.ts';
+import { MountedVolumes } from './volume/mounted-volumes.ts';
+
+export const CONTAINERD_PROCESS = token<ContainerdProcess>('ContainerdProcess');
+export const DISK = token<DiskMonitor>('Disk');
+export const EVENTS = token<EventBus>('Events');
+export const FILES = token<ContainerFiles>('Files');
+export const HEALTH = token<HealthBook>('Health');
+export const RUNTIME = token<ContainerdRuntime>('Runtime');
+export const STANDALONE =
+  token<Readonly<{ standalone: StandaloneContainers; lifecycle: Lifecycle }>>('Standalone');
+export const VOLUMES = token<LocalVolumes>('Volumes');
+export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
+export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
+const CONNECTIONS = token<HostConnections>('Connections');
+const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
+const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
+
+/** Shim group owner for standalone containers. Tasks are grouped by service instead. */
+const STANDALONE_SHIMS = 'standalone';
+
+type Context = OpenContext<
+  {
+    hostname: string;
+    hostGateway: string;
+    cgroupParent: string;
+    /** Socket of an external containerd. If empty, shoald starts a private one. */
+    containerd: string;
+    diskPressure: PressureSettings | undefined;
+    proxies: ProxySettings;
+    taskDefaults: TaskDefaults;
+  },
+  | ContainerdPathName
+  | 'apiSocket'
+  | 'containerRun'
+  | 'containerState'
+  | 'datagramProgram'
+  | 'fileTool'
+  | 'keptSocket'
+  | 'pendingOperations'
+  | 'pluginVolumeMounts'
+  | 'runcRoot'
+  | 'stateDir'
+  | 'volumeMounts'
+  | 'volumes'
+>;
+
+/** What this subsystem needs from the subsystems above it. */
+type ContainersPorts = Readonly<{
+  /** Returns the attachment of a task's container to the host's own networks, if it has one. */
+  taskAttachment: (config: ContainerConfig) => HostAttachment | undefined;
+  /** Waits until the state disk is writable, and reports the reason to clients in the meantime. */
+  waitForWritableDisk: () => Promise<void>;
+}>;
+
+export type RuntimeStart = Readonly<{
+  containerdVersion: string;
+  /** Whether containerd was not running yet, as after a reboot. */
+  isColdStart: boolean;
+}>;
+
+export function openContainers(context: Context, ports: ContainersPorts) {
+  const { lifetime, log } = context;
+  const { signal } = lifetime;
+  registerRuntime(context);
+  registerStorage(context);
+  registerStandalone(context);
+  return {
+    imageUsers: () => imageUsers(resolve(RUNTIME)),
+    publishNetworkChange: (change: NamedNetworkChange) =>
+      resolve(EVENTS).publish(networkEvent(change)),
+
+    startRuntime: () => startRuntime(context, ports),
+
+    monitorDisk(): void {
+      lifetime.background(resolve(DISK).run(signal), 'cannot monitor the state disk');
+    },
+
+    /** Publishes the runtime's events, and unmounts the volumes of containers that exit. */
+    followRuntime(): void {
+      const runtime = resolve(RUNTIME);
+      lifetime.background(
+        publishContainerLives({ runtime, events: resolve(EVENTS) }, signal),
+        'cannot publish container events',
+      );
+      lifetime.background(
+        resolve(MOUNTED_VOLUMES).follow(runtime.events(signal)),
+        'cannot unmount the volumes of stopped containers',
+      );
+    },
+
+    /**
+     * Adopts the network attachments of running containers. A failure is only logged, because the networks are repaired
+     * within a minute, and a host without its daemon would be worse.
+     */
+    adoptAttachments: (): Promise<void> =>
+      resolve(CONNECTIONS)
+        .adopt(ports.taskAttachment)
+        .catch((error: unknown) => {
+          log.error('cannot restore the local networks', { error: messageOf(error) });
+        }),
+
+    /** Finishes interrupted operations on standalone containers, and applies their restart policies. */
+    async startStandalone({ isColdStart }: RuntimeStart): Promise<void> {
+      const { standalone, lifecycle } = resolve(STANDALONE);
+      await standalone.open();
+      lifetime.background(standalone.follow(signal), 'cannot remove partially created containers');
+      lifetime.background(lifecycle.follow(signal), 'cannot watch for container exits');
+      lifetime.defer(() => lifecycle.close());
+      await lifecycle.open(isColdStart);
+    },
+
+    removeInterruptedRestores(): void {
+      lifetime.background(
+        resolve(VOLUME_ARCHIVES).sweep(),
+        'cannot remove the files of an interrupted volume restore',
+      );
+    },
+  };
+}
+
+/** Starts or adopts containerd and loads its containers. */
+async function startRuntime(context: Context, ports: ContainersPorts): Promise<RuntimeStart> {
+  const { flags, paths, lifetime, log } = context;
+  const containerd = resolve(CONTAINERD_PROCESS);
+  const isRunning = await containerd.isRunning();
+  if (!isRunning) await ports.waitForWritableDisk();
+  resolve(DISK).ensureHeadroom();
+  if (!isRunning) resolve(RUNTIME).beginWithoutContainerd();
+  if (flags.containerd === '') {
+    await containerd.supervise(isRunning);
+    lifetime.defer(() => containerd.release());
+  }
+  const limit = new StartLimit(clock, () => cpuDemandMs(process.pid) + containerd.demandMs());
+  const starting = AbortSignal.any([lifetime.signal, limit.signal]);
+  const containerdVersion = await waitReady(paths.containerdSocket, starting);
+  const runtime = resolve(RUNTIME);
+  await runtime.open(starting);
+  limit.end();
+  lifetime.defer(async () => {
+    const isSystemShutdown = await isGoingDown();
+    await resolve(LOG_FORWARDERS).close();
+    await runtime.close();
+    if (!isSystemShutdown) return;
+    log.info('stopping all containers, because the system is shutting down');
+    await runtime.endAll();
+  });
+  return { containerdVersion, isColdStart: !isRunning };
+}
+
+function registerRuntime({ flags, paths, log }: Context): void {
+  provide(EVENTS, () => new LocalEventBus(clock));
+  provide(
+    CONTAINERD_PROCESS,
+    () => new ContainerdProcess({ paths, cgroupParent: flags.cgroupParent, clock, log }),
+  );
+  provide(LOG_FORWARDERS, () =>
+    hostForwarders({
+      hostname: flags.hostname,
+      datagramProgram: paths.datagramProgram,
+      proxies: flags.proxies,
+      log: log.with({ part: 'log drivers' }),
+    }),
+  );
+  provide(RUNTIME, () => {
+    const containerd = resolve(CONTAINERD_PROCESS);
+    return new ContainerdRuntime({
+      client: resolve(CONTAINERD),
+      stateDir: paths.containerState,
+      runDir: paths.containerRun,
+      cgroupParent: () => containerd.cgroupParent(),
+      runcRoot: paths.runcRoot,
+      // For an external containerd, only the socket is known.
+      ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
+      loggerPath: paths.logger,
+      fileToolPath: paths.fileTool,
+      sharedFolders: [paths.volumes],
+      volumes: resolve(MOUNTED_VOLUMES),
+      defaults: flags.taskDefaults,
+      logFollower: resolve(LOG_FORWARDERS),
+      dockerRoot: paths.stateDir,
+      bindSource: (bind) =>
+        engineSocketSource(dockerFolderSource(bind, { own: paths.stateDir }), {
+          own: paths.apiSocket,
+          kept: paths.keptSocket,
+        }),
+      shimGroup: shimGroups(
+        (config) => config.labels[SERVICE_ID_LABEL] ?? STANDALONE_SHIMS,
+        newId(random),
+      ),
+      clock,
+      log,
+    });
+  });
+  provide(HEALTH, () => {
+    const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };
+    return new HealthBook((id, status) => void publishHealth(deps, id, status));
+  });
+}
+
+function registerStorage({ flags, paths, log }: Context): void {
+  provide(
+    DISK,
+    () =>
+      new DiskMonitor({
+        read: () => stateDisks(paths.stateDir),
+        settings: flags.diskPressure ?? {},
+        reserve: new DiskReserve(paths.stateDir, clock),
+        events: resolve(EVENTS),
+        hostname: flags.hostname,
+        clock,
+        log,
+      }),
+  );
+  provide(VOLUMES, () => {
+    const events = resolve(EVENTS);
+    return new LocalVolumes(paths.volumes, {
+      mounter: kernelMounter(paths.volumeMounts),
+      clock,
+      random,
+      plugins: new VolumePlugins(new PluginClient(DOCKERS_FOLDERS), paths.pluginVolumeMounts),
+      onChange: (change) => events.publish(volumeEvent(change)),
+    });
+  });
+  provide(
+    MOUNTED_VOLUMES,
+    () =>
+      new MountedVolumes({
+        folders: resolve(VOLUMES),
+        // The runtime is created with this object, to mount volumes, so it does not exist yet.
+        containers: () => resolve(RUNTIME).list(),
+        log,
+      }),
+  );
+  provide(VOLUME_CLAIMS, () => new VolumeClaims());
+  provide(
+    VOLUME_ARCHIVES,
+    () =>
+      new VolumeArchives({
+        directory: paths.volumes,
+        volumes: resolve(VOLUMES),
+        tool: resolve(FILE_TOOL),
+      }),
+  );
+  provide(
+    FILES,
+    () =>
+      new ContainerFiles({
+        runtime: resolve(RUNTIME),
+        tool: resolve(FILE_TOOL),
+        layers: new ContainerLayers(resolve(CONTAINERD)),
+      }),
+  );
+}
+
+function registerStandalone({ flags, paths, log }: Context): void {
+  provide(
+    CONNECTIONS,
+    () =>
+      new HostConnections({
+        runtime: resolve(RUNTIME),
+        networks: resolve(HOST_NETWORKS),
+        host: async () => ({ gateway: flags.hostGateway, ...(await hostNameFiles()) }),
+        events: resolve(EVENTS),
+      }),
+  );
+  provide(STANDALONE, () => {
+    const runtime = resolve(RUNTIME);
+    const events = resolve(EVENTS);
+    // Read these once. Reading them per container would get slower as each running container adds mounts.
+    const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
+    const lifecycle = new Lifecycle({
+      runtime: eventedRuntime(runtime, events),
+      connections: resolve(CONNECTIONS),
+      health: resolve(HEALTH),
+      events,
+      remove: (id) => standalone.remove(id, { force: false, volumes: true }),
+      clock,
+      log,
+    });
+    const standalone: StandaloneContainers = new StandaloneContainers({
+      runtime,
+      lifecycle,
+      images: resolve(IMAGES),
+      gate: resolve(TRUST),
+      volumes: resolve(VOLUMES),
+      volumeClaims: resolve(VOLUME_CLAIMS),
+      networks: resolve(HOST_NETWORKS),
+      halfDone: new HalfDoneFiles(paths.pendingOperations),
+      events,
+      host: async () => ({
+        hostname: flags.hostname,
+        gateway: flags.hostGateway,
+        defaults: flags.taskDefaults,
+        ...facts,
+        ociRuntime: runtime.ociRuntime,
+        ...(await hostNameFiles()),
+      }),
+      clock,
+      random,
+      log,
+    });
+    return { standalone, lifecycle };
+  });
+}

@@ -1,0 +1,119 @@
+// Registers the image store and the image policy, and runs their cleanup.
+
+import { readFile } from 'node:fs/promises';
+import type { ImagePolicy as ClusterImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
+import { systemClock as clock } from '../../shared/io/system.ts';
+import type { SbomJson } from '../../shared/scan/scan.ts';
+import type { ProxySettings } from '../host/http/proxy.ts';
+import { CONTAINERD, type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { ImageCollector, type ImageCollectorDeps } from './collector.ts';
+import type { CredentialHelper } from './credentials.ts';
+import type { GarbageSettings } from './garbage.ts';
+import { ContainerdImages } from './images.ts';
+import { hostCredentials } from './io/credential-helper.ts';
+import { lastUsesFile } from './io/last-uses-file.ts';
+import { releaseAbandonedLeases } from './io/leases.ts';
+import type { RegistryOptions } from './io/registry-host.ts';
+import { ImageTrust } from './trust/image-trust.ts';
+import { askProgram } from './trust/io/ask-program.ts';
+import { ImageScanner } from './trust/io/image-scanner.ts';
+import { isSignedBy } from './trust/io/public-key.ts';
+import { RegistrySignatures } from './trust/io/registry-signatures.ts';
+import { SignatureFiles } from './trust/io/signature-files.ts';
+import { clusterPolicy, type ImagePolicy } from './trust/policy.ts';
+import type { Image } from './types.ts';
+
+export const IMAGES = token<ContainerdImages>('Images');
+export const TRUST = token<ImageTrust>('Trust');
+
+type Context = OpenContext<
+  {
+    insecureRegistries: readonly string[];
+    registryMirrors: readonly string[];
+    credentialHelpers: Readonly<Record<string, CredentialHelper>>;
+    proxies: ProxySettings;
+    maxDownloads: number | undefined;
+    maxUploads: number | undefined;
+    imageGarbage: GarbageSettings | undefined;
+    imagePolicy: ImagePolicy | undefined;
+  },
+  'signatures' | 'imageUses'
+>;
+
+/** What this subsystem needs from the subsystems above it. */
+type ImagePorts = Readonly<{
+  /** Returns the cluster's image policy. Throws if there is one but it cannot be read. */
+  clusterImagePolicy: () => ClusterImagePolicy | undefined;
+  /** Lists the packages installed in an image, for vulnerability scans. */
+  listPackages: (image: Image, name: string, signal: AbortSignal) => Promise<SbomJson>;
+  imageUsers: ImageCollectorDeps['users'];
+  taskImages: ImageCollectorDeps['wanted'];
+}>;
+
+export function openImage(context: Context, ports: ImagePorts) {
+  const { flags, paths, lifetime, log } = context;
+  register(context, ports);
+  return {
+    releaseAbandonedLeases(): void {
+      lifetime.background(
+        releaseAbandonedLeases(resolve(CONTAINERD)),
+        'cannot release the space of interrupted pulls and loads',
+      );
+    },
+
+    /** Starts removing unused images, if that is configured. Call it after the node has loaded its tasks. */
+    startGarbageCollection(): void {
+      if (flags.imageGarbage === undefined) return;
+      const images = resolve(IMAGES);
+      const collector = new ImageCollector({
+        images,
+        settings: flags.imageGarbage,
+        users: ports.imageUsers,
+        lastUsedAtMs: (id) => images.lastUsedAtMs(id),
+        wanted: ports.taskImages,
+        file: lastUsesFile(paths.imageUses),
+        clock,
+        log: log.with({ part: 'image gc' }),
+      });
+      lifetime.background(collector.run(lifetime.signal), 'image garbage collection has stopped');
+    },
+  };
+}
+
+function register({ flags, paths, log }: Context, ports: ImagePorts): void {
+  const registries: RegistryOptions = {
+    insecure: flags.insecureRegistries,
+    mirrors: { 'docker.io': flags.registryMirrors },
+    proxies: flags.proxies,
+    certificates: ['/etc/shoal/certs.d', '/etc/docker/certs.d'],
+    credentials: (host) => hostCredentials(host, flags.credentialHelpers),
+  };
+  provide(
+    IMAGES,
+    () =>
+      new ContainerdImages({
+        client: resolve(CONTAINERD),
+        registries,
+        maxDownloads: flags.maxDownloads,
+        maxUploads: flags.maxUploads,
+        clock,
+        log,
+      }),
+  );
+  provide(TRUST, () => {
+    const scanner = new ImageScanner(({ image, name }, signal) =>
+      ports.listPackages(image, name, signal),
+    );
+    const hostPolicies =
+      flags.imagePolicy === undefined ? [] : [{ of: 'this host', policy: flags.imagePolicy }];
+    return new ImageTrust({
+      local: new SignatureFiles(paths.signatures),
+      remote: new RegistrySignatures(registries),
+      isSignedBy,
+      readKey: (path) => readFile(path, 'utf8'),
+      ask: askProgram,
+      scan: (candidate, policy, signal) => scanner.check(candidate, policy, signal),
+      policies: () => [...clusterPolicy(ports.clusterImagePolicy()), ...hostPolicies],
+    });
+  });
+}

@@ -1,0 +1,93 @@
+// Registers the networks that exist with or without a cluster. The cluster subsystem creates the overlay data plane.
+
+import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { ContainerNames } from './bridge/container-names.ts';
+import type { NetworkSettings } from './bridge/definitions.ts';
+import { LinuxHostNetworks } from './bridge/io/linux-host-networks.ts';
+import type { NamedNetworkChange } from './bridge/types.ts';
+import { ClusterLinks } from './guests/cluster-links.ts';
+import { ContainerNetworks } from './guests/container-networks.ts';
+import type { ForwardingSettings } from './kernel/forwarding.ts';
+import { HostForwarding } from './kernel/io/forwarding.ts';
+import { SocketPortHolder } from './kernel/io/host-ports.ts';
+import { RuleWatch } from './kernel/io/rule-watch.ts';
+
+export const CLUSTER_LINKS = token<ClusterLinks>('ClusterLinks');
+export const CONTAINER_NAMES = token<ContainerNames>('ContainerNames');
+export const HOST_NETWORKS = token<ContainerNetworks>('HostNetworks');
+export const HOST_PORTS = token<SocketPortHolder>('HostPorts');
+export const RULE_WATCH = token<RuleWatch>('RuleWatch');
+
+type Context = OpenContext<
+  { networks: NetworkSettings; forwarding: ForwardingSettings },
+  'runDir' | 'networkDefinitions' | 'ruleWatchProgram'
+>;
+
+/** What this subsystem needs from the subsystems above it. */
+type NetworkPorts = Readonly<{
+  /** Returns the subnets of the overlay networks on this host, which a new bridge must avoid. */
+  overlaySubnets: () => readonly string[];
+  /** Publishes a change for `docker events`. */
+  publishChange: (change: NamedNetworkChange) => void;
+}>;
+
+export function openNetwork(context: Context, ports: NetworkPorts) {
+  const { lifetime } = context;
+  register(context, ports);
+  return {
+    /** Creates the host's networks and starts watching the firewall. */
+    start(): void {
+      resolve(HOST_NETWORKS);
+      lifetime.defer(() => resolve(RULE_WATCH).close());
+    },
+
+    /** Stops repairing the networks at shutdown. Call it after the running containers have been adopted. */
+    closeAtShutdown(): void {
+      lifetime.defer(() => resolve(HOST_NETWORKS).close());
+    },
+  };
+}
+
+function register({ flags, paths, log }: Context, ports: NetworkPorts): void {
+  provide(HOST_PORTS, () => new SocketPortHolder());
+  provide(
+    RULE_WATCH,
+    () =>
+      new RuleWatch({
+        program: paths.ruleWatchProgram,
+        clock,
+        log: log.with({ part: 'firewall' }),
+      }),
+  );
+  provide(
+    CLUSTER_LINKS,
+    () => new ClusterLinks({ clock, random, log: log.with({ part: 'cluster networks' }) }),
+  );
+  provide(CONTAINER_NAMES, () => {
+    const links = resolve(CLUSTER_LINKS);
+    return new ContainerNames((containerId, question) => links.lookup(containerId, question));
+  });
+  provide(HOST_NETWORKS, () => {
+    const links = resolve(CLUSTER_LINKS);
+    const own = new LinuxHostNetworks({
+      clock,
+      random,
+      log: log.with({ part: 'local networks' }),
+      settings: flags.networks,
+      overlaySubnets: ports.overlaySubnets,
+      forwarding: new HostForwarding(flags.forwarding, paths.runDir),
+      ports: resolve(HOST_PORTS),
+      rules: resolve(RULE_WATCH),
+      definitionFile: paths.networkDefinitions,
+      names: resolve(CONTAINER_NAMES),
+      onChange: ports.publishChange,
+    });
+    return new ContainerNetworks({
+      own,
+      links,
+      onChange: (action, { networkId: id, networkName: name }, containerId) =>
+        ports.publishChange({ action, network: { id, name, driver: 'overlay' }, containerId }),
+    });
+  });
+}

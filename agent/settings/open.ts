@@ -1,0 +1,50 @@
+// Reads the settings and claims the directories. The other subsystems receive the result as a value.
+
+import { homedir, hostname } from 'node:os';
+import { join } from 'node:path';
+import { consoleLog } from '../../shared/io/console-log.ts';
+import { LIB_FOLDER } from '../../shared/io/lib-folder.ts';
+import type { Log } from '../../shared/log.ts';
+import { proxiesOfEnvironment } from '../host/http/proxy.ts';
+import { Lifetime } from '../host/process/lifetime.ts';
+import { type AgentFlags, agentFlags } from './flags.ts';
+import { lockDirectories } from './io/directory-locks.ts';
+import { readHostConfig } from './io/host-config-file.ts';
+import { preflight } from './io/preflight.ts';
+import { type HostPaths, hostPaths } from './paths.ts';
+import type { RawFlags } from './raw-flags.ts';
+
+export type DaemonContext = Readonly<{
+  flags: AgentFlags;
+  paths: HostPaths;
+  lifetime: Lifetime;
+  log: Log;
+}>;
+
+/**
+ * Reads the settings, checks that this host can run shoald, and locks the state and run directories until `lifetime` is
+ * disposed. The command line takes precedence over the configuration file, and the file over the environment.
+ */
+export async function openSettings(values: RawFlags): Promise<DaemonContext> {
+  const named = values['config-file'];
+  const { path, ...config } = await readHostConfig(typeof named === 'string' ? named : undefined);
+  const defaults = {
+    hostname: hostname(),
+    loggerPath: join(LIB_FOLDER, 'shoal-logger'),
+    proxies: proxiesOfEnvironment(process.env),
+    certificatesDir:
+      process.env.DOCKER_CERT_PATH || process.env.DOCKER_CONFIG || join(homedir(), '.docker'),
+  };
+  const flags = agentFlags(values, defaults, config, path);
+  await preflight(flags);
+  const unlock = lockDirectories([flags.stateDir, flags.runDir]);
+  const log = consoleLog(flags.logLevel);
+  const lifetime = new Lifetime(log);
+  lifetime.defer(unlock);
+  if (path !== '') log.info('loaded the configuration file', { path });
+  if (config.ignored.length > 0) {
+    const keys = config.ignored.join(', ');
+    log.warn('ignoring configuration keys that have no effect in Shoal', { path, keys });
+  }
+  return { flags, paths: hostPaths(flags, LIB_FOLDER), lifetime, log };
+}

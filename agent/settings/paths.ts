@@ -1,0 +1,58 @@
+import { join } from 'node:path';
+import type { AgentFlags } from './flags.ts';
+
+export type HostPaths = ReturnType<typeof hostPaths>;
+
+/**
+ * Returns the files and directories that shoald's subsystems use. `libDir` contains the compiled C programs. The paths
+ * must not change between versions, because an upgraded shoald adopts the state and the processes of the previous one.
+ */
+export function hostPaths(
+  flags: Pick<AgentFlags, 'stateDir' | 'runDir' | 'socket' | 'containerd' | 'loggerPath'>,
+  libDir: string,
+) {
+  const state = (...names: string[]) => join(flags.stateDir, ...names);
+  const run = (name: string) => join(flags.runDir, name);
+  return {
+    // The state directory survives a reboot.
+    stateDir: flags.stateDir,
+    buildContexts: state('build', 'contexts'),
+    buildHistory: state('build', 'history'),
+    buildState: state('build'),
+    containerdLog: state('containerd.log'),
+    containerdRoot: state('containerd'),
+    containerState: state('containers'),
+    imageUses: state('image-uses.json'),
+    keptContexts: state('build', 'kept-contexts'),
+    networkDefinitions: state('networks.json'),
+    pendingOperations: state('standalone', 'half-done'),
+    signatures: state('signatures'),
+    volumes: state('volumes'),
+
+    // The run directory survives a restart of shoald, but not a reboot.
+    runDir: flags.runDir,
+    buildRun: run('build'),
+    containerdPidFile: run('containerd.pid'),
+    containerdRun: run('containerd'),
+    containerdSocket: flags.containerd || run('containerd.sock'),
+    containerRun: run('containers'),
+    keptContextsMarker: run('kept-contexts-valid'),
+    managerPidFile: run('manager.pid'),
+    managerSocket: run('manager.sock'),
+    packageMounts: run('packages'),
+    pluginVolumeMounts: run('plugin-volumes'),
+    runcRoot: run('runc'),
+    volumeMounts: run('volumes'),
+
+    apiSocket: flags.socket,
+    /** The Engine API socket for containers that bind-mount it. It stays open while shoald restarts. */
+    keptSocket: run('docker.sock'),
+
+    // Programs.
+    datagramProgram: join(libDir, 'shoal-datagram'),
+    fileTool: join(libDir, 'shoal-files'),
+    logger: flags.loggerPath,
+    portLinkProgram: join(libDir, 'shoal-port-link'),
+    ruleWatchProgram: join(libDir, 'shoal-rule-watch'),
+  } as const;
+}
