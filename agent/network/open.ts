@@ -10,13 +10,13 @@ import { ClusterLinks } from './guests/cluster-links.ts';
 import { ContainerNetworks } from './guests/container-networks.ts';
 import type { ForwardingSettings } from './kernel/forwarding.ts';
 import { HostForwarding } from './kernel/io/forwarding.ts';
-import { SocketPortHolder } from './kernel/io/host-ports.ts';
+import { SocketPortReserver } from './kernel/io/host-ports.ts';
 import { RuleWatch } from './kernel/io/rule-watch.ts';
 
 export const CLUSTER_LINKS = token<ClusterLinks>('ClusterLinks');
 export const CONTAINER_NAMES = token<ContainerNames>('ContainerNames');
 export const HOST_NETWORKS = token<ContainerNetworks>('HostNetworks');
-export const HOST_PORTS = token<SocketPortHolder>('HostPorts');
+export const HOST_PORTS = token<SocketPortReserver>('HostPorts');
 export const RULE_WATCH = token<RuleWatch>('RuleWatch');
 
 type Context = OpenContext<
@@ -50,7 +50,7 @@ export function openNetwork(context: Context, ports: NetworkPorts) {
 }
 
 function register({ flags, paths, log }: Context, ports: NetworkPorts): void {
-  provide(HOST_PORTS, () => new SocketPortHolder());
+  provide(HOST_PORTS, () => new SocketPortReserver());
   provide(
     RULE_WATCH,
     () =>

@@ -25,11 +25,11 @@ export class FakeBridgeKernel implements BridgeKernel {
   namespaces = () => Promise.resolve([]);
   removeNamespaces = (names: readonly string[]) =>
     this.#take(names.map((name) => `netns del ${name}`));
-  readInside = () => Promise.resolve([]);
-  wire = (_: string, lines: readonly string[]) => this.#take(lines);
+  readContainerLinks = () => Promise.resolve([]);
+  configureContainer = (_: string, lines: readonly string[]) => this.#take(lines);
   applyTable = (transactions: readonly string[]) => this.#take(transactions);
-  passForeign = () => Promise.resolve([]);
-  leaveForeign = () => Promise.resolve();
+  allowInFirewalls = () => Promise.resolve([]);
+  removeFromFirewalls = () => Promise.resolve();
   close = () => Promise.resolve();
 
   async #take(lines: readonly string[]): Promise<void> {

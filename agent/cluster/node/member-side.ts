@@ -59,7 +59,7 @@ export type MemberSideDeps = Readonly<{
   tasks: TaskManager;
   dataPlane: DataPlane;
   /** Attachments of standalone containers to cluster networks. */
-  guests: Pick<ClusterLinks, 'shown' | 'leave'>;
+  guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: ClusterSide['findImage']; close(): Promise<void> }>;
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
@@ -121,7 +121,7 @@ export class MemberSide implements ClusterSide {
       assignments: (change) => {
         const { tasks, guests } = side().#deps;
         tasks.assignments(change);
-        guests.shown(tasks.attachments.byId, tasks.attachments.revision);
+        guests.setAttachments(tasks.attachments.byId, tasks.attachments.revision);
         side().#deps.signals.refresh();
       },
       update: (update) => side().#update(update),

@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Knock, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { Knocking, TrafficMeter } from '../../network/model/types.ts';
+import type { HeldConnections, TrafficMeter } from '../../network/model/types.ts';
 
 /**
  * A client retransmits its SYN after one second. The wake-up must be reported early in that second for a task to be
@@ -11,7 +11,7 @@ import type { Knocking, TrafficMeter } from '../../network/model/types.ts';
 const POLL_MS = 200;
 
 export type KnockWatchDeps = Readonly<{
-  meter: Pick<TrafficMeter, 'isHolding' | 'knocks'>;
+  meter: Pick<TrafficMeter, 'isHolding' | 'heldConnections'>;
   send(samples: TaskSamples): void;
   clock: Clock;
   log: Log;
@@ -51,7 +51,7 @@ export class KnockWatch {
     const { signal } = this.#ending;
     while (meter.isHolding && !signal.aborted) {
       try {
-        const found = fresh(this.#totals, await meter.knocks());
+        const found = fresh(this.#totals, await meter.heldConnections());
         this.#totals = found.totals;
         if (found.knocks.length > 0) send({ samples: [], knocks: found.knocks });
       } catch (error) {
@@ -73,7 +73,7 @@ export class KnockWatch {
  */
 export function fresh(
   before: ReadonlyMap<string, number>,
-  now: readonly Knocking[],
+  now: readonly HeldConnections[],
 ): { totals: Map<string, number>; knocks: Knock[] } {
   const totals = new Map<string, number>();
   const services = new Map<string, number>();

@@ -39,7 +39,7 @@ import type {
 import { expand } from '../../host/template/expand.ts';
 import type { Fields } from '../../host/template/values.ts';
 import type { Image } from '../../image/types.ts';
-import type { LocalTask, Wiring } from '../../network/model/types.ts';
+import type { LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import { interfaceNames, interfaceSysctls } from './interfaces.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
@@ -118,7 +118,7 @@ export type ConfigInputs = Readonly<{
   nowMs: number;
   host: HostFacts;
   image: Image;
-  wiring: Wiring | undefined;
+  wiring: TaskNetworking | undefined;
   /** The volumes, in the order of `volumeRequests`. */
   volumes: readonly VolumeMount[];
   /** The result of `fileContents`. */

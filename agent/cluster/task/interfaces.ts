@@ -8,7 +8,7 @@ import {
   sysctlsOn,
 } from '../../../shared/model/network/endpoint-options.ts';
 import { EGRESS_NETWORK } from '../../network/model/names.ts';
-import type { InterfaceNames, Wiring } from '../../network/model/types.ts';
+import type { InterfaceNames, TaskNetworking } from '../../network/model/types.ts';
 
 /**
  * Returns the interface name for each network, or undefined if the service names no interface. Unnamed interfaces get
@@ -27,7 +27,10 @@ export function interfaceNames(task: Task): InterfaceNames | undefined {
   return Object.fromEntries(ids.map((id, index) => [id, asked[index] ?? free.shift()]));
 }
 
-export function interfaceSysctls(task: Task, wiring: Wiring | undefined): Wiring['sysctls'] {
+export function interfaceSysctls(
+  task: Task,
+  wiring: TaskNetworking | undefined,
+): TaskNetworking['sysctls'] {
   return Object.fromEntries(
     (wiring?.interfaces ?? []).flatMap(({ networkId, name }) =>
       Object.entries(sysctlsOn(name, endpointSysctls(optionsOf(task, networkId)))),

@@ -31,7 +31,7 @@ import type { Container, Runtime } from '../../containers/runtime/types.ts';
 import type { ImageNeighbours } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
-import type { DataPlane, Wiring } from '../../network/model/types.ts';
+import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
 import {
   containerConfig,
   containerSpec,
@@ -274,7 +274,7 @@ export class TaskRunner {
     }
   }
 
-  async #attach(container: WiredContainer): Promise<Wiring | undefined> {
+  async #attach(container: WiredContainer): Promise<TaskNetworking | undefined> {
     const networks = this.#task.spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
     // Another preparation step can fail concurrently. Do not attach networks after the task has been detached.

@@ -17,12 +17,12 @@ import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtim
 import type {
   HostAttachment,
   HostNetworkSpec,
+  HostNetworkStatus,
   HostNetworks,
-  HostWiring,
   PublishRequest,
 } from '../../network/bridge/types.ts';
 import { EGRESS_NETWORK, taskNamespace } from '../../network/model/names.ts';
-import type { DataPlane, LocalTask, Wiring } from '../../network/model/types.ts';
+import type { DataPlane, LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import { localTask } from './container-config.ts';
 
 export type WiringDeps = Readonly<{
@@ -45,7 +45,7 @@ export async function wireTask(
   task: Task,
   container: WiredContainer,
   signal: AbortSignal,
-): Promise<Wiring> {
+): Promise<TaskNetworking> {
   const local = localTask(task, deps.host, container.id);
   const nodeLocal = task.networks.filter(({ addresses }) => addresses.length === 0);
   if (nodeLocal.length === 0) return deps.dataPlane.attach(local, signal);
@@ -193,7 +193,7 @@ function definitionOf(id: string, network: Network | undefined): HostNetworkSpec
   };
 }
 
-function joined(shared: Wiring | undefined, own: HostWiring): Wiring {
+function joined(shared: TaskNetworking | undefined, own: HostNetworkStatus): TaskNetworking {
   const added = own.endpoints.map((endpoint) => ({
     ...endpoint,
     name: endpoint.interfaceName,

@@ -8,7 +8,7 @@ import {
   type ResolvConf,
 } from '../../network/dns/resolv-conf.ts';
 import { CONTAINER_NAMESERVER, EGRESS_NETWORK } from '../../network/model/names.ts';
-import type { Wiring } from '../../network/model/types.ts';
+import type { TaskNetworking } from '../../network/model/types.ts';
 
 /** The contents of the host's /etc/resolv.conf and /etc/hosts. */
 export type HostNameFiles = Readonly<{
@@ -39,7 +39,7 @@ const NDOTS = 'ndots:0';
  */
 export function resolvConf(
   own: NameOptions,
-  wiring: Wiring | undefined,
+  networking: TaskNetworking | undefined,
   host: HostNameFiles,
 ): string {
   const { nameservers = [], search = [], options = [], hasLinks = false } = own;
@@ -49,17 +49,17 @@ export function resolvConf(
     options: options.length > 0 ? options : inherited.options,
   });
   const ofHost = parseResolvConf(host.resolvConf);
-  if (wiring === undefined) {
+  if (networking === undefined) {
     const isPlain = nameservers.length + search.length + options.length === 0;
     return isPlain ? host.resolvConf : formatResolvConf(merged(ofHost));
   }
-  if (isOnlyOnDefaultBridge(wiring) && !hasLinks) {
+  if (isOnlyOnDefaultBridge(networking) && !hasLinks) {
     const upstream = host.upstreamResolvConf ? parseResolvConf(host.upstreamResolvConf) : ofHost;
-    const direct = merged(reachableFrom(wiring, upstream));
+    const direct = merged(reachableFrom(networking, upstream));
     // If no server is left, Docker falls back to Google's. The embedded server can reach the host's own.
     if (direct.nameservers.length > 0) return formatResolvConf(direct);
   }
-  return formatEmbedded({ ...merged(ofHost), nameservers: wiring.nameservers });
+  return formatEmbedded({ ...merged(ofHost), nameservers: networking.nameservers });
 }
 
 /** Returns the resolv.conf of a running container after it has joined a user-defined network. */
@@ -74,13 +74,13 @@ function formatEmbedded(file: ResolvConf): string {
   return formatResolvConf(hasNdots ? file : { ...file, options: [...file.options, NDOTS] });
 }
 
-function isOnlyOnDefaultBridge({ interfaces }: Wiring): boolean {
+function isOnlyOnDefaultBridge({ interfaces }: TaskNetworking): boolean {
   const isDefault = ({ networkId = '' }) => networkId === BRIDGE_ID || networkId === EGRESS_NETWORK;
   return interfaces.length > 0 && interfaces.every(isDefault);
 }
 
 /** Removes the host's servers that a container cannot reach. A zone names an interface of the host. */
-function reachableFrom({ interfaces }: Wiring, file: ResolvConf): ResolvConf {
+function reachableFrom({ interfaces }: TaskNetworking, file: ResolvConf): ResolvConf {
   const hasIpv6 = interfaces.some(({ address6 }) => address6);
   const isReachable = (server: string) =>
     !isLoopbackServer(server) && !server.includes('%') && (hasIpv6 || !server.includes(':'));
@@ -95,7 +95,7 @@ export function hostsFile(
   extraHosts: readonly string[],
   hostname: string,
   gateway: string,
-  wiring: Wiring | undefined,
+  networking: TaskNetworking | undefined,
   host: HostNameFiles | undefined,
 ): string {
   // Swarm formats an extra host as "IP name [alias...]".
@@ -104,7 +104,7 @@ export function hostsFile(
     return `${address === HOST_GATEWAY ? gateway : address}\t${names.join(' ')}`;
   });
   if (host !== undefined) return lines([host.hosts.trimEnd(), ...extra]);
-  const interfaces = wiring?.interfaces ?? [];
+  const interfaces = networking?.interfaces ?? [];
   // Applications advertise their hostname's address to peers, which cannot reach an address on the ingress network.
   const reachable = interfaces.filter(({ isIngress }) => !isIngress);
   return lines([

@@ -5,8 +5,8 @@ import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type {
   HostAttachment,
   HostEndpoint,
+  HostNetworkStatus,
   HostNetworks,
-  HostWiring,
 } from '../../network/bridge/types.ts';
 import type { HostNameFiles } from '../common/name-files.ts';
 import type { EventBus } from '../events/events.ts';
@@ -82,7 +82,7 @@ export class HostConnections {
     const find = finder(await runtime.list());
     return hostConfig.links.map(linkOf).map(([alias, reference]) => {
       const other = find(reference);
-      const address = other && networks.wiring(other.id)?.interfaces[0]?.address;
+      const address = other && networks.statusOf(other.id)?.interfaces[0]?.address;
       if (other?.standalone === undefined || address === undefined) {
         throw new ShoalError(
           'failed-precondition',
@@ -96,13 +96,13 @@ export class HostConnections {
   /** Detaches a container's networks after it has exited. Does nothing if it has none. */
   async disconnect(config: ContainerConfig): Promise<void> {
     const { networks } = this.#deps;
-    const wiring = networks.wiring(config.id);
+    const wiring = networks.statusOf(config.id);
     if (wiring === undefined) return;
     await networks.detach(config.id);
     this.#tell('disconnect', config, wiring);
   }
 
-  #tell(action: string, config: ContainerConfig, { endpoints }: HostWiring): void {
+  #tell(action: string, config: ContainerConfig, { endpoints }: HostNetworkStatus): void {
     for (const { networkId, networkName } of endpoints) {
       this.#deps.events.publish({
         type: 'network',
@@ -137,7 +137,7 @@ function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
 function wiredBy(
   request: CreateRequest,
   { hostname }: ContainerConfig,
-  wiring: HostWiring,
+  wiring: HostNetworkStatus,
   host: HostNameFiles & Readonly<{ gateway: string }>,
 ): ContainerChange {
   return {

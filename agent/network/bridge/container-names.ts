@@ -1,4 +1,9 @@
-import { type Answer, externalAnswer, type NameSource, reverseAddress } from '../dns/directory.ts';
+import {
+  type DnsAnswer,
+  externalAnswer,
+  type NameSource,
+  reverseAddress,
+} from '../dns/directory.ts';
 
 /** The TTL is short because a restarted container can get a different address. */
 const TTL_SECONDS = 3;
@@ -41,7 +46,7 @@ type Zone = Readonly<{
 type ClusterNames = (
   containerId: string,
   question: Readonly<{ name: string; type: string }>,
-) => Answer | undefined;
+) => DnsAnswer | undefined;
 
 /**
  * Resolves names on host-local networks first and then on cluster networks. A container can resolve only names on its
@@ -50,8 +55,8 @@ type ClusterNames = (
 export class ContainerNames implements NameSource {
   readonly #clusterNames: ClusterNames;
   #containers: readonly NamedContainer[] = [];
-  #askers = new Map<string, NamedContainer>();
-  #sharers = new Map<string | undefined, NamedContainer>();
+  #clients = new Map<string, NamedContainer>();
+  #namespaceSharers = new Map<string | undefined, NamedContainer>();
   readonly #zones = new Map<string, Zone>();
 
   constructor(clusterNames: ClusterNames = () => undefined) {
@@ -60,20 +65,20 @@ export class ContainerNames implements NameSource {
 
   update(containers: readonly NamedContainer[]): void {
     this.#containers = containers;
-    this.#askers = new Map(containers.map((each) => [each.containerId, each]));
-    this.#sharers = new Map(containers.map((each) => [each.sharedNamespace, each]));
+    this.#clients = new Map(containers.map((each) => [each.containerId, each]));
+    this.#namespaceSharers = new Map(containers.map((each) => [each.sharedNamespace, each]));
     this.#zones.clear();
   }
 
   knows(containerId: string): boolean {
-    return this.#askers.has(containerId);
+    return this.#clients.has(containerId);
   }
 
-  lookup(containerId: string, question: Readonly<{ name: string; type: string }>): Answer {
-    const asker = this.#askers.get(containerId);
+  lookup(containerId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
+    const asker = this.#clients.get(containerId);
     if (asker === undefined) return { kind: 'forward' };
     return (
-      this.#lookupHere(asker, question) ??
+      this.#lookupLocal(asker, question) ??
       this.#clusterNames(asker.containerId, question) ??
       externalAnswer(asker.nameservers, asker.isInside)
     );
@@ -83,16 +88,16 @@ export class ContainerNames implements NameSource {
   lookupShared(
     namespace: string,
     question: Readonly<{ name: string; type: string }>,
-  ): Answer | undefined {
-    const asker = this.#sharers.get(namespace);
+  ): DnsAnswer | undefined {
+    const asker = this.#namespaceSharers.get(namespace);
     if (asker === undefined) return undefined;
-    return this.#lookupHere(asker, question) ?? (asker.isInside ? undefined : { kind: 'forward' });
+    return this.#lookupLocal(asker, question) ?? (asker.isInside ? undefined : { kind: 'forward' });
   }
 
-  #lookupHere(
+  #lookupLocal(
     asker: NamedContainer,
     question: Readonly<{ name: string; type: string }>,
-  ): Answer | undefined {
+  ): DnsAnswer | undefined {
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const zones = asker.endpoints.map(({ networkId }) => this.#zone(networkId));
     const reverse = reverseAddress(name);

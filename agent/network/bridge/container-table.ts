@@ -2,13 +2,18 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type { Random } from '../../../shared/random.ts';
-import type { PortHolder } from '../kernel/ports.ts';
+import type { PortReserver } from '../kernel/ports.ts';
 import type { TableState } from '../kernel/state.ts';
-import { type Attached, type Place, placeOn, publishedPlace } from './container.ts';
+import {
+  type AttachedContainer,
+  allocateEndpointOn,
+  type BridgeEndpoint,
+  publishedEndpoint,
+} from './container.ts';
 import { findNetwork } from './definitions.ts';
 import { type LinkState, SHORT_ID } from './links.ts';
 import { bridgeOptions } from './options.ts';
-import { holdPorts } from './ports.ts';
+import { reservePorts } from './ports.ts';
 import { publishedTo } from './table.ts';
 import type {
   EndpointRequest,
@@ -23,24 +28,24 @@ import type {
  * rules.
  */
 export class ContainerTable {
-  readonly #ports: PortHolder;
+  readonly #ports: PortReserver;
   readonly #random: Random;
-  readonly #containers = new Map<string, Attached>();
+  readonly #containers = new Map<string, AttachedContainer>();
 
-  constructor(deps: Readonly<{ ports: PortHolder; random: Random }>) {
+  constructor(deps: Readonly<{ ports: PortReserver; random: Random }>) {
     this.#ports = deps.ports;
     this.#random = deps.random;
   }
 
-  get all(): readonly Attached[] {
+  get all(): readonly AttachedContainer[] {
     return [...this.#containers.values()];
   }
 
-  get(containerId: string): Attached | undefined {
+  get(containerId: string): AttachedContainer | undefined {
     return this.#containers.get(containerId);
   }
 
-  add(container: Attached): void {
+  add(container: AttachedContainer): void {
     this.#containers.set(container.attachment.containerId, container);
   }
 
@@ -58,7 +63,11 @@ export class ContainerTable {
   }
 
   /** Allocates an address and an interface name on an additional network. Throws ShoalError with Docker's message. */
-  place(network: HostNetwork, request: EndpointRequest, { attachment, places }: Attached): Place {
+  allocateEndpoint(
+    network: HostNetwork,
+    request: EndpointRequest,
+    { attachment, places }: AttachedContainer,
+  ): BridgeEndpoint {
     const prefix = network.driver === 'bridge' ? bridgeOptions(network).interfacePrefix : 'eth';
     const names = new Set(places.map(({ endpoint }) => endpoint.interfaceName));
     let number = 0;
@@ -67,7 +76,7 @@ export class ContainerTable {
       withoutPrefix(endpoint.address),
       withoutPrefix(endpoint.address6),
     ]);
-    return placeOn(network, request, attachment, {
+    return allocateEndpointOn(network, request, attachment, {
       endpointId: newHexId(this.#random),
       interfaceName: request.interfaceName || `${prefix}${number}`,
       taken: new Set(taken),
@@ -85,22 +94,25 @@ export class ContainerTable {
     table: TableState | undefined,
   ): Promise<void> {
     const { containerId, endpoints } = attachment;
-    const container: Attached = { attachment, places: [], ports: [], held: [] };
+    const container: AttachedContainer = { attachment, places: [], ports: [], held: [] };
     const requestFor = ({ id, name }: HostNetwork) =>
       endpoints.find(({ network }) => network === name || (network && id.startsWith(network)));
-    const place = (one: Place) => {
+    const place = (one: BridgeEndpoint) => {
       container.places = [...container.places, one];
     };
     for (const link of links) {
       if (link.containerId !== containerId.slice(0, SHORT_ID)) continue;
       const network = networks.find(({ id }) => id.startsWith(link.networkId));
       if (network === undefined) continue; // The link is later removed as a stray.
-      place(placeFound(network, requestFor(network) ?? { network: network.id }, attachment, link));
+      place(
+        adoptedEndpoint(network, requestFor(network) ?? { network: network.id }, attachment, link),
+      );
     }
     for (const request of endpoints) {
       const network = findNetwork(networks, request.network);
       const isKnown = container.places.some((known) => known.network === network);
-      if (network !== undefined && !isKnown) place(this.place(network, request, container));
+      if (network !== undefined && !isKnown)
+        place(this.allocateEndpoint(network, request, container));
     }
     this.add(container);
     const addresses = container.places.flatMap(({ endpoint }) =>
@@ -113,27 +125,28 @@ export class ContainerTable {
    * Reserves a container's published ports. `known` lists the ones that it already has. Throws ShoalError with Docker's
    * message.
    */
-  async publish(container: Attached, known: readonly PublishedPort[] = []): Promise<void> {
+  async publish(container: AttachedContainer, known: readonly PublishedPort[] = []): Promise<void> {
     const { attachment, places } = container;
-    const gateway = publishedPlace(places);
+    const gateway = publishedEndpoint(places);
     // As in Docker, ports are not published if all networks are internal or the default route uses macvlan or ipvlan.
     if (gateway === undefined || attachment.ports.length === 0) return;
     const { hostAddress } = bridgeOptions(gateway.network);
     const defaultAddresses = [hostAddress || '0.0.0.0'];
-    if (publishedPlace(places, 6) !== undefined && hostAddress === '') defaultAddresses.push('::');
+    if (publishedEndpoint(places, 6) !== undefined && hostAddress === '')
+      defaultAddresses.push('::');
     const relayTo = () => {
-      const address = publishedPlace(container.places)?.endpoint.address;
+      const address = publishedEndpoint(container.places)?.endpoint.address;
       return address === undefined ? undefined : withoutPrefix(address);
     };
     const taken = this.all.flatMap(({ ports }) => ports);
     const isRouted = (address: string) => {
       const family = address.includes(':') ? 6 : 4;
-      const network = publishedPlace(places, family)?.network;
+      const network = publishedEndpoint(places, family)?.network;
       return network !== undefined && bridgeOptions(network).gatewayModes[family] === 'routed';
     };
     const rules = { taken, known, defaultAddresses, relayTo, isRouted };
     try {
-      const { ports, held } = await holdPorts(this.#ports, attachment.ports, rules);
+      const { ports, held } = await reservePorts(this.#ports, attachment.ports, rules);
       container.ports = ports;
       container.held = held;
     } catch (error) {
@@ -146,19 +159,19 @@ export class ContainerTable {
     }
   }
 
-  async release({ held }: Attached): Promise<void> {
+  async release({ held }: AttachedContainer): Promise<void> {
     await Promise.all(held.map((port) => port.release()));
   }
 }
 
 /** Returns the endpoint of a running container, with the addresses from its existing link. */
-function placeFound(
+function adoptedEndpoint(
   network: HostNetwork,
   request: EndpointRequest,
   attachment: HostAttachment,
   link: LinkState,
-): Place {
-  const place = placeOn(network, request, attachment, { ...link, taken: new Set() });
+): BridgeEndpoint {
+  const place = allocateEndpointOn(network, request, attachment, { ...link, taken: new Set() });
   const { address, address6, macAddress } = link;
   return { ...place, endpoint: { ...place.endpoint, address, address6, macAddress } };
 }

@@ -7,11 +7,11 @@ import {
   withoutPrefix,
 } from '../../../shared/model/network/cidr.ts';
 import { interfaceNameProblem, sysctlsOn } from '../../../shared/model/network/endpoint-options.ts';
-import type { HeldPort } from '../kernel/ports.ts';
+import type { PortReservation } from '../kernel/ports.ts';
 import { CONTAINER_NAMESERVER } from '../model/names.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';
 import type { NamedContainer } from './container-names.ts';
-import { BRIDGE_ID, EXIT_NETWORK, isHidden } from './definitions.ts';
+import { BRIDGE_ID, HIDDEN_EGRESS_NETWORK, isHidden } from './definitions.ts';
 import { aliasOf, type BridgePlan, type InterfacePlan, type LinkPlan } from './links.ts';
 import { bridgeOf, hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
@@ -22,24 +22,24 @@ import type {
   HostAttachment,
   HostEndpoint,
   HostNetwork,
-  HostWiring,
+  HostNetworkStatus,
   PublishedPort,
 } from './types.ts';
 
 /** A container's endpoint on one network. */
-export type Place = Readonly<{
+export type BridgeEndpoint = Readonly<{
   network: HostNetwork;
   request: EndpointRequest;
   endpoint: HostEndpoint;
 }>;
 
 /** A container that is attached to its networks. */
-export type Attached = {
+export type AttachedContainer = {
   attachment: HostAttachment;
   /** Endpoints in the order in which they were added. */
-  places: readonly Place[];
+  places: readonly BridgeEndpoint[];
   ports: readonly PublishedPort[];
-  held: readonly HeldPort[];
+  held: readonly PortReservation[];
 };
 
 export function bridgePlan(network: HostNetwork): BridgePlan {
@@ -53,14 +53,14 @@ export function bridgePlan(network: HostNetwork): BridgePlan {
 }
 
 /** Reports whether an endpoint uses macvlan or ipvlan, in which case its link has no end on the host. */
-export function isDirect({ network }: Place): boolean {
+export function isDirect({ network }: BridgeEndpoint): boolean {
   return isOnParent(network);
 }
 
 type Named = Pick<HostAttachment, 'name' | 'containerId' | 'hostname'>;
 
 /** Allocates a container's addresses and DNS names on a network. Throws ShoalError with Docker's message. */
-export function placeOn(
+export function allocateEndpointOn(
   network: HostNetwork,
   request: EndpointRequest,
   container: Named,
@@ -70,7 +70,7 @@ export function placeOn(
     /** Addresses that other containers are using. */
     taken: ReadonlySet<string>;
   }>,
-): Place {
+): BridgeEndpoint {
   const { endpointId, interfaceName, taken } = known;
   checkRequest(network, request);
   const pool = poolOf(network, 4);
@@ -101,13 +101,13 @@ export function placeOn(
 }
 
 /** Returns the endpoint with its DNS names updated for a renamed container. */
-export function renamed(place: Place, container: Named): Place {
+export function renamed(place: BridgeEndpoint, container: Named): BridgeEndpoint {
   const names = dnsNames(place.network, place.request, container);
   return { ...place, endpoint: { ...place.endpoint, dnsNames: names } };
 }
 
 /** Returns the endpoint without a `--link` alias. */
-export function unlinked(place: Place, alias: string): Place {
+export function unlinked(place: BridgeEndpoint, alias: string): BridgeEndpoint {
   const { [alias]: _, ...links } = place.request.links ?? {};
   return { ...place, request: { ...place.request, links } };
 }
@@ -122,8 +122,11 @@ function dnsNames(
 }
 
 /** Returns the endpoint that has the default route, or undefined if all networks are internal. */
-export function gatewayOf(places: readonly Place[], family: 4 | 6 = 4): Place | undefined {
-  const priority = ({ request, network }: Place) =>
+export function gatewayOf(
+  places: readonly BridgeEndpoint[],
+  family: 4 | 6 = 4,
+): BridgeEndpoint | undefined {
+  const priority = ({ request, network }: BridgeEndpoint) =>
     isHidden(network) ? Number.MIN_SAFE_INTEGER : (request.gatewayPriority ?? 0);
   return places
     .filter(({ network }) => !network.internal && poolOf(network, family) !== undefined)
@@ -131,24 +134,27 @@ export function gatewayOf(places: readonly Place[], family: 4 | 6 = 4): Place | 
 }
 
 /** Returns the hidden network that provides egress, if the container's cluster networks allow egress and no other network provides it. */
-export function hiddenFor(
-  places: readonly Place[],
+export function hiddenNetworksFor(
+  places: readonly BridgeEndpoint[],
   cluster: HostAttachment['cluster'],
 ): HostNetwork | undefined {
   const shown = places.filter(({ network }) => !isHidden(network));
-  return cluster === 'open' && gatewayOf(shown) === undefined ? EXIT_NETWORK : undefined;
+  return cluster === 'open' && gatewayOf(shown) === undefined ? HIDDEN_EGRESS_NETWORK : undefined;
 }
 
 /**
  * Returns the endpoint that published ports forward to. macvlan and ipvlan have none, because the container is directly
  * reachable.
  */
-export function publishedPlace(places: readonly Place[], family: 4 | 6 = 4): Place | undefined {
+export function publishedEndpoint(
+  places: readonly BridgeEndpoint[],
+  family: 4 | 6 = 4,
+): BridgeEndpoint | undefined {
   const gateway = gatewayOf(places, family);
   return gateway?.network.driver === 'bridge' ? gateway : undefined;
 }
 
-export function interfacesOf({ attachment, places }: Attached): InterfacePlan[] {
+export function interfacesOf({ attachment, places }: AttachedContainer): InterfacePlan[] {
   const [gateway, gateway6] = [gatewayOf(places), gatewayOf(places, 6)];
   return places.map((place) => ({
     name: place.endpoint.interfaceName,
@@ -165,7 +171,7 @@ export function interfacesOf({ attachment, places }: Attached): InterfacePlan[] 
   }));
 }
 
-function hostOf({ network }: Place, family: 4 | 6): string {
+function hostOf({ network }: BridgeEndpoint, family: 4 | 6): string {
   if (isOnParent(network) && parentOptions(network).isRouted) return '';
   return poolOf(network, family)?.gateway ?? '';
 }
@@ -175,7 +181,7 @@ function withLinkPrefix(address: string): string {
   return `${address}/${address.includes(':') ? 64 : 16}`;
 }
 
-export function linkPlan(containerId: string, { network, endpoint }: Place): LinkPlan {
+export function linkPlan(containerId: string, { network, endpoint }: BridgeEndpoint): LinkPlan {
   const { endpointId, address, address6, macAddress, interfaceName } = endpoint;
   const common = {
     name: hostLinkOf(endpointId),
@@ -196,10 +202,10 @@ export function linkPlan(containerId: string, { network, endpoint }: Place): Lin
   return { ...common, bridge, mtu, isIsolated, linkType: '' };
 }
 
-export function portFacts({ places, ports }: Attached): PortFacts[] {
+export function portFacts({ places, ports }: AttachedContainer): PortFacts[] {
   return ports.flatMap((port) => {
     const family = port.hostAddress.includes(':') ? 6 : 4;
-    const place = publishedPlace(places, family);
+    const place = publishedEndpoint(places, family);
     if (place === undefined) return [];
     const address = withoutPrefix(family === 4 ? place.endpoint.address : place.endpoint.address6);
     return [{ ...port, address, bridge: bridgePlan(place.network).name }];
@@ -210,18 +216,22 @@ export function portFacts({ places, ports }: Attached): PortFacts[] {
 export function sysctlsOf({
   request: { sysctls = {} },
   endpoint,
-}: Pick<Place, 'request' | 'endpoint'>): Readonly<Record<string, string>> {
+}: Pick<BridgeEndpoint, 'request' | 'endpoint'>): Readonly<Record<string, string>> {
   return sysctlsOn(endpoint.interfaceName, sysctls);
 }
 
 /** Throws `unimplemented` if the request has sysctls, which can be applied only when a container starts. */
-export function refuseLateSysctls({ sysctls = {} }: EndpointRequest): void {
+export function rejectLiveSysctls({ sysctls = {} }: EndpointRequest): void {
   if (Object.keys(sysctls).length === 0) return;
   const what = 'setting endpoint sysctls on a running container: stop the container first';
   throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
 }
 
-export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
+export function networkStatusOf({
+  attachment,
+  places,
+  ports,
+}: AttachedContainer): HostNetworkStatus {
   const reachable = places.length > 0 || attachment.cluster !== undefined;
   const shown = places.filter(({ network }) => !isHidden(network));
   return {
@@ -251,7 +261,7 @@ export function wiringOf({ attachment, places, ports }: Attached): HostWiring {
   };
 }
 
-export function namesOf({ attachment, places }: Attached): NamedContainer {
+export function namesOf({ attachment, places }: AttachedContainer): NamedContainer {
   const { containerId, name, nameservers, sharedNamespace } = attachment;
   return {
     containerId,

@@ -92,7 +92,7 @@ function subnetOf(address: string): string {
 }
 
 /** Earlier versions reached the DNS server through this hidden network. Containers that they started keep the link until they stop. */
-export const NAMES_NETWORK: HostNetwork = {
+export const DNS_NETWORK: HostNetwork = {
   id: 'b4'.repeat(32),
   name: '',
   driver: 'bridge',
@@ -112,8 +112,8 @@ export const NAMES_NETWORK: HostNetwork = {
  * Hidden network that provides egress and published ports for containers that are only on cluster networks. Containers
  * cannot reach each other on it, and it is not listed in the API.
  */
-export const EXIT_NETWORK: HostNetwork = {
-  ...NAMES_NETWORK,
+export const HIDDEN_EGRESS_NETWORK: HostNetwork = {
+  ...DNS_NETWORK,
   id: 'b5'.repeat(32),
   options: {
     'com.docker.network.bridge.name': `${BRIDGE_PREFIX}exit`,
@@ -124,7 +124,7 @@ export const EXIT_NETWORK: HostNetwork = {
   pools: [{ subnet: '169.254.72.0/21', gateway: '169.254.72.1', range: '', auxAddresses: {} }],
 };
 
-export const HIDDEN_NETWORKS: readonly HostNetwork[] = [NAMES_NETWORK, EXIT_NETWORK];
+export const HIDDEN_NETWORKS: readonly HostNetwork[] = [DNS_NETWORK, HIDDEN_EGRESS_NETWORK];
 
 export function isHidden({ id }: Pick<HostNetwork, 'id'>): boolean {
   return HIDDEN_NETWORKS.some((network) => network.id === id);
@@ -135,7 +135,7 @@ export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {
 }
 
 /** Reports whether a network is this host's instance of a node-local cluster network. */
-export function isOfCluster({ id }: Pick<HostNetwork, 'id'>): boolean {
+export function isClusterScoped({ id }: Pick<HostNetwork, 'id'>): boolean {
   return isId(id);
 }
 
@@ -171,11 +171,11 @@ export function findNetwork<T extends Pick<HostNetwork, 'id' | 'name'>>(
     networks.find(({ id }) => id === wanted) ?? networks.find(({ name }) => name === wanted);
   if (exact !== undefined || wanted === '') return exact;
   const matching = networks.filter(({ id }) => id.startsWith(wanted));
-  if (matching.length > 1) throw ambiguous(wanted, matching.length);
+  if (matching.length > 1) throw ambiguousError(wanted, matching.length);
   return matching[0];
 }
 
-export function ambiguous(wanted: string, count: number): ShoalError {
+export function ambiguousError(wanted: string, count: number): ShoalError {
   return new ShoalError(
     'invalid-argument',
     `network ${wanted} is ambiguous (${count} matches found based on ID prefix)`,
@@ -207,7 +207,7 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
       `operation is not permitted on predefined ${spec.name} network `,
     );
   }
-  if (same !== undefined) throw nameTaken(spec.name);
+  if (same !== undefined) throw nameTakenError(spec.name);
   const problems = spec.pools.flatMap((pool) => poolProblems(pool));
   if (problems.length > 0) {
     throw new ShoalError('invalid-argument', `invalid network config:\n${problems.join('\n')}`);
@@ -236,7 +236,7 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
   return { ...spec, id, createdAtMs: nowMs, pools: choosePools(spec, context) };
 }
 
-export function nameTaken(name: string): ShoalError {
+export function nameTakenError(name: string): ShoalError {
   return new ShoalError('already-exists', `network with name ${name} already exists`);
 }
 
@@ -262,7 +262,7 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
   for (const family of spec.ipv6 ? ([4, 6] as const) : ([4] as const)) {
     if (chosen.some(({ subnet }) => parseCidr(subnet)?.family === family)) continue;
     const subnet = freeSubnet(rangesOf(context, family), [...own, ...context.used]);
-    if (subnet === undefined) throw subnetsExhausted();
+    if (subnet === undefined) throw subnetsExhaustedError();
     // The other fields are empty, because validation rejects a gateway or range without a subnet.
     chosen.push({ subnet, gateway: firstAddress(subnet), range: '', auxAddresses: {} });
   }
@@ -281,7 +281,7 @@ function rangesOf({ pools, id }: DefinitionContext, family: 4 | 6): readonly Poo
   return [{ base: `fd${a}:${b}:${c}::/64`, size: 64 }];
 }
 
-export function subnetsExhausted(): ShoalError {
+export function subnetsExhaustedError(): ShoalError {
   return new ShoalError(
     'resource-exhausted',
     'all predefined address pools have been fully subnetted',

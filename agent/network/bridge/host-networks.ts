@@ -4,28 +4,29 @@ import { newHexId } from '../../../shared/ids.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
-import type { PortHolder } from '../kernel/ports.ts';
+import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
+import { BridgeConfigurator } from './configurator.ts';
 import {
-  type Attached,
-  hiddenFor,
+  type AttachedContainer,
+  type BridgeEndpoint,
+  hiddenNetworksFor,
   namesOf,
-  type Place,
+  networkStatusOf,
   renamed,
   unlinked,
-  wiringOf,
 } from './container.ts';
 import type { NamedContainer } from './container-names.ts';
 import { ContainerTable } from './container-table.ts';
 import {
   BRIDGE_ID,
-  EXIT_NETWORK,
+  DNS_NETWORK,
   findNetwork,
+  HIDDEN_EGRESS_NETWORK,
   HIDDEN_NETWORKS,
+  isClusterScoped,
   isHidden,
-  isOfCluster,
   isPredefined,
-  NAMES_NETWORK,
   type NetworkSettings,
   NO_NETWORK_SETTINGS,
 } from './definitions.ts';
@@ -40,11 +41,10 @@ import type {
   HostMember,
   HostNetwork,
   HostNetworkSpec,
+  HostNetworkStatus,
   HostNetworks,
-  HostWiring,
   NetworkChange,
 } from './types.ts';
-import { BridgeWirer } from './wirer.ts';
 
 /**
  * Verification interval, because other programs can change the kernel state at any time. Without containers,
@@ -54,7 +54,7 @@ const VERIFY_MS = 60_000;
 
 export type HostNetworksDeps = Readonly<{
   kernel: BridgeKernel;
-  ports: PortHolder;
+  ports: PortReserver;
   store: DefinitionStore;
   clock: Clock;
   random: Random;
@@ -73,12 +73,12 @@ export type HostNetworksDeps = Readonly<{
  */
 export class HostNetworkController implements HostNetworks {
   readonly #deps: HostNetworksDeps;
-  readonly #turns = new Limiter(1);
+  readonly #queue = new Limiter(1);
   readonly #networks: NetworkTable;
-  readonly #wirer: BridgeWirer;
+  readonly #configurator: BridgeConfigurator;
   readonly #containers: ContainerTable;
-  #verify: Timer | undefined;
-  #lookedAtMs = 0;
+  #verifyTimer: Timer | undefined;
+  #verifiedAtMs = 0;
   /** Running containers that have not been adopted yet. Undefined once adoption has succeeded. */
   #unadopted: readonly HostAttachment[] | undefined = [];
   #closed = false;
@@ -88,11 +88,11 @@ export class HostNetworkController implements HostNetworks {
     const { settings = NO_NETWORK_SETTINGS } = deps;
     this.#networks = new NetworkTable(deps.store, settings);
     this.#containers = new ContainerTable(deps);
-    this.#wirer = new BridgeWirer(deps.kernel, deps.log, settings.allowDirectRouting);
+    this.#configurator = new BridgeConfigurator(deps.kernel, deps.log, settings.allowDirectRouting);
   }
 
   get warnings(): readonly string[] {
-    return [...this.#wirer.warnings, ...this.#networks.warnings];
+    return [...this.#configurator.warnings, ...this.#networks.warnings];
   }
 
   list(): readonly HostNetwork[] {
@@ -107,9 +107,9 @@ export class HostNetworkController implements HostNetworks {
     return this.#containers.members(networkId);
   }
 
-  wiring(containerId: string): HostWiring | undefined {
+  statusOf(containerId: string): HostNetworkStatus | undefined {
     const container = this.#containers.get(containerId);
-    return container === undefined ? undefined : wiringOf(container);
+    return container === undefined ? undefined : networkStatusOf(container);
   }
 
   /** Returns a container's attach request, with its current name. */
@@ -118,7 +118,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   adopt(running: readonly HostAttachment[]): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       this.#unadopted = running;
       try {
         await this.#begin();
@@ -131,65 +131,65 @@ export class HostNetworkController implements HostNetworks {
     });
   }
 
-  attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring> {
-    return this.#turns.run(async () => {
+  attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostNetworkStatus> {
+    return this.#queue.run(async () => {
       signal.throwIfAborted();
       await this.#begin();
       const known = this.#containers.get(attachment.containerId);
-      if (known !== undefined) return wiringOf(known);
-      await this.#lookAgain();
-      const container: Attached = { attachment, places: [], ports: [], held: [] };
+      if (known !== undefined) return networkStatusOf(known);
+      await this.#verifyIfStale();
+      const container: AttachedContainer = { attachment, places: [], ports: [], held: [] };
       try {
         for (const request of attachment.endpoints) {
-          const place = await this.#placeOn(request, container);
+          const place = await this.#allocateEndpoint(request, container);
           container.places = [...container.places, place];
         }
         await this.#addHidden(container);
         await this.#containers.publish(container);
-        await this.#wirer.wire(container);
+        await this.#configurator.attach(container);
         signal.throwIfAborted();
         this.#containers.add(container);
-        await this.#settle();
+        await this.#syncRulesAndNames();
       } catch (error) {
-        await this.#takeAway(container);
-        throw setUpError(error);
+        await this.#tearDown(container);
+        throw setupError(error);
       }
       if (this.#containers.all.length === 1) this.#verifyLater();
-      return wiringOf(container);
+      return networkStatusOf(container);
     });
   }
 
   detach(containerId: string): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const container = this.#containers.get(containerId);
-      if (container !== undefined) await this.#takeAway(container);
+      if (container !== undefined) await this.#tearDown(container);
     });
   }
 
-  connect(containerId: string, request: EndpointRequest): Promise<HostWiring> {
-    return this.#turns.run(async () => {
+  connect(containerId: string, request: EndpointRequest): Promise<HostNetworkStatus> {
+    return this.#queue.run(async () => {
       await this.#begin();
       const container = this.#attached(containerId);
       const { places } = container;
-      const place = await this.#placeOn(request, container);
+      const place = await this.#allocateEndpoint(request, container);
       container.places = [...places, place];
       try {
-        await this.#wirer.join(container, place);
+        await this.#configurator.join(container, place);
         // The ports are not published yet if the container was only on internal networks.
         if (container.ports.length === 0) await this.#containers.publish(container);
-        await this.#settle();
+        await this.#syncRulesAndNames();
       } catch (error) {
         container.places = places;
         await this.#leave(container, place);
         throw error;
       }
       this.#deps.onChange({ action: 'connect', network: place.network, containerId });
-      return wiringOf(container);
+      return networkStatusOf(container);
     });
   }
 
-  disconnect(containerId: string, wanted: string): Promise<HostWiring> {
-    return this.#turns.run(async () => {
+  disconnect(containerId: string, wanted: string): Promise<HostNetworkStatus> {
+    return this.#queue.run(async () => {
       await this.#begin();
       const network = this.get(wanted);
       const container = this.#attached(containerId);
@@ -202,64 +202,64 @@ export class HostNetworkController implements HostNetworks {
       }
       container.places = container.places.filter((each) => each !== place);
       const hidden = await this.#addHidden(container);
-      if (hidden !== undefined) await this.#wirer.join(container, hidden);
-      await this.#settle();
-      await this.#wirer.part(container, place);
+      if (hidden !== undefined) await this.#configurator.join(container, hidden);
+      await this.#syncRulesAndNames();
+      await this.#configurator.leave(container, place);
       this.#deps.onChange({ action: 'disconnect', network, containerId });
-      return wiringOf(container);
+      return networkStatusOf(container);
     });
   }
 
   /** Adds or removes the hidden egress network after a container has joined or left cluster networks. */
-  reach(containerId: string, cluster: HostAttachment['cluster']): Promise<void> {
-    return this.#turns.run(async () => {
+  updateEgress(containerId: string, cluster: HostAttachment['cluster']): Promise<void> {
+    return this.#queue.run(async () => {
       await this.#begin();
       const container = this.#attached(containerId);
       container.attachment = { ...container.attachment, cluster };
       const hidden = await this.#addHidden(container);
       if (hidden !== undefined) {
-        await this.#wirer.join(container, hidden);
+        await this.#configurator.join(container, hidden);
         if (container.ports.length === 0) await this.#containers.publish(container);
       }
-      const exit = container.places.find(({ network }) => network.id === EXIT_NETWORK.id);
+      const exit = container.places.find(({ network }) => network.id === HIDDEN_EGRESS_NETWORK.id);
       const isOver = exit !== undefined && cluster !== 'open';
       if (isOver) container.places = container.places.filter((place) => place !== exit);
-      await this.#settle();
-      if (isOver) await this.#wirer.part(container, exit);
+      await this.#syncRulesAndNames();
+      if (isOver) await this.#configurator.leave(container, exit);
     });
   }
 
   rename(containerId: string, name: string): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const container = this.#containers.get(containerId);
       if (container === undefined) return;
       const attachment = { ...container.attachment, name };
       container.attachment = attachment;
       container.places = container.places.map((place) => renamed(place, attachment));
-      await this.#tellNames();
+      await this.#publishNames();
     });
   }
 
   unlink(containerId: string, alias: string): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       const container = this.#containers.get(containerId);
       if (container === undefined) return;
       container.places = container.places.map((place) => unlinked(place, alias));
-      await this.#tellNames();
+      await this.#publishNames();
     });
   }
 
   create(spec: HostNetworkSpec): Promise<HostNetwork> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#begin();
-      const network = await this.#make(newHexId(this.#deps.random), spec);
+      const network = await this.#createNetwork(newHexId(this.#deps.random), spec);
       this.#deps.onChange({ action: 'create', network });
       return network;
     });
   }
 
   remove(wanted: string): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#begin();
       const network = this.get(wanted);
       const { id, name } = network;
@@ -283,12 +283,12 @@ export class HostNetworkController implements HostNetworks {
           `configuration network "${name}" is in use by network ${user.name}`,
         );
       }
-      await this.#unmake(network);
+      await this.#removeNetwork(network);
       this.#deps.onChange({ action: 'destroy', network });
     });
   }
 
-  async #make(id: string, spec: HostNetworkSpec): Promise<HostNetwork> {
+  async #createNetwork(id: string, spec: HostNetworkSpec): Promise<HostNetwork> {
     const { kernel, clock } = this.#deps;
     const state = await kernel.read();
     const subnets = [...state.subnets, ...(this.#deps.overlaySubnets?.() ?? [])];
@@ -296,9 +296,9 @@ export class HostNetworkController implements HostNetworks {
     const network = await this.#networks.add(spec, context);
     if (network.configOnly) return network;
     try {
-      if (isOnParent(network)) await this.#wirer.makeParent(network, state);
-      else await this.#wirer.makeBridge(network, state);
-      await this.#wirer.applyTable(this.#containers.all);
+      if (isOnParent(network)) await this.#configurator.createParent(network, state);
+      else await this.#configurator.createBridge(network, state);
+      await this.#configurator.applyTable(this.#containers.all);
     } catch (error) {
       await this.#networks.remove(network);
       await this.#removeLinks(network);
@@ -307,36 +307,36 @@ export class HostNetworkController implements HostNetworks {
     return network;
   }
 
-  async #unmake(network: HostNetwork): Promise<void> {
+  async #removeNetwork(network: HostNetwork): Promise<void> {
     await this.#networks.remove(network);
     if (network.configOnly) return;
     await this.#removeLinks(network);
-    await this.#wirer.applyTable(this.#containers.all);
+    await this.#configurator.applyTable(this.#containers.all);
   }
 
   /** Returns the node-local cluster networks that have no tasks. */
-  #deserted(): HostNetwork[] {
-    return this.list().filter((one) => isOfCluster(one) && this.members(one.id).length === 0);
+  #unusedClusterNetworks(): HostNetwork[] {
+    return this.list().filter((one) => isClusterScoped(one) && this.members(one.id).length === 0);
   }
 
   /** Removes the links of a network that has already been deleted from the table. */
   async #removeLinks(network: HostNetwork): Promise<void> {
-    if (!isOnParent(network)) return this.#wirer.removeBridge(network);
-    await this.#wirer.removeParents(this.list(), await this.#deps.kernel.read());
+    if (!isOnParent(network)) return this.#configurator.removeBridge(network);
+    await this.#configurator.removeParents(this.list(), await this.#deps.kernel.read());
   }
 
   /** Triggers an immediate check after another program has changed the host's firewall rules. */
   rulesChanged(change: RuleChange): void {
-    if (this.#closed || this.#wirer.isIdle) return;
-    if (change === 'lost') void this.#look();
-    else void this.#turns.run(() => this.#wirer.passForeign());
+    if (this.#closed || this.#configurator.isIdle) return;
+    if (change === 'lost') void this.#verifyNow();
+    else void this.#queue.run(() => this.#configurator.allowInFirewalls());
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#verify?.cancel();
-    this.#verify = undefined;
-    await this.#turns.run(async () => {
+    this.#verifyTimer?.cancel();
+    this.#verifyTimer = undefined;
+    await this.#queue.run(async () => {
       await Promise.all(this.#containers.all.map((one) => this.#containers.release(one)));
     });
     await this.#deps.kernel.close();
@@ -361,11 +361,11 @@ export class HostNetworkController implements HostNetworks {
         });
       }
     }
-    await this.#mend(state);
+    await this.#reconcile(state);
     this.#unadopted = undefined;
   }
 
-  #attached(containerId: string): Attached {
+  #attached(containerId: string): AttachedContainer {
     const container = this.#containers.get(containerId);
     if (container !== undefined) return container;
     throw new ShoalError('failed-precondition', `container ${containerId} is not running`);
@@ -374,17 +374,20 @@ export class HostNetworkController implements HostNetworks {
   async #adoptOne(attachment: HostAttachment, state: HostState): Promise<void> {
     const networks = [...this.list(), ...HIDDEN_NETWORKS];
     const isInside = attachment.endpoints.some(({ network }) =>
-      isOnParent(findNetwork(networks, network) ?? NAMES_NETWORK),
+      isOnParent(findNetwork(networks, network) ?? DNS_NETWORK),
     );
     const namespace = namespaceOf(attachment);
-    const inside = isInside ? await this.#deps.kernel.readInside(namespace) : [];
+    const inside = isInside ? await this.#deps.kernel.readContainerLinks(namespace) : [];
     const links = [...state.links, ...inside];
     await this.#containers.adopt(attachment, networks, links, state.table);
   }
 
-  async #placeOn(request: EndpointRequest, container: Attached): Promise<Place> {
+  async #allocateEndpoint(
+    request: EndpointRequest,
+    container: AttachedContainer,
+  ): Promise<BridgeEndpoint> {
     if (request.definition && !this.list().some(({ id }) => id === request.network)) {
-      await this.#make(request.network, request.definition);
+      await this.#createNetwork(request.network, request.definition);
     }
     const { id, name } = this.get(request.network);
     if (container.places.some(({ network }) => network.id === id)) {
@@ -394,36 +397,36 @@ export class HostNetworkController implements HostNetworks {
       );
     }
     await this.#ensureBridge(this.get(id));
-    return this.#containers.place(this.get(id), request, container);
+    return this.#containers.allocateEndpoint(this.get(id), request, container);
   }
 
   /** Adds the hidden egress network if the container needs it. Returns the new endpoint, if any. */
-  async #addHidden(container: Attached): Promise<Place | undefined> {
+  async #addHidden(container: AttachedContainer): Promise<BridgeEndpoint | undefined> {
     const { places, attachment } = container;
     if (attachment.sharedNamespace !== undefined) return undefined;
-    const network = hiddenFor(places, attachment.cluster);
+    const network = hiddenNetworksFor(places, attachment.cluster);
     if (network === undefined || places.some((place) => place.network.id === network.id)) {
       return undefined;
     }
     await this.#ensureBridge(network);
-    const place = this.#containers.place(network, { network: network.id }, container);
+    const place = this.#containers.allocateEndpoint(network, { network: network.id }, container);
     container.places = [...places, place];
     return place;
   }
 
   async #ensureBridge(network: HostNetwork): Promise<void> {
-    if (network.driver !== 'bridge' || this.#wirer.hasBridge(network.id)) return;
+    if (network.driver !== 'bridge' || this.#configurator.hasBridge(network.id)) return;
     const state = await this.#deps.kernel.read();
     const isDefault = network.id === BRIDGE_ID;
-    if (isDefault) this.#networks.settleDefault(state);
-    await this.#wirer.makeBridge(isDefault ? this.get(BRIDGE_ID) : network, state);
+    if (isDefault) this.#networks.resolveDefaultOverlap(state);
+    await this.#configurator.createBridge(isDefault ? this.get(BRIDGE_ID) : network, state);
   }
 
   /** Rolls back a failed connect. The caller reports the original error. */
-  async #leave(container: Attached, place: Place): Promise<void> {
+  async #leave(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
     try {
-      await this.#wirer.part(container, place);
-      await this.#settle();
+      await this.#configurator.leave(container, place);
+      await this.#syncRulesAndNames();
     } catch (error) {
       // The next verification removes the leftovers.
       this.#deps.log.warn('failed to disconnect a container from a network', {
@@ -435,12 +438,12 @@ export class HostNetworkController implements HostNetworks {
   }
 
   /** Updates the nftables rules and DNS names for the current containers. */
-  async #settle(): Promise<void> {
-    await this.#wirer.applyTable(this.#containers.all);
-    await this.#tellNames();
+  async #syncRulesAndNames(): Promise<void> {
+    await this.#configurator.applyTable(this.#containers.all);
+    await this.#publishNames();
   }
 
-  #tellNames(): Promise<void> {
+  #publishNames(): Promise<void> {
     return this.#deps.onNames(this.#containers.all.map(namesOf));
   }
 
@@ -448,13 +451,13 @@ export class HostNetworkController implements HostNetworks {
    * Removes a container's network setup, even if it is incomplete. Its ports are released last, after the rules that
    * forward them.
    */
-  async #takeAway(container: Attached): Promise<void> {
+  async #tearDown(container: AttachedContainer): Promise<void> {
     const { containerId, name } = container.attachment;
     this.#containers.delete(containerId);
     try {
-      await this.#settle();
-      await this.#wirer.unwire(container);
-      for (const network of this.#deserted()) await this.#unmake(network);
+      await this.#syncRulesAndNames();
+      await this.#configurator.detach(container);
+      for (const network of this.#unusedClusterNetworks()) await this.#removeNetwork(network);
     } catch (error) {
       // The next verification removes the leftovers.
       this.#deps.log.warn('failed to remove the network attachments of a container', {
@@ -466,9 +469,9 @@ export class HostNetworkController implements HostNetworks {
     }
   }
 
-  async #mend(state: HostState): Promise<void> {
+  async #reconcile(state: HostState): Promise<void> {
     // Their links are removed below, as strays.
-    for (const network of this.#deserted()) await this.#networks.remove(network);
+    for (const network of this.#unusedClusterNetworks()) await this.#networks.remove(network);
     const containers = this.#containers.all;
     const used = new Set(
       containers.flatMap(({ places }) => places.map(({ network }) => network.id)),
@@ -481,17 +484,17 @@ export class HostNetworkController implements HostNetworks {
       return !isHidden({ id }) || used.has(id);
     };
     const networks = [...this.list(), ...HIDDEN_NETWORKS].filter(isWanted);
-    await this.#mendParents(state);
-    await this.#wirer.mend(state, networks, containers);
-    await this.#tellNames();
-    this.#lookedAtMs = this.#deps.clock.monotonicMs();
+    await this.#reconcileParents(state);
+    await this.#configurator.reconcile(state, networks, containers);
+    await this.#publishNames();
+    this.#verifiedAtMs = this.#deps.clock.monotonicMs();
     this.#verifyLater();
   }
 
   /** Recreates missing parent VLAN links, which do not survive a reboot, and removes unused ones. */
-  async #mendParents(state: HostState): Promise<void> {
+  async #reconcileParents(state: HostState): Promise<void> {
     for (const network of this.list().filter(isOnParent)) {
-      await this.#wirer.makeParent(network, state).catch((error) => {
+      await this.#configurator.createParent(network, state).catch((error) => {
         // Continue with the other networks. An attach to this one reports the error.
         const reason = messageOf(error);
         this.#deps.log.error('failed to create the parent interface of a network', {
@@ -500,30 +503,31 @@ export class HostNetworkController implements HostNetworks {
         });
       });
     }
-    await this.#wirer.removeParents(this.list(), state);
+    await this.#configurator.removeParents(this.list(), state);
   }
 
   /**
    * Verifies the kernel state before an attach if no container has been running and the last verification is too old.
    */
-  async #lookAgain(): Promise<void> {
+  async #verifyIfStale(): Promise<void> {
     const { kernel, clock } = this.#deps;
-    if (this.#containers.all.length > 0 || this.#wirer.isIdle) return;
-    if (clock.monotonicMs() - this.#lookedAtMs >= VERIFY_MS) await this.#mend(await kernel.read());
+    if (this.#containers.all.length > 0 || this.#configurator.isIdle) return;
+    if (clock.monotonicMs() - this.#verifiedAtMs >= VERIFY_MS)
+      await this.#reconcile(await kernel.read());
   }
 
   #verifyLater(): void {
-    this.#verify?.cancel();
-    this.#verify = undefined;
+    this.#verifyTimer?.cancel();
+    this.#verifyTimer = undefined;
     if (this.#closed || this.#containers.all.length === 0) return;
-    this.#verify = this.#deps.clock.after(VERIFY_MS, () => void this.#look());
+    this.#verifyTimer = this.#deps.clock.after(VERIFY_MS, () => void this.#verifyNow());
   }
 
-  #look(): Promise<void> {
-    return this.#turns.run(async () => {
+  #verifyNow(): Promise<void> {
+    return this.#queue.run(async () => {
       if (this.#closed) return;
       try {
-        await this.#mend(await this.#deps.kernel.read());
+        await this.#reconcile(await this.#deps.kernel.read());
       } catch (error) {
         const reason = messageOf(error);
         this.#deps.log.error('failed to repair local networks', { error: reason });
@@ -533,10 +537,10 @@ export class HostNetworkController implements HostNetworks {
   }
 }
 
-const NOT_SET_UP = 'failed to set up container networking: ';
+const SETUP_ERROR_PREFIX = 'failed to set up container networking: ';
 
 /** Adds Docker's message prefix to an attach error and keeps its code. */
-export function setUpError(error: unknown): unknown {
-  if (!isShoalError(error) || error.message.startsWith(NOT_SET_UP)) return error;
-  return new ShoalError(error.code, NOT_SET_UP + error.message, { cause: error });
+export function setupError(error: unknown): unknown {
+  if (!isShoalError(error) || error.message.startsWith(SETUP_ERROR_PREFIX)) return error;
+  return new ShoalError(error.code, SETUP_ERROR_PREFIX + error.message, { cause: error });
 }

@@ -1,4 +1,4 @@
-import type { CutFlow } from '../kernel/diff.ts';
+import type { StaleFlow } from '../kernel/diff.ts';
 import type { HostState, LinkState } from './links.ts';
 
 /** The kernel operations that bridge networks need. Each operation has taken effect when its promise resolves. */
@@ -16,14 +16,14 @@ export interface BridgeKernel {
   namespaces(): Promise<string[]>;
   removeNamespaces(names: readonly string[]): Promise<void>;
   /** Returns Shoal's links inside a namespace, for link types that have no end on the host. */
-  readInside(namespace: string): Promise<readonly LinkState[]>;
+  readContainerLinks(namespace: string): Promise<readonly LinkState[]>;
   /** Runs `ip -batch` lines in a container's namespace and ignores "already exists" errors. */
-  wire(namespace: string, lines: readonly string[]): Promise<void>;
+  configureContainer(namespace: string, lines: readonly string[]): Promise<void>;
   /** Applies nft transactions, and then deletes the conntrack entries of the `stranded` UDP flows. */
-  applyTable(transactions: readonly string[], stranded: readonly CutFlow[]): Promise<void>;
+  applyTable(transactions: readonly string[], stranded: readonly StaleFlow[]): Promise<void>;
   /** Lets bridge traffic through other tools' firewalls. Returns warnings about those that still block it. */
-  passForeign(bridges: readonly string[]): Promise<readonly string[]>;
-  /** Removes the rules that `passForeign` added for a bridge that is being deleted. */
-  leaveForeign(bridge: string): Promise<void>;
+  allowInFirewalls(bridges: readonly string[]): Promise<readonly string[]>;
+  /** Removes the rules that `allowInFirewalls` added for a bridge that is being deleted. */
+  removeFromFirewalls(bridge: string): Promise<void>;
   close(): Promise<void>;
 }

@@ -5,11 +5,11 @@ import { gatewayMac } from '../model/names.ts';
 // Each of Shoal's links records its purpose in its alias, so nothing has to be stored on disk. After a crash, the
 // aliases show which container has which address. Links without such an alias are never touched.
 
-const MARK = 'shoal';
+const ALIAS_PREFIX = 'shoal';
 /** First routing table ID for this module. The data plane numbers its tables from 100. */
-const FIRST_SIDE_TABLE = 1000;
+const FIRST_SECONDARY_TABLE = 1000;
 /** Route metric that is higher than the kernel's defaults, which are 0 for IPv4 and 1024 for IPv6. */
-const SIDE_METRIC = 2048;
+const SECONDARY_METRIC = 2048;
 
 /** A network's bridge. */
 export type BridgePlan = Readonly<{
@@ -82,7 +82,7 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
     const macAddress = gatewayMac(networkId, 'host');
     lines.push(
       `link add ${name} address ${macAddress} mtu ${mtu} type bridge`,
-      `link set ${name} addrgenmode none alias ${MARK},network,${networkId}`,
+      `link set ${name} addrgenmode none alias ${ALIAS_PREFIX},network,${networkId}`,
     );
   }
   for (const address of addresses) {
@@ -123,7 +123,7 @@ export function vlanCommands(
 ): string[] {
   return [
     `link add link ${vlan.of} name ${name} type vlan id ${vlan.id}`,
-    `link set ${name} alias ${MARK},network,${networkId} up`,
+    `link set ${name} alias ${ALIAS_PREFIX},network,${networkId} up`,
   ];
 }
 
@@ -168,7 +168,7 @@ export function aliasOf(plan: LinkPlan): string {
     plan.address,
     plan.address6,
   ];
-  return `${MARK},endpoint,${facts.join()}`;
+  return `${ALIAS_PREFIX},endpoint,${facts.join()}`;
 }
 
 /** An interface inside a container. */
@@ -212,25 +212,30 @@ export function containerCommands(
     }
     lines.push(`link set ${name} up`);
   }
-  return [...lines, ...(isShared ? interfaces.flatMap(sideRoutes) : routeCommands(interfaces))];
+  return [
+    ...lines,
+    ...(isShared ? interfaces.flatMap(secondaryRoutes) : routeCommands(interfaces)),
+  ];
 }
 
 /**
  * Returns routes for a namespace that the data plane also manages. Replies leave through the interface that received
  * the request. Other traffic uses this interface only if there is no other default route.
  */
-function sideRoutes(link: InterfacePlan, index: number): string[] {
+function secondaryRoutes(link: InterfacePlan, index: number): string[] {
   const { name, address, host, host6, isInternal, isGateway, isGateway6 } = link;
   const subnet = parseCidr(address);
   if (isInternal || subnet === undefined) return [];
-  const table = FIRST_SIDE_TABLE + index;
+  const table = FIRST_SECONDARY_TABLE + index;
   const onward = `default${viaOf(host)} dev ${name}`;
   return [
     `route replace ${formatCidr(subnet)} dev ${name} table ${table}`,
     `route replace ${onward} table ${table}`,
     `rule add pref ${table} from ${withoutPrefix(address)} lookup ${table}`,
-    ...(isGateway ? [`route replace ${onward} metric ${SIDE_METRIC}`] : []),
-    ...(isGateway6 ? [`route replace ::/0${viaOf(host6)} dev ${name} metric ${SIDE_METRIC}`] : []),
+    ...(isGateway ? [`route replace ${onward} metric ${SECONDARY_METRIC}`] : []),
+    ...(isGateway6
+      ? [`route replace ::/0${viaOf(host6)} dev ${name} metric ${SECONDARY_METRIC}`]
+      : []),
   ];
 }
 
@@ -262,7 +267,7 @@ export function parseAlias(
   | (Readonly<{ kind: 'endpoint' }> & Omit<LinkState, 'name' | 'bridge' | 'up'>)
   | undefined {
   const [mark, kind, ...facts] = alias.split(',');
-  if (mark !== MARK) return undefined;
+  if (mark !== ALIAS_PREFIX) return undefined;
   if (kind === 'network') return { kind, networkId: facts[0] ?? '' };
   if (kind !== 'endpoint') return undefined;
   const [

@@ -10,7 +10,7 @@ import {
   isPredefined,
   type NetworkSettings,
   predefined,
-  subnetsExhausted,
+  subnetsExhaustedError,
 } from './definitions.ts';
 import type { HostState } from './links.ts';
 import { isOnParent, parentOptions } from './options.ts';
@@ -60,7 +60,7 @@ export class NetworkTable {
    * Chooses a new subnet for the default bridge if a route that appeared since startup overlaps it. Call this before
    * creating the bridge.
    */
-  settleDefault(state: HostState): void {
+  resolveDefaultOverlap(state: HostState): void {
     if (this.#settings.bridgeAddress !== '') return;
     const [pool] = this.get(BRIDGE_ID).pools;
     const own = parseCidr(pool?.subnet ?? '');
@@ -126,7 +126,7 @@ export class NetworkTable {
     const own = others.flatMap((network) => network.pools.map(({ subnet }) => subnet));
     const free = () => {
       const subnet = freeSubnet(pools, [...state.subnets, EGRESS_POOL, ...own]);
-      if (subnet === undefined) throw subnetsExhausted();
+      if (subnet === undefined) throw subnetsExhaustedError();
       return withPrefixOf(firstAddress(subnet), subnet);
     };
     const address = (isUsed && found) || bridgeAddress || found || free();

@@ -138,11 +138,11 @@ export function parentOptions({
   };
 }
 
-const KNOWN_BY_PARENT = {
+const KNOWN_PARENT_OPTIONS = {
   macvlan: new Set(['parent', 'macvlan_mode', MTU_OPTION]),
   ipvlan: new Set(['parent', 'ipvlan_mode', 'ipvlan_flag', MTU_OPTION]),
 };
-const KNOWN = new Set([
+const KNOWN_OPTIONS = new Set([
   ...[
     'name',
     'enable_icc',
@@ -161,7 +161,8 @@ const KNOWN = new Set([
  * Docker option, because ignoring it would change the network's behavior.
  */
 export function optionsWarning({ driver, options }: HostNetworkSpec): string {
-  const known = driver === 'macvlan' || driver === 'ipvlan' ? KNOWN_BY_PARENT[driver] : KNOWN;
+  const known =
+    driver === 'macvlan' || driver === 'ipvlan' ? KNOWN_PARENT_OPTIONS[driver] : KNOWN_OPTIONS;
   const idle = Object.keys(options).filter((name) => !known.has(name));
   const missing = idle.find((name) => name.startsWith('com.docker.network.'));
   if (missing !== undefined) {

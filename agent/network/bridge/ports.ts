@@ -1,13 +1,13 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
-import type { HeldPort, PortHolder, Relay } from '../kernel/ports.ts';
+import type { PortReservation, PortReserver, Relay } from '../kernel/ports.ts';
 import { ALL_ADDRESSES } from './table.ts';
 import type { PublishedPort, PublishRequest } from './types.ts';
 
 /** Number of attempts to find a dynamic port that is free on all requested addresses. */
 const ANY_PORT_TRIES = 16;
 
-export type HeldPorts = Readonly<{ ports: PublishedPort[]; held: HeldPort[] }>;
+export type ReservedPorts = Readonly<{ ports: PublishedPort[]; held: PortReservation[] }>;
 
 export type PortRules = Readonly<{
   /** Ports published by other containers. */
@@ -23,13 +23,13 @@ export type PortRules = Readonly<{
 }>;
 
 /** Reserves either all of a container's host ports or none. Throws `resource-exhausted` with Docker's message. */
-export async function holdPorts(
-  holder: PortHolder,
+export async function reservePorts(
+  holder: PortReserver,
   requests: readonly PublishRequest[],
   { taken, known, defaultAddresses, relayTo, isRouted = () => false }: PortRules,
-): Promise<HeldPorts> {
+): Promise<ReservedPorts> {
   const ports: PublishedPort[] = [];
-  const held: HeldPort[] = [];
+  const held: PortReservation[] = [];
   const left = [...known];
   try {
     for (const request of requests) {
@@ -53,7 +53,7 @@ export async function holdPorts(
           if (hold !== undefined) held.push(hold);
         }
       } else {
-        const found = await holdOne(holder, request, addresses, [...taken, ...ports], relay);
+        const found = await reservePort(holder, request, addresses, [...taken, ...ports], relay);
         ports.push(...found.ports);
         held.push(...found.held);
       }
@@ -72,13 +72,13 @@ export async function holdPorts(
 }
 
 /** Reserves the first port in the requested range that is free on all addresses. */
-async function holdOne(
-  holder: PortHolder,
+async function reservePort(
+  holder: PortReserver,
   { protocol, target, first, last }: PublishRequest,
   addresses: readonly string[],
   taken: readonly PublishedPort[],
   relay: Relay,
-): Promise<HeldPorts> {
+): Promise<ReservedPorts> {
   const candidates =
     first === 0
       ? new Array<number>(ANY_PORT_TRIES).fill(0)
@@ -86,7 +86,7 @@ async function holdOne(
   let reason = '';
   for (const candidate of candidates) {
     const ports: PublishedPort[] = [];
-    const held: HeldPort[] = [];
+    const held: PortReservation[] = [];
     for (const hostAddress of addresses) {
       const published = ports[0]?.published ?? candidate;
       const port = { protocol, target, hostAddress, published };
@@ -145,6 +145,6 @@ function collide(a: PublishedPort, b: PublishedPort): boolean {
   return meet && a.protocol === b.protocol && a.published === b.published;
 }
 
-async function release(held: readonly HeldPort[]): Promise<void> {
+async function release(held: readonly PortReservation[]): Promise<void> {
   await Promise.all(held.map((port) => port.release()));
 }

@@ -1,5 +1,5 @@
 import { formatCidr, parseCidr } from '../../../shared/model/network/cidr.ts';
-import type { CutFlow } from '../kernel/diff.ts';
+import type { StaleFlow } from '../kernel/diff.ts';
 import type { TableState } from '../kernel/state.ts';
 import { shape } from '../kernel/tables.ts';
 import { BRIDGE_TABLE } from '../model/names.ts';
@@ -261,7 +261,7 @@ export function publishedTo(
  * Returns the UDP flows whose conntrack entries must be deleted. While the client keeps sending, such a flow would keep
  * going to a removed container, or to the host itself if it started before the port was published.
  */
-export function strandedFlows(before: TableState | undefined, now: TableState): CutFlow[] {
+export function staleUdpFlows(before: TableState | undefined, now: TableState): StaleFlow[] {
   return PORT_MAPS.flatMap((map) => {
     const old = before?.sets.get(map) ?? new Map<string, string>();
     const next = now.sets.get(map) ?? new Map<string, string>();

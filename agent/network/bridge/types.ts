@@ -1,4 +1,4 @@
-import type { Wiring } from '../model/types.ts';
+import type { TaskNetworking } from '../model/types.ts';
 
 /** A host-local network, either predefined or user-defined. */
 export type HostNetwork = HostNetworkSpec &
@@ -137,7 +137,7 @@ export type HostEndpoint = Readonly<{
   internal?: boolean;
 }>;
 
-export type HostWiring = Wiring &
+export type HostNetworkStatus = TaskNetworking &
   Readonly<{
     endpoints: readonly HostEndpoint[];
     ports: readonly PublishedPort[];
@@ -180,15 +180,15 @@ export interface HostNetworks {
    * Creates and connects a container's namespace before the container starts. The call is idempotent, and a failure
    * leaves nothing behind.
    */
-  attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring>;
+  attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostNetworkStatus>;
   /** Removes a container's network setup after it has exited. Succeeds if it is not attached. */
   detach(containerId: string): Promise<void>;
   /** Returns the result of `attach` including later changes, or undefined if the container is not attached. */
-  wiring(containerId: string): HostWiring | undefined;
+  statusOf(containerId: string): HostNetworkStatus | undefined;
   /** Connects an attached container to another network. Throws `permission-denied` if it is already connected. */
-  connect(containerId: string, endpoint: EndpointRequest): Promise<HostWiring>;
+  connect(containerId: string, endpoint: EndpointRequest): Promise<HostNetworkStatus>;
   /** Disconnects a container from a network. Throws `permission-denied` if it is not connected. */
-  disconnect(containerId: string, network: string): Promise<HostWiring>;
+  disconnect(containerId: string, network: string): Promise<HostNetworkStatus>;
   /** Replaces a container's DNS name. */
   rename(containerId: string, name: string): Promise<void>;
   /** Removes one of a container's `--link` aliases. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import type { MessageFacts } from './wire.ts';
+import type { MessageInfo } from './wire.ts';
 
 /** Maximum time in the cache, which bounds how long a container can miss an external change. */
 const MAX_TTL_SECONDS = 60;
@@ -9,7 +9,7 @@ const MAX_ENTRIES = 2_000;
 /** Maximum size of a key plus its response. */
 const MAX_ENTRY_BYTES = 4096;
 
-export type CachedMessage = Readonly<{ bytes: Uint8Array; facts: MessageFacts }>;
+export type CachedMessage = Readonly<{ bytes: Uint8Array; facts: MessageInfo }>;
 
 /** Caches upstream responses for their TTL. When the cache is full, the oldest entry is evicted. */
 export class MessageCache {

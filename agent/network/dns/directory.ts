@@ -10,7 +10,7 @@ const VIP_TTL_SECONDS = 30;
 const TASK_TTL_SECONDS = 3;
 
 /** The result of a DNS lookup. */
-export type Answer =
+export type DnsAnswer =
   | Readonly<{ kind: 'addresses'; addresses: readonly string[]; ttlSeconds: number }>
   | Readonly<{ kind: 'name'; name: string; ttlSeconds: number }>
   /** The name exists, but it has no record of this type or no ready task. */
@@ -28,7 +28,7 @@ export interface NameSource {
   /** Reports whether the client's networks are known. */
   knows(client: string): boolean;
   /** Resolves a name for a client. `type` is a record type such as A, AAAA or PTR. The name can end in a dot. */
-  lookup(client: string, question: Readonly<{ name: string; type: string }>): Answer;
+  lookup(client: string, question: Readonly<{ name: string; type: string }>): DnsAnswer;
 }
 
 /**
@@ -38,7 +38,7 @@ export interface NameSource {
 export type LocalNames = (
   taskId: string,
   question: Readonly<{ name: string; type: string }>,
-) => Answer | undefined;
+) => DnsAnswer | undefined;
 
 type Zone = Readonly<{
   name: string;
@@ -56,7 +56,7 @@ type Zone = Readonly<{
 export class Directory implements NameSource {
   #slices: ReadonlyMap<string, NetworkSlice> = new Map();
   #tasks: readonly AttachedTask[] = [];
-  #askers = new Map<string, AttachedTask>();
+  #clients = new Map<string, AttachedTask>();
   readonly #zones = new Map<string, Zone>();
   readonly #localNames: LocalNames;
 
@@ -82,20 +82,20 @@ export class Directory implements NameSource {
     }
     this.#slices = slices;
     this.#tasks = tasks;
-    this.#askers = new Map(tasks.map((each) => [each.task.taskId, each]));
+    this.#clients = new Map(tasks.map((each) => [each.task.taskId, each]));
   }
 
   knows(taskId: string): boolean {
-    return this.#askers.has(taskId);
+    return this.#clients.has(taskId);
   }
 
-  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): Answer {
-    const asker = this.#askers.get(taskId);
+  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
+    const asker = this.#clients.get(taskId);
     if (asker === undefined) return { kind: 'forward' };
     const zones = asker.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const reverse = reverseAddress(name);
-    const elsewhere = () => this.#lookupElsewhere(asker.task, question);
+    const elsewhere = () => this.#lookupOtherNetworks(asker.task, question);
     if (reverse !== undefined) return lookupReverse(zones, reverse, question.type) ?? elsewhere();
     const found = find(zones, name);
     if (found === undefined) return elsewhere();
@@ -104,7 +104,10 @@ export class Directory implements NameSource {
     return { kind: 'addresses', addresses, ttlSeconds: found.ttlSeconds };
   }
 
-  #lookupElsewhere(task: LocalTask, question: Readonly<{ name: string; type: string }>): Answer {
+  #lookupOtherNetworks(
+    task: LocalTask,
+    question: Readonly<{ name: string; type: string }>,
+  ): DnsAnswer {
     const { taskId, nameservers, attachments, isBridged, guest } = task;
     // The bridge module decides where a standalone container's other queries go.
     if (guest !== undefined) return { kind: 'forward' };
@@ -124,13 +127,13 @@ export class Directory implements NameSource {
     const slice = this.#slices.get(networkId);
     // The ingress network connects all published services, which must not be able to resolve each other through it.
     if (slice === undefined || slice.network.spec?.ingress === true) return undefined;
-    const zone = makeZone(slice, this.#tasks);
+    const zone = buildZone(slice, this.#tasks);
     this.#zones.set(networkId, zone);
     return zone;
   }
 }
 
-function makeZone(
+function buildZone(
   { network, vips, endpoints }: NetworkSlice,
   tasks: readonly AttachedTask[],
 ): Zone {
@@ -223,13 +226,17 @@ function find(zones: readonly Zone[], name: string) {
 export function externalAnswer(
   nameservers: readonly string[] | undefined,
   isInternal: boolean,
-): Answer {
+): DnsAnswer {
   if (nameservers === undefined) return { kind: isInternal ? 'no-name' : 'forward' };
   return { kind: 'forward', nameservers, ...(isInternal && { isInternal }) };
 }
 
 /** Answers a reverse lookup. Returns undefined if the address is not on any of the networks. */
-function lookupReverse(zones: readonly Zone[], address: string, type: string): Answer | undefined {
+function lookupReverse(
+  zones: readonly Zone[],
+  address: string,
+  type: string,
+): DnsAnswer | undefined {
   for (const zone of zones) {
     const name = zone.reverse.get(address);
     if (name === undefined) continue;

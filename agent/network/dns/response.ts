@@ -1,9 +1,9 @@
 import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
-import type { Answer } from './directory.ts';
+import type { DnsAnswer } from './directory.ts';
 import { errorMessage, RCODE } from './wire.ts';
 
-export type LocalAnswer = Exclude<Answer, { kind: 'forward' }>;
+export type LocalAnswer = Exclude<DnsAnswer, { kind: 'forward' }>;
 
 export type ResponseLimits = Readonly<{
   transport: 'udp' | 'tcp';

@@ -1,5 +1,5 @@
 import { CONTAINER_NAMESERVER } from '../model/names.ts';
-import type { Answer } from './directory.ts';
+import type { DnsAnswer } from './directory.ts';
 import { isLoopbackServer, parseResolvConf } from './resolv-conf.ts';
 
 /** A DNS server, and the network namespace to query it from. Without `netnsPath`, it is queried from the host's namespace. */
@@ -20,7 +20,7 @@ export function hostUpstreams(resolvConf: string): Upstream[] {
  * host, so a loopback address keeps referring to the host until the container restarts.
  */
 export function containerUpstreams(
-  { nameservers, isInternal = false }: Extract<Answer, { kind: 'forward' }>,
+  { nameservers, isInternal = false }: Extract<DnsAnswer, { kind: 'forward' }>,
   { netnsPath, isLegacy }: Readonly<{ netnsPath: string; isLegacy: boolean }>,
 ): Upstream[] | undefined {
   return nameservers

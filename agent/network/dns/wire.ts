@@ -10,7 +10,7 @@ const TRUNCATED = 0x02;
 
 export const RCODE = { noError: 0, formatError: 1, serverFailure: 2, nameError: 3, refused: 5 };
 
-export type MessageFacts = Readonly<{
+export type MessageInfo = Readonly<{
   /** The response code (RCODE). */
   code: number;
   truncated: boolean;
@@ -28,7 +28,7 @@ export function isResponse(bytes: Uint8Array): boolean {
 }
 
 /** Parses a message. Returns undefined if it is malformed. */
-export function readMessage(bytes: Uint8Array): MessageFacts | undefined {
+export function readMessage(bytes: Uint8Array): MessageInfo | undefined {
   if (bytes.length < HEADER_BYTES) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const counts = [4, 6, 8, 10].map((offset) => view.getUint16(offset));
@@ -72,7 +72,7 @@ export function readMessage(bytes: Uint8Array): MessageFacts | undefined {
 /** Returns a copy of a response with the ID of another query and its TTLs reduced by `ageSeconds`. */
 export function reissue(
   bytes: Uint8Array,
-  facts: MessageFacts,
+  facts: MessageInfo,
   id: number,
   ageSeconds: number,
 ): Uint8Array {

@@ -14,11 +14,11 @@ import type { Random } from '../../../shared/random.ts';
 import { within } from '../../../shared/within.ts';
 import { containerNamespace } from '../bridge/names.ts';
 import type { EndpointRequest, HostEndpoint } from '../bridge/types.ts';
-import type { Answer } from '../dns/directory.ts';
+import type { DnsAnswer } from '../dns/directory.ts';
 import { containerMac } from '../model/names.ts';
 import type { DataPlane, LocalTask } from '../model/types.ts';
 
-type Question = Readonly<{ name: string; type: string }>;
+type AttachRequest = Readonly<{ name: string; type: string }>;
 
 /** The operations that this host's cluster membership provides to standalone containers. */
 export interface ClusterPlane {
@@ -26,15 +26,15 @@ export interface ClusterPlane {
   detachNetwork(request: DetachNetworkRequest): Promise<void>;
   dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
   /** Resolves a name on the network of an attachment. */
-  lookup(endpointId: string, question: Question): Answer;
+  lookup(endpointId: string, question: AttachRequest): DnsAnswer;
 }
 
 /** A standalone container on this host that attaches to a cluster network. */
-export type Guest = Readonly<{ containerId: string; name: string; hostname: string }>;
+export type AttachableContainer = Readonly<{ containerId: string; name: string; hostname: string }>;
 
 /** A container's attachment to one cluster network. */
 export type ClusterLink = Readonly<{
-  guest: Guest;
+  guest: AttachableContainer;
   request: EndpointRequest;
   /** `endpointId` is the id of the attachment in the managers' state. */
   endpoint: HostEndpoint;
@@ -49,16 +49,20 @@ type Entry = {
 export type ClusterLinksDeps = Readonly<{ clock: Clock; random: Random; log: Log }>;
 
 /** Transient errors, for which a retry may succeed. */
-const PASSING: readonly ErrorCode[] = ['unavailable', 'unknown-outcome', 'deadline-exceeded'];
+const TRANSIENT_CODES: readonly ErrorCode[] = [
+  'unavailable',
+  'unknown-outcome',
+  'deadline-exceeded',
+];
 /**
  * Timeout for an attach request, which is the same as Docker's. A host that is starting needs part of it to reach the
  * managers.
  */
-const WITHIN_MS = 20_000;
-const WIRE_WITHIN_MS = 15_000;
-const RETURN_WITHIN_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 20_000;
+const ATTACH_TIMEOUT_MS = 15_000;
+const RELEASE_TIMEOUT_MS = 1_000;
 const RETRY = { firstMs: 100, lastMs: 1_000 };
-const SETTLE_RETRY = { firstMs: 500, lastMs: 30_000 };
+const RECONCILE_RETRY = { firstMs: 500, lastMs: 30_000 };
 const NEVER = Number.POSITIVE_INFINITY;
 
 /**
@@ -72,12 +76,12 @@ export class ClusterLinks {
   readonly #deps: ClusterLinksDeps;
   readonly #links = new Map<string, Entry>();
   #plane: ClusterPlane | undefined;
-  #arrival: PromiseWithResolvers<void> | undefined;
-  #shown: ReadonlyMap<string, Task> | undefined;
-  #shownRevision = 0;
+  #connected: PromiseWithResolvers<void> | undefined;
+  #reported: ReadonlyMap<string, Task> | undefined;
+  #reportedRevision = 0;
   /** Attachments that have been released but that the managers still report. */
-  readonly #returned = new Set<string>();
-  #settling: Promise<void> | undefined;
+  readonly #released = new Set<string>();
+  #reconciling: Promise<void> | undefined;
   #isStale = false;
   #failures = 0;
   #retry: Timer | undefined;
@@ -88,18 +92,18 @@ export class ClusterLinks {
 
   /** Declares that this host is in a cluster and that `join` will be called. Until then, attach requests wait. */
   expect(): void {
-    if (this.#plane === undefined) this.#arrival ??= Promise.withResolvers();
+    if (this.#plane === undefined) this.#connected ??= Promise.withResolvers();
   }
 
   get isMember(): boolean {
-    return this.#plane !== undefined || this.#arrival !== undefined;
+    return this.#plane !== undefined || this.#connected !== undefined;
   }
 
   /** Connects to the cluster. Call this before the data plane adopts the running tasks. */
   join(plane: ClusterPlane): void {
     this.#plane = plane;
-    this.#arrival?.resolve();
-    this.#arrival = undefined;
+    this.#connected?.resolve();
+    this.#connected = undefined;
     plane.dataPlane.expect([...this.#links.values()].map(({ link }) => localTask(link)));
   }
 
@@ -108,34 +112,34 @@ export class ClusterLinks {
    */
   leave(isOver: boolean): void {
     this.#plane = undefined;
-    this.#shown = undefined;
+    this.#reported = undefined;
     this.#retry?.cancel();
     this.#retry = undefined;
-    this.#returned.clear();
+    this.#released.clear();
     if (isOver) this.#links.clear();
   }
 
   /** Receives the managers' complete list of this host's attachments as of a store index. */
-  shown(attachments: ReadonlyMap<string, Task>, revision: number): void {
-    this.#shown = attachments;
-    this.#shownRevision = revision;
-    for (const id of this.#returned) if (!attachments.has(id)) this.#returned.delete(id);
-    this.#settleSoon();
+  setAttachments(attachments: ReadonlyMap<string, Task>, revision: number): void {
+    this.#reported = attachments;
+    this.#reportedRevision = revision;
+    for (const id of this.#released) if (!attachments.has(id)) this.#released.delete(id);
+    this.#reconcileSoon();
   }
 
   /** Restores an attachment of a running container from its stored configuration. */
-  adopt(guest: Guest, request: EndpointRequest, endpoint: HostEndpoint): void {
+  adopt(guest: AttachableContainer, request: EndpointRequest, endpoint: HostEndpoint): void {
     this.#links.set(endpoint.endpointId, { link: { guest, request, endpoint }, revision: 0 });
   }
 
-  of(containerId: string): readonly ClusterLink[] {
+  linksOf(containerId: string): readonly ClusterLink[] {
     return [...this.#links.values()].flatMap(({ link }) =>
       link.guest.containerId === containerId ? link : [],
     );
   }
 
   /** Requests an attachment from the managers. Throws ShoalError with Docker's message. */
-  async ask(guest: Guest, request: EndpointRequest): Promise<ClusterLink> {
+  async request(guest: AttachableContainer, request: EndpointRequest): Promise<ClusterLink> {
     const { clock, random } = this.#deps;
     const { network } = request;
     if (request.linkLocal?.length) {
@@ -143,15 +147,15 @@ export class ClusterLinks {
       throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
     }
     const id = newId(random);
-    const endpoint = placeOf(guest, request, { id, networkId: '', networkName: network });
+    const endpoint = endpointOf(guest, request, { id, networkId: '', networkName: network });
     // Register the entry now, because the managers may report the attachment before their response arrives.
     const entry: Entry = { link: { guest, request, endpoint }, revision: NEVER };
     this.#links.set(id, entry);
-    const untilMs = clock.monotonicMs() + WITHIN_MS;
+    const untilMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
     for (let failures = 1; ; failures++) {
       try {
-        const answer = await this.#attach(entry.link, request, untilMs);
-        if (this.#links.get(id) !== entry) throw gone(network);
+        const answer = await this.#requestAttachment(entry.link, request, untilMs);
+        if (this.#links.get(id) !== entry) throw leftClusterError(network);
         if (lacksAddress6(request, answer)) {
           await this.drop([entry.link]);
           throw outsideOf(request);
@@ -159,29 +163,34 @@ export class ClusterLinks {
         this.#note(entry, answer);
         return entry.link;
       } catch (error) {
-        const isPassing = PASSING.some((code) => isShoalError(error, code));
+        const isPassing = TRANSIENT_CODES.some((code) => isShoalError(error, code));
         const pauseMs = doubledMs(failures, RETRY);
         if (isPassing && clock.monotonicMs() + pauseMs < untilMs && this.#links.has(id)) {
           await sleep(clock, pauseMs);
           continue;
         }
         this.#links.delete(id);
-        this.#settleSoon(); // The request may have succeeded even though its response was lost.
-        throw refusal(network, error);
+        this.#reconcileSoon(); // The request may have succeeded even though its response was lost.
+        throw attachError(network, error);
       }
     }
   }
 
   /** Creates the interface in the container's namespace, which must already exist. */
-  async wire(link: ClusterLink, interfaceName: string, signal: AbortSignal): Promise<ClusterLink> {
+  async attach(
+    link: ClusterLink,
+    interfaceName: string,
+    signal: AbortSignal,
+  ): Promise<ClusterLink> {
     const { clock } = this.#deps;
     const id = link.endpoint.endpointId;
     const entry = this.#links.get(id);
     const plane = this.#plane;
-    if (entry === undefined || plane === undefined) throw gone(link.endpoint.networkName);
+    if (entry === undefined || plane === undefined)
+      throw leftClusterError(link.endpoint.networkName);
     entry.link = { ...entry.link, endpoint: { ...entry.link.endpoint, interfaceName } };
     const late = new AbortController();
-    const timer = clock.after(WIRE_WITHIN_MS, () => {
+    const timer = clock.after(ATTACH_TIMEOUT_MS, () => {
       const why = `network ${link.endpoint.networkName} was not delivered to this node in time`;
       late.abort(new ShoalError('deadline-exceeded', why));
     });
@@ -195,12 +204,12 @@ export class ClusterLinks {
   }
 
   /** Removes the interfaces. Call this while the container's namespace still exists. */
-  async unwire(links: readonly ClusterLink[]): Promise<void> {
+  async detach(links: readonly ClusterLink[]): Promise<void> {
     const { dataPlane } = this.#plane ?? {};
     await Promise.all(links.map(({ endpoint }) => dataPlane?.detach(endpoint.endpointId)));
   }
 
-  /** Releases attachments after `unwire`. Never throws, because failures are retried later. */
+  /** Releases attachments after `detach`. Never throws, because failures are retried later. */
   async drop(links: readonly ClusterLink[]): Promise<void> {
     const ids = links.map(({ endpoint }) => endpoint.endpointId);
     for (const id of ids) this.#links.delete(id);
@@ -209,14 +218,15 @@ export class ClusterLinks {
     const returned = plane.detachNetwork({ ids });
     try {
       // Do not delay the container's exit when the managers have no leader.
-      if (!(await within(this.#deps.clock, RETURN_WITHIN_MS, returned))) return this.#settleLater();
+      if (!(await within(this.#deps.clock, RELEASE_TIMEOUT_MS, returned)))
+        return this.#reconcileLater();
       await returned;
-      for (const id of ids) if (this.#shown?.has(id)) this.#returned.add(id);
+      for (const id of ids) if (this.#reported?.has(id)) this.#released.add(id);
     } catch (error) {
       this.#deps.log.debug('failed to release overlay network attachments, will retry', {
         error: messageOf(error),
       });
-      this.#settleLater();
+      this.#reconcileLater();
     }
   }
 
@@ -228,7 +238,7 @@ export class ClusterLinks {
       const renamed = { ...guest, name };
       const dnsNames = namesOf(renamed, request);
       entry.link = { ...entry.link, guest: renamed, endpoint: { ...endpoint, dnsNames } };
-      this.#attach(entry.link, endpoint).catch((error: unknown) => {
+      this.#requestAttachment(entry.link, endpoint).catch((error: unknown) => {
         this.#deps.log.warn(
           'failed to update the DNS name of a renamed container on an overlay network',
           {
@@ -251,8 +261,8 @@ export class ClusterLinks {
   }
 
   /** Resolves a name on the container's cluster networks. Returns undefined if it belongs to none of them. */
-  lookup(containerId: string, question: Question): Answer | undefined {
-    for (const link of this.of(containerId)) {
+  lookup(containerId: string, question: AttachRequest): DnsAnswer | undefined {
+    for (const link of this.linksOf(containerId)) {
       const name = this.#linked(link, question.name) ?? question.name;
       const answer = this.#plane?.lookup(link.endpoint.endpointId, {
         ...question,
@@ -277,12 +287,12 @@ export class ClusterLinks {
     return other?.link.guest.name;
   }
 
-  async #attach(
+  async #requestAttachment(
     { guest, request, endpoint }: ClusterLink,
     { address = '', address6 = '' }: Readonly<{ address?: string; address6?: string }>,
     untilMs = 0,
   ): Promise<AttachNetworkResponse> {
-    const plane = this.#plane ?? (await this.#arrived(untilMs));
+    const plane = this.#plane ?? (await this.#waitForPlane(untilMs));
     return plane.attachNetwork({
       id: endpoint.endpointId,
       network: endpoint.networkId || request.network,
@@ -294,7 +304,7 @@ export class ClusterLinks {
     });
   }
 
-  async #arrived(untilMs: number): Promise<ClusterPlane> {
+  async #waitForPlane(untilMs: number): Promise<ClusterPlane> {
     const { clock } = this.#deps;
     const late = new AbortController();
     const waitMs = Math.max(0, untilMs - clock.monotonicMs());
@@ -302,7 +312,7 @@ export class ClusterLinks {
     const isLate = new Promise<void>((resolve) => {
       late.signal.addEventListener('abort', () => resolve(), { once: true });
     });
-    await Promise.race([this.#arrival?.promise, isLate]);
+    await Promise.race([this.#connected?.promise, isLate]);
     timer.cancel();
     if (this.#plane !== undefined) return this.#plane;
     throw new ShoalError('unavailable', 'this node is not connected to the cluster yet');
@@ -321,52 +331,52 @@ export class ClusterLinks {
     entry.link = {
       guest,
       request,
-      endpoint: { ...placeOf(guest, request, found), address, address6, internal },
+      endpoint: { ...endpointOf(guest, request, found), address, address6, internal },
     };
     entry.revision = revision;
   }
 
   // ---- Reconciliation with the managers --------------------------------------------------------
 
-  #settleLater(): void {
+  #reconcileLater(): void {
     this.#failures += 1;
     this.#retry?.cancel();
-    this.#retry = this.#deps.clock.after(doubledMs(this.#failures, SETTLE_RETRY), () =>
-      this.#settleSoon(),
+    this.#retry = this.#deps.clock.after(doubledMs(this.#failures, RECONCILE_RETRY), () =>
+      this.#reconcileSoon(),
     );
   }
 
-  #settleSoon(): void {
+  #reconcileSoon(): void {
     this.#isStale = true;
-    this.#settling ??= this.#settle().finally(() => {
-      this.#settling = undefined;
+    this.#reconciling ??= this.#reconcile().finally(() => {
+      this.#reconciling = undefined;
     });
   }
 
-  async #settle(): Promise<void> {
+  async #reconcile(): Promise<void> {
     while (this.#isStale) {
       this.#isStale = false;
       const plane = this.#plane;
-      const shown = this.#shown;
+      const shown = this.#reported;
       if (plane === undefined || shown === undefined) return;
       try {
         const strays = [...shown.keys()].filter(
-          (id) => !this.#links.has(id) && !this.#returned.has(id),
+          (id) => !this.#links.has(id) && !this.#released.has(id),
         );
         if (strays.length > 0) {
           await plane.detachNetwork({ ids: strays });
-          for (const id of strays) this.#returned.add(id);
+          for (const id of strays) this.#released.add(id);
         }
         const lost = [...this.#links].filter(
-          ([id, { revision }]) => revision <= this.#shownRevision && !shown.has(id),
+          ([id, { revision }]) => revision <= this.#reportedRevision && !shown.has(id),
         );
-        for (const [id, entry] of lost) await this.#regain(id, entry);
+        for (const [id, entry] of lost) await this.#reattach(id, entry);
         this.#failures = 0;
       } catch (error) {
         this.#deps.log.debug('failed to reconcile overlay network attachments, will retry', {
           error: messageOf(error),
         });
-        this.#settleLater();
+        this.#reconcileLater();
         return;
       }
     }
@@ -376,15 +386,15 @@ export class ClusterLinks {
    * Requests a running container's attachment again after the managers removed it because they considered the host
    * lost.
    */
-  async #regain(id: string, entry: Entry): Promise<void> {
+  async #reattach(id: string, entry: Entry): Promise<void> {
     const { guest, endpoint } = entry.link;
     const fields = { container: guest.name, network: endpoint.networkName };
     try {
-      const answer = await this.#attach(entry.link, endpoint);
+      const answer = await this.#requestAttachment(entry.link, endpoint);
       entry.revision = answer.revision;
       this.#deps.log.info('reattached a container to its overlay network', fields);
     } catch (error) {
-      if (PASSING.some((code) => isShoalError(error, code))) throw error;
+      if (TRANSIENT_CODES.some((code) => isShoalError(error, code))) throw error;
       if (isShoalError(error, 'unimplemented')) throw error; // The leader runs an older version.
       if (this.#links.get(id) !== entry) return;
       // Another container may have been given the address, so remove the interface.
@@ -399,8 +409,8 @@ export class ClusterLinks {
   }
 }
 
-function placeOf(
-  guest: Guest,
+function endpointOf(
+  guest: AttachableContainer,
   request: EndpointRequest,
   { id, networkId, networkName }: Readonly<{ id: string; networkId: string; networkName: string }>,
 ): HostEndpoint {
@@ -419,7 +429,10 @@ function placeOf(
   };
 }
 
-function namesOf({ name, containerId, hostname }: Guest, { aliases = [] }: EndpointRequest) {
+function namesOf(
+  { name, containerId, hostname }: AttachableContainer,
+  { aliases = [] }: EndpointRequest,
+) {
   return [...new Set([name, ...aliases, containerId.slice(0, 12), hostname])];
 }
 
@@ -449,7 +462,7 @@ function outsideOf({ network, address6 }: EndpointRequest): ShoalError {
   return new ShoalError('invalid-argument', why);
 }
 
-function gone(network: string): ShoalError {
+function leftClusterError(network: string): ShoalError {
   return new ShoalError(
     'unavailable',
     `this node has left the cluster that owns network ${network}`,
@@ -457,7 +470,7 @@ function gone(network: string): ShoalError {
 }
 
 /** Converts an attach error to Docker's message, if there is one. */
-function refusal(network: string, error: unknown): unknown {
+function attachError(network: string, error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const { code, message } = error;
   if (code === 'not-found') return error;

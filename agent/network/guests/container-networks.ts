@@ -1,8 +1,8 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { isId } from '../../../shared/ids.ts';
-import { refuseLateSysctls, sysctlsOf } from '../bridge/container.ts';
-import { findNetwork, isOfCluster } from '../bridge/definitions.ts';
-import { setUpError } from '../bridge/host-networks.ts';
+import { rejectLiveSysctls, sysctlsOf } from '../bridge/container.ts';
+import { findNetwork, isClusterScoped } from '../bridge/definitions.ts';
+import { setupError } from '../bridge/host-networks.ts';
 import type {
   EndpointRequest,
   HostAttachment,
@@ -10,20 +10,20 @@ import type {
   HostMember,
   HostNetwork,
   HostNetworkSpec,
+  HostNetworkStatus,
   HostNetworks,
-  HostWiring,
 } from '../bridge/types.ts';
 import type { ClusterLink, ClusterLinks } from './cluster-links.ts';
 
 /** `HostNetworks` plus the additional operations that this module needs from the host-local networks. */
-export type OwnNetworks = HostNetworks &
+export type LocalNetworks = HostNetworks &
   Readonly<{
     attachment(containerId: string): HostAttachment | undefined;
-    reach(containerId: string, cluster: HostAttachment['cluster']): Promise<void>;
+    updateEgress(containerId: string, cluster: HostAttachment['cluster']): Promise<void>;
   }>;
 
 export type ContainerNetworksDeps = Readonly<{
-  own: OwnNetworks;
+  own: LocalNetworks;
   links: ClusterLinks;
   /** Called when a running container is connected to or disconnected from a cluster network. */
   onChange: (action: 'connect' | 'disconnect', endpoint: HostEndpoint, containerId: string) => void;
@@ -34,12 +34,12 @@ export type ContainerNetworksDeps = Readonly<{
  * namespace and egress. Each cluster network adds one interface.
  */
 export class ContainerNetworks implements HostNetworks {
-  readonly #own: OwnNetworks;
+  readonly #local: LocalNetworks;
   readonly #links: ClusterLinks;
   readonly #onChange: ContainerNetworksDeps['onChange'];
 
   constructor({ own, links, onChange }: ContainerNetworksDeps) {
-    this.#own = own;
+    this.#local = own;
     this.#links = links;
     this.#onChange = onChange;
   }
@@ -54,7 +54,7 @@ export class ContainerNetworks implements HostNetworks {
         this.#links.adopt(attachment, request, endpoint);
       }
     }
-    await this.#own.adopt(
+    await this.#local.adopt(
       running.map((attachment) => ({
         ...attachment,
         cluster: this.#reachOf(attachment.containerId),
@@ -62,41 +62,41 @@ export class ContainerNetworks implements HostNetworks {
     );
   }
 
-  async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring> {
+  async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostNetworkStatus> {
     const { containerId, endpoints } = attachment;
     const asked = endpoints.filter(
-      ({ network, definition }) => !definition && this.#isClusters(network),
+      ({ network, definition }) => !definition && this.#isClusterNetwork(network),
     );
-    if (asked.length === 0) return this.#own.attach(attachment, signal);
-    const known = this.wiring(containerId);
+    if (asked.length === 0) return this.#local.attach(attachment, signal);
+    const known = this.statusOf(containerId);
     if (known !== undefined) return known;
     try {
       const links: ClusterLink[] = [];
-      for (const request of asked) links.push(await this.#links.ask(attachment, request));
+      for (const request of asked) links.push(await this.#links.request(attachment, request));
       const own = endpoints.filter((request) => !asked.includes(request));
       const cluster = this.#reachOf(containerId);
-      await this.#own.attach({ ...attachment, endpoints: own, cluster }, signal);
+      await this.#local.attach({ ...attachment, endpoints: own, cluster }, signal);
       for (const link of links) {
-        await this.#links.wire(link, this.#freeName(containerId, link.request), signal);
+        await this.#links.attach(link, this.#freeName(containerId, link.request), signal);
       }
     } catch (error) {
       await this.detach(containerId);
-      throw setUpError(error);
+      throw setupError(error);
     }
-    return this.wiring(containerId) ?? lost(containerId);
+    return this.statusOf(containerId) ?? notRunningError(containerId);
   }
 
   async detach(containerId: string): Promise<void> {
-    const links = this.#links.of(containerId);
-    await this.#links.unwire(links);
-    await this.#own.detach(containerId);
+    const links = this.#links.linksOf(containerId);
+    await this.#links.detach(links);
+    await this.#local.detach(containerId);
     await this.#links.drop(links);
   }
 
-  wiring(containerId: string): HostWiring | undefined {
-    const own = this.#own.wiring(containerId);
+  statusOf(containerId: string): HostNetworkStatus | undefined {
+    const own = this.#local.statusOf(containerId);
     const links = this.#links
-      .of(containerId)
+      .linksOf(containerId)
       .filter(({ endpoint: { interfaceName } }) => interfaceName !== '');
     const endpoints = links.map(({ endpoint }) => endpoint);
     if (own === undefined || endpoints.length === 0) return own;
@@ -119,15 +119,18 @@ export class ContainerNetworks implements HostNetworks {
     };
   }
 
-  async connect(containerId: string, request: EndpointRequest): Promise<HostWiring> {
-    refuseLateSysctls(request);
-    if (!this.#isClusters(request.network)) {
-      const isMixed = this.#links.of(containerId).length > 0;
+  async connect(containerId: string, request: EndpointRequest): Promise<HostNetworkStatus> {
+    rejectLiveSysctls(request);
+    if (!this.#isClusterNetwork(request.network)) {
+      const isMixed = this.#links.linksOf(containerId).length > 0;
       const interfaceName = isMixed ? this.#freeName(containerId, request) : request.interfaceName;
-      await this.#own.connect(containerId, { ...request, ...(interfaceName && { interfaceName }) });
-      return this.wiring(containerId) ?? lost(containerId);
+      await this.#local.connect(containerId, {
+        ...request,
+        ...(interfaceName && { interfaceName }),
+      });
+      return this.statusOf(containerId) ?? notRunningError(containerId);
     }
-    const guest = this.#own.attachment(containerId) ?? lost(containerId);
+    const guest = this.#local.attachment(containerId) ?? notRunningError(containerId);
     const known = this.#linkOn(containerId, request.network);
     if (known !== undefined) {
       throw new ShoalError(
@@ -135,11 +138,11 @@ export class ContainerNetworks implements HostNetworks {
         `endpoint with name ${guest.name} already exists in network ${known.endpoint.networkName}`,
       );
     }
-    const link = await this.#links.ask(guest, request);
+    const link = await this.#links.request(guest, request);
     try {
-      await this.#own.reach(containerId, this.#reachOf(containerId));
+      await this.#local.updateEgress(containerId, this.#reachOf(containerId));
       const never = new AbortController().signal;
-      const { endpoint } = await this.#links.wire(
+      const { endpoint } = await this.#links.attach(
         link,
         this.#freeName(containerId, request),
         never,
@@ -148,79 +151,79 @@ export class ContainerNetworks implements HostNetworks {
     } catch (error) {
       await this.#leave(link);
       // Remove the egress link if it was added only for this network.
-      if (this.#own.attachment(containerId) !== undefined) {
-        await this.#own.reach(containerId, this.#reachOf(containerId));
+      if (this.#local.attachment(containerId) !== undefined) {
+        await this.#local.updateEgress(containerId, this.#reachOf(containerId));
       }
       throw error;
     }
-    return this.wiring(containerId) ?? lost(containerId);
+    return this.statusOf(containerId) ?? notRunningError(containerId);
   }
 
-  async disconnect(containerId: string, network: string): Promise<HostWiring> {
+  async disconnect(containerId: string, network: string): Promise<HostNetworkStatus> {
     const link = this.#linkOn(containerId, network);
     if (link === undefined) {
-      await this.#own.disconnect(containerId, network);
+      await this.#local.disconnect(containerId, network);
     } else {
       await this.#leave(link);
-      await this.#own.reach(containerId, this.#reachOf(containerId));
+      await this.#local.updateEgress(containerId, this.#reachOf(containerId));
       this.#onChange('disconnect', link.endpoint, containerId);
     }
-    return this.wiring(containerId) ?? lost(containerId);
+    return this.statusOf(containerId) ?? notRunningError(containerId);
   }
 
   async rename(containerId: string, name: string): Promise<void> {
-    await this.#own.rename(containerId, name);
+    await this.#local.rename(containerId, name);
     this.#links.rename(containerId, name);
   }
 
   async unlink(containerId: string, alias: string): Promise<void> {
-    await this.#own.unlink(containerId, alias);
+    await this.#local.unlink(containerId, alias);
     this.#links.unlink(containerId, alias);
   }
 
   list(): readonly HostNetwork[] {
-    return this.#own.list().filter((network) => !isOfCluster(network));
+    return this.#local.list().filter((network) => !isClusterScoped(network));
   }
 
   get(network: string): HostNetwork {
-    return this.#own.get(network);
+    return this.#local.get(network);
   }
 
   members(networkId: string): readonly HostMember[] {
-    return this.#own.members(networkId);
+    return this.#local.members(networkId);
   }
 
   create(spec: HostNetworkSpec): Promise<HostNetwork> {
-    return this.#own.create(spec);
+    return this.#local.create(spec);
   }
 
   remove(network: string): Promise<void> {
-    return this.#own.remove(network);
+    return this.#local.remove(network);
   }
 
   get warnings(): readonly string[] {
-    return this.#own.warnings;
+    return this.#local.warnings;
   }
 
   close(): Promise<void> {
-    return this.#own.close();
+    return this.#local.close();
   }
 
   async #leave(link: ClusterLink): Promise<void> {
-    await this.#links.unwire([link]);
+    await this.#links.detach([link]);
     await this.#links.drop([link]);
   }
 
   /**
    * Reports whether a network reference should be resolved by the cluster, because no host-local network matches it.
    */
-  #isClusters(network: string): boolean {
+  #isClusterNetwork(network: string): boolean {
     return this.#links.isMember && findNetwork(this.list(), network) === undefined;
   }
 
   #linkOn(containerId: string, network: string): ClusterLink | undefined {
     return this.#links
-      .of(containerId)
+      .linksOf(containerId)
       .find(
         ({ endpoint: { networkId, networkName } }) =>
           networkName === network || (network !== '' && networkId.startsWith(network)),
@@ -228,20 +231,20 @@ export class ContainerNetworks implements HostNetworks {
   }
 
   #reachOf(containerId: string): HostAttachment['cluster'] {
-    const links = this.#links.of(containerId);
+    const links = this.#links.linksOf(containerId);
     if (links.length === 0) return undefined;
     return links.some(({ endpoint }) => endpoint.internal !== true) ? 'open' : 'internal';
   }
 
   #freeName(containerId: string, { interfaceName }: EndpointRequest): string {
     if (interfaceName) return interfaceName;
-    const taken = new Set(this.wiring(containerId)?.interfaces.map(({ name }) => name));
+    const taken = new Set(this.statusOf(containerId)?.interfaces.map(({ name }) => name));
     let number = 0;
     while (taken.has(`eth${number}`)) number += 1;
     return `eth${number}`;
   }
 }
 
-function lost(containerId: string): never {
+function notRunningError(containerId: string): never {
   throw new ShoalError('failed-precondition', `container ${containerId} is not running`);
 }

@@ -12,7 +12,7 @@ export type TableChange =
 export type ElementChange = Readonly<{ set: string; key: string; value: string }>;
 
 /** A backend that was removed from a VIP or published port. Its UDP conntrack entries must be deleted. */
-export type CutFlow = Readonly<{ key: string; backend: string; isIpv6?: boolean }>;
+export type StaleFlow = Readonly<{ key: string; backend: string; isIpv6?: boolean }>;
 
 /**
  * The changes that turn one namespace state into another, in the order in which they must be applied. Links and routes
@@ -20,14 +20,14 @@ export type CutFlow = Readonly<{ key: string; backend: string; isIpv6?: boolean 
  */
 export type Changes = Readonly<{
   /** Links to create, with their desired state. Container links are created from inside the container's namespace. */
-  makeLinks: ReadonlyMap<string, LinkState>;
+  createLinks: ReadonlyMap<string, LinkState>;
   /** Lines for `ip -batch` to run before the table change. Lines for `ip -6` start with `-6 `. */
   before: readonly string[];
   /** Lines for `bridge -batch` to run before the table change. */
   forwarding: readonly string[];
   table: TableChange;
   table6?: TableChange;
-  cut: readonly CutFlow[];
+  cut: readonly StaleFlow[];
   /** Subnets whose connections must be marked before `after` removes their routes (see `legacy-flows.ts`). */
   pinned?: readonly string[];
   /** Lines for `ip -batch` to run after the table change. */
@@ -36,7 +36,7 @@ export type Changes = Readonly<{
 
 export function isEmpty(changes: Changes): boolean {
   return (
-    changes.makeLinks.size === 0 &&
+    changes.createLinks.size === 0 &&
     changes.before.length === 0 &&
     changes.forwarding.length === 0 &&
     changes.table.kind === 'none' &&
@@ -62,7 +62,7 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
   for (const entry of desired.addresses) {
     if (base.addresses.has(entry)) continue;
     // The address is unique, so skip IPv6 duplicate address detection, which takes a second.
-    before.push(`addr replace ${addressWords(entry)}${entry.includes(':') ? ' nodad' : ''}`);
+    before.push(`addr replace ${addressArgs(entry)}${entry.includes(':') ? ' nodad' : ''}`);
   }
   // Add neighbors first, because a route through an unresolved next hop would briefly drop packets.
   for (const [key, mac] of desired.neighbours) {
@@ -75,13 +75,13 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
     forwarding.push(`fdb replace ${mac} dev ${vxlan} dst ${address} self permanent`);
   }
   for (const [key, value] of desired.routes) {
-    if (base.routes.get(key) !== value) before.push(`route replace ${routeWords(key, value)}`);
+    if (base.routes.get(key) !== value) before.push(`route replace ${routeArgs(key, value)}`);
   }
   for (const rule of desired.rules) if (!base.rules.has(rule)) before.push(ruleLine('add', rule));
 
   for (const rule of base.rules) if (!desired.rules.has(rule)) after.push(ruleLine('del', rule));
   for (const [key, value] of base.routes) {
-    if (!desired.routes.has(key)) after.push(`route del ${routeWords(key, value)}`);
+    if (!desired.routes.has(key)) after.push(`route del ${routeArgs(key, value)}`);
   }
   for (const key of base.neighbours.keys()) {
     if (desired.neighbours.has(key)) continue;
@@ -95,12 +95,12 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
     }
   }
   for (const entry of base.addresses) {
-    if (!desired.addresses.has(entry)) after.push(`addr del ${addressWords(entry)}`);
+    if (!desired.addresses.has(entry)) after.push(`addr del ${addressArgs(entry)}`);
   }
   const table = diffTable(base.table, desired.table);
   const table6 = desired.table6 && diffTable(base.table6, desired.table6);
   return {
-    makeLinks: links.make,
+    createLinks: links.make,
     before,
     // FDB entries of departed peers can be deleted early, because their routes are already gone or are removed in
     // `after`.
@@ -189,11 +189,11 @@ export function withoutLinks(
 export function diffTable(
   actual: TableState | undefined,
   desired: TableState | undefined,
-): { change: TableChange; cut: CutFlow[] } {
+): { change: TableChange; cut: StaleFlow[] } {
   if (desired === undefined) return { change: { kind: 'none' }, cut: [] };
   if (actual === undefined) return { change: { kind: 'replace' }, cut: [] };
   if (actual.fingerprint !== desired.fingerprint) {
-    return { change: { kind: 'replace', isInUse: true }, cut: cutFlows(actual, desired) };
+    return { change: { kind: 'replace', isInUse: true }, cut: staleFlows(actual, desired) };
   }
   const remove: ElementChange[] = [];
   const add: ElementChange[] = [];
@@ -222,7 +222,7 @@ export function diffTable(
   }
   const change: TableChange =
     remove.length + add.length === 0 ? { kind: 'none' } : { kind: 'update', remove, add };
-  return { change, cut: cutFlows(actual, desired) };
+  return { change, cut: staleFlows(actual, desired) };
 }
 
 /**
@@ -230,8 +230,8 @@ export function diffTable(
  * first backend is returned with the backend '': flows that the namespace itself answered so far would otherwise stay with it
  * for as long as the client keeps sending.
  */
-function cutFlows(actual: TableState, desired: TableState): CutFlow[] {
-  const cut: CutFlow[] = [];
+function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
+  const cut: StaleFlow[] = [];
   const now = backendsByKey(desired, actual);
   const before = backendsByKey(actual, desired);
   for (const [key, backends] of before) {
@@ -274,7 +274,7 @@ function hasKey(table: TableState, key: string): boolean {
 }
 
 /** Returns the arguments for `route replace` and `route del`. */
-function routeWords(key: string, value: string): string {
+function routeArgs(key: string, value: string): string {
   const [table, destination] = pair(key);
   const words = value === 'unreachable' ? `unreachable ${destination}` : `${destination} ${value}`;
   return table === 'main' ? words : `${words} table ${table}`;
@@ -286,7 +286,7 @@ function ruleLine(verb: 'add' | 'del', rule: string): string {
   return `${option}rule ${verb} ${words.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
 }
 
-function addressWords(entry: string): string {
+function addressArgs(entry: string): string {
   const [device, address] = pair(entry);
   return `${address} dev ${device}`;
 }

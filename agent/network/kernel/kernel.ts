@@ -1,4 +1,4 @@
-import type { Changes, CutFlow } from './diff.ts';
+import type { Changes, StaleFlow } from './diff.ts';
 import type { NamespaceState } from './state.ts';
 import type { TableShape } from './tables.ts';
 
@@ -10,7 +10,7 @@ export interface Kernel {
   /** Enables IP forwarding on the host. Called first and again for each verification. */
   prepareHost(): Promise<void>;
   /** Lets Shoal's traffic through other tools' firewalls. Returns warnings about those that still block it. */
-  passForeign(): Promise<readonly string[]>;
+  allowInFirewalls(): Promise<readonly string[]>;
   /** Reports whether an interface of the host has this IPv4 address. */
   hasAddress(address: string): Promise<boolean>;
   /** Lists Shoal's namespaces. */
@@ -18,7 +18,7 @@ export interface Kernel {
   /** Returns false for a stale name without a namespace, which a power loss can leave behind. */
   isNamespace(name: string): Promise<boolean>;
   /** Creates namespaces. Existing ones are left unchanged. */
-  makeNamespaces(names: readonly string[]): Promise<void>;
+  createNamespaces(names: readonly string[]): Promise<void>;
   /** Removes namespaces and ignores missing ones. The kernel deletes their links asynchronously. */
   removeNamespaces(names: readonly string[]): Promise<void>;
   /** Applies the sysctls of a network's namespace or of the host's links. Repeated after each `dump`. */
@@ -35,17 +35,17 @@ export interface Kernel {
     sets: readonly string[],
   ): Promise<ReadonlyMap<string, Counters>>;
   /** Runs `ip -batch` lines that create links. Throws if one fails. */
-  makeLinks(lines: readonly string[], namespace?: Namespace): Promise<void>;
+  createLinks(lines: readonly string[], namespace?: Namespace): Promise<void>;
   /** Deletes links by name and ignores missing ones. */
   removeLinks(namespace: Namespace, names: readonly string[]): Promise<void>;
   /**
    * Runs each container's commands in its namespace and ignores "already exists" errors. Returns an error message or
    * undefined for each container.
    */
-  wire(containers: readonly ContainerScript[]): Promise<(string | undefined)[]>;
-  /** Applies all changes except `makeLinks`. If this throws, the state of the namespace is unknown. */
+  configureContainers(containers: readonly ContainerScript[]): Promise<(string | undefined)[]>;
+  /** Applies all changes except `createLinks`. If this throws, the state of the namespace is unknown. */
   apply(namespace: Namespace, changes: Changes, transactions: readonly string[]): Promise<void>;
-  /** Removes the host's table, links and addresses, and what `passForeign` added. */
+  /** Removes the host's table, links and addresses, and what `allowInFirewalls` added. */
   removeHost(table: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -58,7 +58,7 @@ export type ContainerScript = Readonly<{ namespace: string; lines: readonly stri
 /**
  * Returns the `conntrack -D` arguments for a flow. `key` is a VIP or `udp . PORT`, and `backend` can include a port.
  */
-export function conntrackArguments({ key, backend, isIpv6 }: CutFlow): string[] | undefined {
+export function conntrackArguments({ key, backend, isIpv6 }: StaleFlow): string[] | undefined {
   const [protocolOrVip = '', port] = key.split(' . ');
   const address = backend.split(' . ')[0] ?? '';
   const reply = address === '' ? [] : ['--reply-src', address];

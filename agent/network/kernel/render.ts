@@ -110,7 +110,7 @@ function elements(
  * Returns the `ip` command that creates a network's VXLAN device. Its UDP socket stays in the namespace where the
  * command runs.
  */
-export function makeVxlan(name: string, namespace: string, link: LinkState): string {
+export function createVxlanCommand(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
   // Linux NAT corrupts the outer checksum of a tunnel packet whose inner checksum is still offloaded, as it is on virtual links.
   // RFC 7348 recommends a zero checksum, and the inner packet has its own.
@@ -119,7 +119,7 @@ export function makeVxlan(name: string, namespace: string, link: LinkState): str
 }
 
 /** Returns the `ip` command that creates the link between the host and a network. Run it in the host's namespace. */
-export function makeGateway(
+export function createGatewayCommand(
   host: Readonly<{ name: string; link: LinkState }>,
   network: Readonly<{ name: string; namespace: string; link: LinkState }>,
 ): string {

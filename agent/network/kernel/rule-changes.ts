@@ -4,12 +4,12 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 export type RuleChange = 'changed' | 'lost';
 
 /** Debounce delay, because loading a firewall takes several transactions. */
-const SETTLE_MS = 100;
+const DEBOUNCE_MS = 100;
 /**
  * Minimum interval between notifications. Some tools change rules constantly, and each check costs tens of
  * milliseconds.
  */
-const LEAST_GAP_MS = 2_000;
+const MIN_INTERVAL_MS = 2_000;
 
 /** Debounces and rate-limits firewall change notifications, so that listeners can check the kernel after each one. */
 export class RuleChanges {
@@ -33,7 +33,7 @@ export class RuleChanges {
     this.#pending = this.#pending === 'lost' ? 'lost' : change;
     if (this.#timer !== undefined) return;
     const now = this.#clock.monotonicMs();
-    const delayMs = Math.max(SETTLE_MS, this.#lastMs + LEAST_GAP_MS - now);
+    const delayMs = Math.max(DEBOUNCE_MS, this.#lastMs + MIN_INTERVAL_MS - now);
     this.#timer = this.#clock.after(delayMs, () => {
       const what = this.#pending;
       this.#timer = undefined;

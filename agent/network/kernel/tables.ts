@@ -22,7 +22,7 @@ import {
   holdPorts,
   leaveHeldUntracked,
   newConnection,
-  refuseOrHold,
+  rejectOrHold,
 } from './traffic-rules.ts';
 
 /** The fixed part of an nftables table, which is everything except the elements of its sets and maps. */
@@ -40,7 +40,7 @@ const SEED = 'seed 0x5eed';
  * Placeholder expression that declares the type of a slot number. nft 1.0.6 accepts the real hash expression here, but
  * then crashes when the table is listed.
  */
-const NUMBER = 'numgen inc mod 16';
+const SLOT_NUMBER = 'numgen inc mod 16';
 const DNAT_FLOWS = 'ct status dnat';
 
 /** Conntrack mark of a connection from a task to an outside address that lies in the ingress subnet. */
@@ -87,7 +87,7 @@ export function networkTable(kind: {
     NETWORK_TABLE,
     [
       ...SLOT_COUNTS.map(
-        (n) => `map ${slotMap(n)} { typeof ${ip} daddr . ${NUMBER} : ${ip} daddr; }`,
+        (n) => `map ${slotMap(n)} { typeof ${ip} daddr . ${SLOT_NUMBER} : ${ip} daddr; }`,
       ),
       `map svc { type ${addressType} : verdict; }`,
       `set empty { type ${addressType}; }`,
@@ -125,7 +125,7 @@ export function networkTable(kind: {
           `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
           markReplies,
           ...(ingress ? ingressGuards(family, published) : []),
-          ...refuseOrHold('refuse', family),
+          ...rejectOrHold('refuse', family),
         ],
       },
       // ICMP errors of this namespace, such as "fragmentation needed", follow the replies.
@@ -179,7 +179,7 @@ function ingressSets({ ip, addressType, protocol }: Family): string[] {
   return [
     ...SLOT_COUNTS.map(
       (n) =>
-        `map ${slotMap(n, 'port')} { typeof ${protocol} . th dport . ${NUMBER} : ${ip} daddr . th dport; }`,
+        `map ${slotMap(n, 'port')} { typeof ${protocol} . th dport . ${SLOT_NUMBER} : ${ip} daddr . th dport; }`,
     ),
     'map pub { type inet_proto . inet_service : verdict; }',
     'set held { type inet_proto . inet_service; }',
@@ -196,7 +196,7 @@ function ingressChains(family: Family): TableShape['chains'] {
       name: slotChain(n, 'port'),
       rules: [`dnat ${ip} to ${hash(n)} map @${slotMap(n, 'port')}`],
     })),
-    apartByHost(),
+    peerZoneChain(),
     {
       // Tasks do not opt in to the ingress network, so its subnet must not hide external servers that use the same
       // addresses.
@@ -238,7 +238,7 @@ function rejectWithoutTask({ ip, icmp, version }: Family): string {
  * The zone applies only to the original direction. The flows still collide in the reply direction, so the second one
  * gets a different source port towards the task.
  */
-function apartByHost(): TableShape['chains'][number] {
+function peerZoneChain(): TableShape['chains'][number] {
   return {
     name: 'apart',
     hook: 'type filter hook prerouting priority -300', // before conntrack

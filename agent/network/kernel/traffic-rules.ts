@@ -4,27 +4,27 @@ import type { Family } from '../model/family.ts';
 // counters. Looking up a packet's address increments its counter, so one rule serves all tasks.
 
 /** The counters of a task. Each is the name of a set of task addresses. */
-export const COUNTED = ['requests', 'replies', 'connections'] as const;
-export type Counted = (typeof COUNTED)[number];
+export const TASK_COUNTERS = ['requests', 'replies', 'connections'] as const;
+export type TaskCounter = (typeof TASK_COUNTERS)[number];
 /**
  * The set that counts held connection attempts. It contains VIPs in a network's table and published ports in the host's
  * table.
  */
-export const KNOCKS = 'knocks';
+export const WAKEUP_SET = 'knocks';
 
 export function countedSets({ addressType }: Family): string[] {
-  return COUNTED.map((name) => `set ${name} { type ${addressType}; counter; }`);
+  return TASK_COUNTERS.map((name) => `set ${name} { type ${addressType}; counter; }`);
 }
 export function heldAddressesSets({ addressType }: Family): string[] {
-  return [`set ${KNOCKS} { type ${addressType}; counter; }`];
+  return [`set ${WAKEUP_SET} { type ${addressType}; counter; }`];
 }
 export const HELD_PORTS_SETS = [
   'set held { type inet_proto . inet_service; }',
-  `set ${KNOCKS} { type inet_proto . inet_service; counter; }`,
+  `set ${WAKEUP_SET} { type inet_proto . inet_service; counter; }`,
 ];
 
-const WRITES = 'tcp flags & (psh | syn | rst) == psh';
-const BEGINS = 'tcp flags & (fin | syn | rst | ack) == syn';
+const TCP_PUSH = 'tcp flags & (psh | syn | rst) == psh';
+const TCP_SYN = 'tcp flags & (fin | syn | rst | ack) == syn';
 
 /**
  * Returns the rule that counts connections. It must be in a nat chain, which sees only the first packet of each
@@ -44,8 +44,8 @@ export function countChain({ ip }: Family) {
     name: 'count',
     hook: 'type filter hook forward priority 10',
     rules: [
-      `${WRITES} ct direction original ${ip} daddr @requests`,
-      `${WRITES} ct direction reply ${ip} saddr @replies`,
+      `${TCP_PUSH} ct direction original ${ip} daddr @requests`,
+      `${TCP_PUSH} ct direction reply ${ip} saddr @replies`,
     ],
   };
 }
@@ -55,10 +55,10 @@ export function countChain({ ip }: Family) {
  * first packet, which the client retransmits after a second and again later. The dropped packet leaves no conntrack
  * entry that would keep the retransmission from a backend. A packet that does not open a connection is always rejected.
  */
-export function refuseOrHold(refuse: string, { ip }: Family): string[] {
+export function rejectOrHold(refuse: string, { ip }: Family): string[] {
   return [
-    `${ip} daddr @empty ct state new ${BEGINS} ${ip} daddr @${KNOCKS} drop`,
-    `${ip} daddr @empty ct state new meta l4proto udp ${ip} daddr @${KNOCKS} drop`,
+    `${ip} daddr @empty ct state new ${TCP_SYN} ${ip} daddr @${WAKEUP_SET} drop`,
+    `${ip} daddr @empty ct state new meta l4proto udp ${ip} daddr @${WAKEUP_SET} drop`,
     `${ip} daddr @empty ct state new goto ${refuse}`,
   ];
 }
@@ -67,7 +67,7 @@ function toHeldPort({ protocol, toThisHost }: Family): string {
   return `${protocol} . th dport @held ${toThisHost}`;
 }
 
-/** Returns the chain that holds connections to published ports, like `refuseOrHold` does for VIPs. */
+/** Returns the chain that holds connections to published ports, like `rejectOrHold` does for VIPs. */
 export function holdPorts(family: Family) {
   const { protocol } = family;
   const held = `${toHeldPort(family)} ct state new,untracked`;
@@ -75,8 +75,8 @@ export function holdPorts(family: Family) {
     name: 'hold',
     hook: 'type filter hook prerouting priority -150',
     rules: [
-      `${held} ${BEGINS} ${protocol} . th dport @${KNOCKS} drop`,
-      `${held} meta l4proto udp ${protocol} . th dport @${KNOCKS} drop`,
+      `${held} ${TCP_SYN} ${protocol} . th dport @${WAKEUP_SET} drop`,
+      `${held} meta l4proto udp ${protocol} . th dport @${WAKEUP_SET} drop`,
     ],
   };
 }
@@ -88,7 +88,7 @@ export function holdPorts(family: Family) {
  */
 export function leaveHeldUntracked(family: Family): string[] {
   return [
-    `${toHeldPort(family)} ${BEGINS} notrack`,
+    `${toHeldPort(family)} ${TCP_SYN} notrack`,
     `${toHeldPort(family)} meta l4proto udp notrack`,
   ];
 }
@@ -96,7 +96,7 @@ export function leaveHeldUntracked(family: Family): string[] {
 /** Returns the set elements for the addresses of counted tasks. */
 export function countedElements(
   links: readonly Readonly<{ address: string; counted: boolean }>[],
-): Record<Counted, ReadonlyMap<string, string>> {
+): Record<TaskCounter, ReadonlyMap<string, string>> {
   const counted = new Map<string, string>();
   for (const link of links) if (link.counted) counted.set(link.address, '');
   return { requests: counted, replies: counted, connections: counted };

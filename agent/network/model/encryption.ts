@@ -18,7 +18,7 @@ export type KeyPair = Readonly<{ privateKey: string; publicKey: string }>;
 export type KnownKeys = Readonly<{ own: string; peers: ReadonlySet<string> }>;
 
 /** The WireGuard configuration of a host, except for its private key. */
-export type EncryptedWayPlan = Readonly<{
+export type TunnelPlan = Readonly<{
   /** Underlay address of this host. */
   address: string;
   port: number;
@@ -29,17 +29,17 @@ export type EncryptedWayPlan = Readonly<{
   announcedKey: string;
 }>;
 
-export interface EncryptedWay {
+export interface EncryptedTunnel {
   /** Applies the plan, or throws. With `look`, it checks the kernel instead of trusting the cached state. */
-  bring(plan: EncryptedWayPlan, look: boolean): Promise<void>;
+  apply(plan: TunnelPlan, look: boolean): Promise<void>;
   /** Removes the WireGuard setup. Succeeds if there is none. */
   remove(): Promise<void>;
 }
 
-export function planEncryptedWay(
+export function planTunnel(
   settings: Readonly<{ nodeId: string; hostAddress: string; dataPathPort: number; mtu: number }>,
   hosts: ReadonlyMap<string, Host>,
-): EncryptedWayPlan {
+): TunnelPlan {
   const { nodeId, hostAddress, dataPathPort, mtu } = settings;
   const peers = new Map<string, string>();
   for (const { dataPathAddress, wireguardKey = '' } of hosts.values()) {
@@ -73,7 +73,7 @@ export function unmetPeers(before: KnownKeys | undefined, { own, peers }: KnownK
  */
 export function wireguardConfig(
   privateKey: string,
-  { port, peers }: Pick<EncryptedWayPlan, 'port' | 'peers'>,
+  { port, peers }: Pick<TunnelPlan, 'port' | 'peers'>,
   unmet: ReadonlySet<string> = new Set(),
 ): string {
   const sections = [...peers].sort(([a], [b]) => (a < b ? -1 : 1));

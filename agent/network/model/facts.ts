@@ -100,6 +100,6 @@ export function clusterMtu(hosts: Iterable<Pick<Host, 'overlayMtu'>>): number {
  * Reports whether the data plane can set up a network, which requires that the managers have allocated its VNI and
  * subnet.
  */
-export function isWirable(network: Network): boolean {
+export function isAllocated(network: Network): boolean {
   return network.vni > 0 && subnetsOf(network).length > 0;
 }

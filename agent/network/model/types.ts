@@ -32,10 +32,10 @@ export type LocalTask = Readonly<{
    * Set for a standalone container whose namespace is managed elsewhere. It gets one additional interface, with routes
    * only to that network.
    */
-  guest?: GuestLink;
+  guest?: StandaloneLink;
 }>;
 
-export type GuestLink = Readonly<{
+export type StandaloneLink = Readonly<{
   /** Name of the container's namespace under /run/netns. It exists before `attach` and remains after `detach`. */
   namespace: string;
   interfaceName: string;
@@ -43,7 +43,7 @@ export type GuestLink = Readonly<{
 }>;
 
 /** The result of `attach`, which is the container's network namespace and its network settings. */
-export type Wiring = Readonly<{
+export type TaskNetworking = Readonly<{
   netnsPath: string;
   /** DNS servers for the container's /etc/resolv.conf. */
   nameservers: readonly string[];
@@ -92,7 +92,7 @@ export type TaskTraffic = Readonly<{
 }>;
 
 /** Number of attempts to reach a service without tasks through one of its ports or VIPs. `total` can reset. */
-export type Knocking = Readonly<{ key: string; serviceId: string; total: number }>;
+export type HeldConnections = Readonly<{ key: string; serviceId: string; total: number }>;
 
 /** Traffic counters of the data plane. */
 export interface TrafficMeter {
@@ -102,7 +102,7 @@ export interface TrafficMeter {
   traffic(): Promise<ReadonlyMap<string, TaskTraffic>>;
   /** Whether this host currently holds connections for any service. */
   readonly isHolding: boolean;
-  knocks(): Promise<readonly Knocking[]>;
+  heldConnections(): Promise<readonly HeldConnections[]>;
 }
 
 /**
@@ -130,7 +130,7 @@ export interface DataPlane {
    * `signal` aborts. The call is idempotent. Throws `failed-precondition` if a host port is in use ("port 80/tcp is
    * already in use on this host").
    */
-  attach(task: LocalTask, signal: AbortSignal): Promise<Wiring>;
+  attach(task: LocalTask, signal: AbortSignal): Promise<TaskNetworking>;
   /** Removes everything that `attach` created. Succeeds if the task is not attached. */
   detach(taskId: string): Promise<void>;
   /**

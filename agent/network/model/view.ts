@@ -1,7 +1,7 @@
 import type { Endpoint, Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseCidr } from '../../../shared/model/network/cidr.ts';
-import { hasIpv6, isWirable } from './facts.ts';
+import { hasIpv6, isAllocated } from './facts.ts';
 import type { LocalTask, NetworkView } from './types.ts';
 
 /** One network's part of a view. */
@@ -26,7 +26,7 @@ function cut(view: NetworkView): Map<string, NetworkSlice> {
   type Growing = { network: Network; vips: ServiceVip[]; endpoints: Endpoint[] };
   const slices = new Map<string, Growing>();
   for (const network of view.networks.values()) {
-    if (isWirable(network)) slices.set(network.id, { network, vips: [], endpoints: [] });
+    if (isAllocated(network)) slices.set(network.id, { network, vips: [], endpoints: [] });
   }
   for (const vip of view.vips.values()) slices.get(vip.networkId)?.vips.push(vip);
   for (const endpoint of view.endpoints.values()) {

@@ -3,9 +3,9 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import type { PortHolder } from '../kernel/ports.ts';
+import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
-import { type EncryptedWay, planEncryptedWay } from '../model/encryption.ts';
+import { type EncryptedTunnel, planTunnel } from '../model/encryption.ts';
 import { type AttachedTask, clusterMtu } from '../model/facts.ts';
 import {
   isIpv4,
@@ -16,21 +16,21 @@ import {
 } from '../model/names.ts';
 import type {
   DataPlane,
-  GuestLink,
-  Knocking,
+  HeldConnections,
   LocalTask,
   NetworkView,
+  StandaloneLink,
+  TaskNetworking,
   TaskTraffic,
   TrafficMeter,
-  Wiring,
 } from '../model/types.ts';
 import type { ContainerPlan } from './local.ts';
 import { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
-import { Rounds } from './rounds.ts';
+import { RoundScheduler } from './rounds.ts';
+import { TaskAttacher } from './task-attacher.ts';
 import { type Entry, rejectAll, release, TaskTable, type Waiter } from './task-table.ts';
 import { TrafficReader } from './traffic.ts';
-import { TaskWirer } from './wire-tasks.ts';
 
 /** Delay that batches a burst of changes into one round. A rolling update sends several views within this time. */
 const COALESCE_MS = 10;
@@ -53,7 +53,7 @@ export type DataPlaneDeps = Readonly<{
   nodeId: string;
   hostAddress: string;
   kernel: Kernel;
-  ports: PortHolder;
+  ports: PortReserver;
   clock: Clock;
   log: Log;
   /** Host-local subnet for containers that have no networks. */
@@ -61,7 +61,7 @@ export type DataPlaneDeps = Readonly<{
   /** Identifies the host's network namespace for `ip link … netns`, as the ID of a process in it. */
   hostNamespace: string;
   netnsDir: string;
-  encryption: EncryptedWay;
+  encryption: EncryptedTunnel;
   /** Updates the DNS servers with the current view and tasks. Called in each round before attach calls resolve. */
   onNames: (view: NetworkView | undefined, tasks: readonly AttachedTask[]) => Promise<void>;
 }>;
@@ -76,7 +76,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   readonly #tasks: TaskTable;
   readonly #namespaces: Namespaces;
   readonly #traffic: TrafficReader;
-  readonly #wirer: TaskWirer;
+  readonly #attacher: TaskAttacher;
   #view: NetworkView | undefined;
   #leaving: { entry: Entry; done: () => void }[] = [];
   readonly #listeners = new Set<(revision: number) => void>();
@@ -94,7 +94,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #encryptionFault = '';
   /** No round runs before `adopt`, because until then any namespace might belong to a running container. */
   #adopted = false;
-  readonly #rounds: Rounds;
+  readonly #rounds: RoundScheduler;
   #verify: Timer | undefined;
   #failedRounds = 0;
   #afterRound: { resolve: () => void; reject: (error: unknown) => void }[] = [];
@@ -105,12 +105,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#tasks = new TaskTable(deps);
     this.#namespaces = new Namespaces(deps.kernel, deps.log);
     this.#traffic = new TrafficReader(deps.kernel);
-    this.#rounds = new Rounds(deps.clock, () => this.#round());
-    this.#wirer = new TaskWirer(deps, this.#tasks, this.#namespaces, {
-      again: () => this.#ask(RETRY.firstMs),
-      giveUp: (entry) => {
+    this.#rounds = new RoundScheduler(deps.clock, () => this.#round());
+    this.#attacher = new TaskAttacher(deps, this.#tasks, this.#namespaces, {
+      retry: () => this.#requestRound(RETRY.firstMs),
+      abandon: (entry) => {
         this.#leaving.push({ entry, done: () => undefined });
-        this.#ask(0);
+        this.#requestRound(0);
       },
     });
   }
@@ -137,28 +137,29 @@ export class NetworkController implements DataPlane, TrafficMeter {
     // Store indexes start at 1, so revision 0 means that no manager has sent a view yet.
     if (view.revision === 0) return;
     this.#view = view;
-    this.#ask(COALESCE_MS);
+    this.#requestRound(COALESCE_MS);
   }
 
-  attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
+  attach(task: LocalTask, signal: AbortSignal): Promise<TaskNetworking> {
     if (signal.aborted) return Promise.reject(signal.reason);
     if (this.#stopped) return Promise.reject(stoppedError());
     const { hostAddress } = this.#deps;
     if (!isIpv4(hostAddress)) return Promise.reject(noIpv4Error(hostAddress));
-    const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'making');
+    const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'attaching');
     entry.task = task;
-    if (entry.state === 'broken') entry.state = 'making';
-    if (entry.state === 'wired' && entry.wiring !== undefined) return Promise.resolve(entry.wiring);
-    const { promise, resolve, reject } = Promise.withResolvers<Wiring>();
+    if (entry.state === 'broken') entry.state = 'attaching';
+    if (entry.state === 'attached' && entry.networking !== undefined)
+      return Promise.resolve(entry.networking);
+    const { promise, resolve, reject } = Promise.withResolvers<TaskNetworking>();
     const onAbort = () => {
       entry.waiters.delete(waiter);
       reject(signal.reason);
-      if (entry.waiters.size === 0 && entry.state === 'making') void this.#leave(entry);
+      if (entry.waiters.size === 0 && entry.state === 'attaching') void this.#leave(entry);
     };
     const waiter: Waiter = { resolve, reject };
     entry.waiters.add(waiter);
     signal.addEventListener('abort', onAbort, { once: true });
-    this.#ask(ATTACH_COALESCE_MS);
+    this.#requestRound(ATTACH_COALESCE_MS);
     return promise.finally(() => signal.removeEventListener('abort', onAbort));
   }
 
@@ -170,8 +171,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
   expect(tasks: readonly LocalTask[]): void {
     for (const task of tasks) {
       const known = this.#tasks.get(task.taskId);
-      if (known === undefined) this.#tasks.add(task, 'wired');
-      else if (known.state === 'wired' && known.task.hostPorts.length === 0) {
+      if (known === undefined) this.#tasks.add(task, 'attached');
+      else if (known.state === 'attached' && known.task.hostPorts.length === 0) {
         known.task = task;
         known.hostPorts = undefined;
         delete known.plan;
@@ -222,29 +223,29 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Triggers an immediate check after another program has changed the host's firewall rules. */
   rulesChanged(change: RuleChange): void {
     if (this.#verify === undefined) return; // Nothing has been set up yet, or everything was removed.
-    if (change === 'lost') this.#distrust();
+    if (change === 'lost') this.#invalidate();
     this.#filtersChanged = true;
-    this.#ask(0);
+    this.#requestRound(0);
   }
 
   count(taskIds: ReadonlySet<string>): void {
     this.#tasks.counted = taskIds;
-    this.#ask(COALESCE_MS);
+    this.#requestRound(COALESCE_MS);
   }
 
   async traffic(): Promise<ReadonlyMap<string, TaskTraffic>> {
     const { counted } = this.#tasks;
     const tasks = this.#tasks.attached().filter(({ task }) => counted.has(task.taskId));
-    return this.#stopped ? new Map() : this.#traffic.ofTasks(tasks);
+    return this.#stopped ? new Map() : this.#traffic.taskTotals(tasks);
   }
 
   get isHolding(): boolean {
     return this.#traffic.isHolding(this.#namespaces.slices());
   }
 
-  async knocks(): Promise<readonly Knocking[]> {
+  async heldConnections(): Promise<readonly HeldConnections[]> {
     if (this.#stopped) return [];
-    return this.#traffic.knocks(this.#namespaces.slices(), this.#tasks.usedNetworks());
+    return this.#traffic.heldConnections(this.#namespaces.slices(), this.#tasks.usedNetworks());
   }
 
   async close(): Promise<void> {
@@ -257,7 +258,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#stopped = true;
     this.#verify?.cancel();
     this.#verify = undefined;
-    await this.#rounds.end();
+    await this.#rounds.stop();
     for (const { reject } of this.#afterRound.splice(0)) reject(reason);
     for (const entry of this.#tasks.all()) {
       this.#tasks.delete(entry.task.taskId);
@@ -278,7 +279,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     );
     return new Promise((resolve) => {
       this.#leaving.push({ entry, done: resolve });
-      this.#ask(ATTACH_COALESCE_MS);
+      this.#requestRound(ATTACH_COALESCE_MS);
     });
   }
 
@@ -287,12 +288,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
     if (this.#stopped) return Promise.reject(stoppedError());
     return new Promise((resolve, reject) => {
       this.#afterRound.push({ resolve, reject });
-      this.#ask(0);
+      this.#requestRound(0);
     });
   }
 
-  #ask(delayMs: number): void {
-    if (!this.#stopped && this.#adopted) this.#rounds.ask(delayMs);
+  #requestRound(delayMs: number): void {
+    if (!this.#stopped && this.#adopted) this.#rounds.request(delayMs);
   }
 
   async #round(): Promise<void> {
@@ -303,21 +304,21 @@ export class NetworkController implements DataPlane, TrafficMeter {
     let good = false;
     let fault = '';
     try {
-      good = await this.#carryOut(view);
+      good = await this.#reconcile(view);
       if (!good) fault = this.#encryptionFault || this.#namespaces.lastError;
     } catch (error) {
-      this.#distrust();
+      this.#invalidate();
       fault = messageOf(error);
       log.error('failed to reconcile overlay networks', { error: fault });
     }
-    this.#tellFault(fault);
-    await this.#bury(leaving);
+    this.#reportFault(fault);
+    await this.#removeDetached(leaving);
     await this.#deps.onNames(view, this.#tasks.attached());
-    this.#wirer.answer(good, fault);
+    this.#attacher.resolveWaiters(good, fault);
     for (const { resolve } of waiting) resolve();
     if (!good) {
       this.#failedRounds += 1;
-      this.#ask(doubledMs(this.#failedRounds, RETRY));
+      this.#requestRound(doubledMs(this.#failedRounds, RETRY));
       return;
     }
     this.#failedRounds = 0;
@@ -327,14 +328,14 @@ export class NetworkController implements DataPlane, TrafficMeter {
     }
   }
 
-  #tellFault(fault: string): void {
+  #reportFault(fault: string): void {
     if (fault === this.#fault) return;
     this.#fault = fault;
     for (const listener of this.#faultListeners) listener(fault);
   }
 
   /** Reconciles the kernel state. Returns true if it now matches the desired state. */
-  async #carryOut(view: NetworkView | undefined): Promise<boolean> {
+  async #reconcile(view: NetworkView | undefined): Promise<boolean> {
     const { kernel, clock, egressPool } = this.#deps;
     const namespaces = this.#namespaces;
     const startedMs = clock.monotonicMs();
@@ -346,9 +347,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const settings = this.#settings(view);
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
-    await this.#bringEncryption(settings, view, verifying);
+    await this.#applyEncryption(settings, view, verifying);
     await namespaces.prepare(settings, existing, this.#encrypts);
-    await this.#wirer.wire(settings, verifying);
+    await this.#attacher.attachPending(settings, verifying);
     const exists = (link: ContainerPlan['interfaces'][number]) =>
       namespaces.peerLink(link) !== undefined;
     const good = await namespaces.apply(settings, view, {
@@ -360,7 +361,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     });
     await namespaces.remove(gone);
     const isUsed = this.#tasks.ids().length > 0 || isServing(view);
-    if (existing !== undefined || this.#filtersChanged) await this.#passForeign();
+    if (existing !== undefined || this.#filtersChanged) await this.#allowInFirewalls();
     if (existing !== undefined) {
       await this.#removeLeftovers(existing, view !== undefined);
       this.#unlisted ||= !good;
@@ -371,7 +372,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
-  async #bringEncryption(
+  async #applyEncryption(
     settings: HostSettings,
     view: NetworkView | undefined,
     verifying: boolean,
@@ -382,7 +383,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     if (isNeeded) {
       const look = verifying || !this.#encrypts;
       try {
-        await encryption.bring(planEncryptedWay(settings, view.hosts), look);
+        await encryption.apply(planTunnel(settings, view.hosts), look);
         this.#encrypts = true;
       } catch (error) {
         // Continue, because unencrypted networks do not depend on WireGuard.
@@ -400,12 +401,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Lets Shoal's traffic through other tools' firewalls, which can be installed or reloaded at any time. */
-  async #passForeign(): Promise<void> {
+  async #allowInFirewalls(): Promise<void> {
     const { kernel, log } = this.#deps;
     this.#filtersChanged = false;
     let warnings: readonly string[];
     try {
-      warnings = await kernel.passForeign();
+      warnings = await kernel.allowInFirewalls();
     } catch (error) {
       warnings = [`cannot check for third-party firewall rules: ${messageOf(error)}`];
     }
@@ -448,7 +449,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /**
    * Removes the namespaces and port reservations of detached tasks. Reconciliation has already removed their routes.
    */
-  async #bury(leaving: readonly { entry: Entry; done: () => void }[]): Promise<void> {
+  async #removeDetached(leaving: readonly { entry: Entry; done: () => void }[]): Promise<void> {
     if (leaving.length === 0) return;
     // Skip tasks that have been attached again in the meantime.
     const left = leaving.filter(({ entry }) => !this.#tasks.has(entry.task.taskId));
@@ -456,7 +457,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       entry.task.guest === undefined ? [entry.task.taskId] : [],
     );
     try {
-      await this.#unwireGuests(left.flatMap(({ entry }) => entry.task.guest ?? []));
+      await this.#detachStandalone(left.flatMap(({ entry }) => entry.task.guest ?? []));
       await this.#deps.kernel.removeNamespaces(gone.map(taskNamespace));
     } catch (error) {
       this.#unlisted = true;
@@ -471,8 +472,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Removes only the overlay interfaces of standalone containers, which may keep running. */
-  async #unwireGuests(guests: readonly GuestLink[]): Promise<void> {
-    const problems = await this.#deps.kernel.wire(
+  async #detachStandalone(guests: readonly StandaloneLink[]): Promise<void> {
+    const problems = await this.#deps.kernel.configureContainers(
       guests.map(({ namespace, interfaceName }) => ({
         namespace,
         lines: [`link del ${interfaceName}`],
@@ -489,17 +490,17 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Discards the cached kernel state, so that the next round reads it again. */
-  #distrust(): void {
+  #invalidate(): void {
     this.#unlisted = true;
-    this.#namespaces.distrust();
+    this.#namespaces.invalidate();
   }
 
   #verifyLater(isUsed: boolean, lastMs: number): void {
     const leastMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
     this.#verify?.cancel();
     this.#verify = this.#deps.clock.after(Math.max(leastMs, lastMs * VERIFY_SHARE), () => {
-      this.#distrust();
-      this.#ask(0);
+      this.#invalidate();
+      this.#requestRound(0);
     });
   }
 }

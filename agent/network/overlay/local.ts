@@ -21,7 +21,7 @@ import {
   networkNamespace,
   taskNamespace,
 } from '../model/names.ts';
-import type { LocalTask, Wiring } from '../model/types.ts';
+import type { LocalTask, TaskNetworking } from '../model/types.ts';
 
 /** One interface of a container. Interfaces are named eth0, eth1 and so on, in the order of the task's attachments. */
 export type Interface = Readonly<{
@@ -86,7 +86,8 @@ export function planContainer(
   const nameOf = (networkId: string, index: number) =>
     task.interfaceNames?.[networkId] ?? `eth${index}`;
   const exit =
-    egressAddress && exitOf(task.taskId, egressAddress, nameOf(EGRESS_NETWORK, count), mtu);
+    egressAddress &&
+    egressInterfaceOf(task.taskId, egressAddress, nameOf(EGRESS_NETWORK, count), mtu);
   if (count === 0) return { namespace, interfaces: exit ? [exit] : [], gateway: exit || undefined };
   const interfaces = task.attachments.map((attachment, index): Interface => {
     const { networkId, address: cidr, address6: cidr6 } = attachment;
@@ -129,7 +130,7 @@ export function planContainer(
 }
 
 /** Returns the interface that links a container directly to the host. */
-function exitOf(taskId: string, address: string, name: string, mtu: number): Interface {
+function egressInterfaceOf(taskId: string, address: string, name: string, mtu: number): Interface {
   return {
     networkId: EGRESS_NETWORK,
     name,
@@ -199,11 +200,11 @@ function commands6(
   ];
 }
 
-export function wiringOf(
+export function taskNetworkingOf(
   plan: ContainerPlan,
   netnsPath: string,
   hostPorts: readonly PortConfig[],
-): Wiring {
+): TaskNetworking {
   const reachable = plan.interfaces.length > 0;
   return {
     netnsPath,

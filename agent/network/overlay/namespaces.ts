@@ -4,7 +4,7 @@ import { diff, isEmpty, missingLinks, withoutLinks } from '../kernel/diff.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import { withEndingServices } from '../kernel/policies.ts';
-import { makeGateway, makeVxlan, tableTransactions } from '../kernel/render.ts';
+import { createGatewayCommand, createVxlanCommand, tableTransactions } from '../kernel/render.ts';
 import { EMPTY_NAMESPACE, type LinkState, type NamespaceState } from '../kernel/state.ts';
 import type { TableShape } from '../kernel/tables.ts';
 import {
@@ -25,6 +25,7 @@ import {
 } from '../model/names.ts';
 import type { NetworkView } from '../model/types.ts';
 import { type NetworkSlice, sameHosts, sameItems, sameSlice, sliceView } from '../model/view.ts';
+import { planBeforeFirstView } from './initial-plan.ts';
 import type { ContainerPlan } from './local.ts';
 import { assignNatIndexes } from './nat-addresses.ts';
 import {
@@ -39,18 +40,21 @@ import {
   portsOn,
   type SlotMemo,
 } from './plan.ts';
-import { keepUnseen } from './unseen.ts';
 
 const PARALLEL_NAMESPACES = 4;
 
 /** A managed namespace, with its cached kernel state and the inputs of its last applied plan. */
-type Space = {
+type CachedNamespace = {
   /** Undefined if the state must be read from the kernel. */
   state: NamespaceState | undefined;
   madeFrom: readonly unknown[] | undefined;
 };
 
-type NetworkSpace = Space & { slice: NetworkSlice; tuned: boolean; readonly memo: SlotMemo };
+type CachedNetworkNamespace = CachedNamespace & {
+  slice: NetworkSlice;
+  tuned: boolean;
+  readonly memo: SlotMemo;
+};
 
 /** The links and ports that the local tasks need in the namespaces. */
 export type LocalFacts = Readonly<{
@@ -69,8 +73,8 @@ export type LocalFacts = Readonly<{
 export class Namespaces {
   readonly #kernel: Kernel;
   readonly #log: Log;
-  readonly #networks = new Map<string, NetworkSpace>();
-  readonly #host: Space = { state: undefined, madeFrom: undefined };
+  readonly #networks = new Map<string, CachedNetworkNamespace>();
+  readonly #host: CachedNamespace = { state: undefined, madeFrom: undefined };
   #hosts: NetworkView['hosts'] = new Map();
   #lastError = 'failed to read a network namespace';
 
@@ -115,13 +119,13 @@ export class Namespaces {
 
   /** Returns the outer end of a container's veth pair, or undefined if it does not exist or its state is unknown. */
   peerLink(link: ContainerPlan['interfaces'][number]): LinkState | undefined {
-    return this.#spaceOf(link)?.state?.links.get(link.peer);
+    return this.#namespaceOf(link)?.state?.links.get(link.peer);
   }
 
   /** Records that the outer ends of a container's veth pairs now exist. They are down until the next `apply`. */
-  noteLinks(plan: ContainerPlan): void {
+  recordLinks(plan: ContainerPlan): void {
     for (const link of plan.interfaces) {
-      const space = this.#spaceOf(link);
+      const space = this.#namespaceOf(link);
       if (space?.state === undefined) continue;
       const links = new Map(space.state.links).set(link.peer, { kind: 'veth', up: false });
       space.state = { ...space.state, links };
@@ -130,14 +134,14 @@ export class Namespaces {
   }
 
   /** Discards the cached state, so that every namespace is read again before it is changed. */
-  distrust(): void {
+  invalidate(): void {
     this.#host.state = undefined;
     for (const space of this.#networks.values()) space.state = undefined;
   }
 
   forget(): void {
     this.#networks.clear();
-    this.distrust();
+    this.invalidate();
   }
 
   /**
@@ -180,7 +184,7 @@ export class Namespaces {
       const found = existing ?? new Set(await this.#kernel.namespaces());
       await this.#read(unknown, found);
     }
-    await this.#makeDevices(settings, canEncrypt);
+    await this.#createDevices(settings, canEncrypt);
     await this.#tune();
   }
 
@@ -239,22 +243,25 @@ export class Namespaces {
     await this.#kernel.removeHost(HOST_TABLE);
   }
 
-  #spaceOf({ networkId, peerNamespace }: ContainerPlan['interfaces'][number]): Space | undefined {
+  #namespaceOf({
+    networkId,
+    peerNamespace,
+  }: ContainerPlan['interfaces'][number]): CachedNamespace | undefined {
     return peerNamespace === undefined ? this.#host : this.#networks.get(networkId);
   }
 
   async #read(
-    unknown: readonly [string, NetworkSpace][],
+    unknown: readonly [string, CachedNetworkNamespace][],
     found: ReadonlySet<string>,
   ): Promise<void> {
     // A new namespace is known to be empty. An existing one must be read.
     const fresh = unknown.filter(([id]) => !found.has(networkNamespace(id)));
-    await this.#kernel.makeNamespaces(fresh.map(([id]) => networkNamespace(id)));
+    await this.#kernel.createNamespaces(fresh.map(([id]) => networkNamespace(id)));
     for (const [, space] of fresh) space.state = EMPTY_NAMESPACE;
     await inParallel(unknown, async ([id, space]) => {
       space.madeFrom = undefined;
       space.tuned = false;
-      space.state ??= await this.#readOrRemake(networkNamespace(id), networkShapes(space.slice));
+      space.state ??= await this.#readOrRecreate(networkNamespace(id), networkShapes(space.slice));
     });
   }
 
@@ -262,7 +269,7 @@ export class Namespaces {
    * Reads a namespace, or recreates it if its name is stale. Returns undefined if it exists but cannot be read. It is
    * then left unchanged, because containers may depend on it.
    */
-  async #readOrRemake(name: string, shapes: Shapes): Promise<NamespaceState | undefined> {
+  async #readOrRecreate(name: string, shapes: Shapes): Promise<NamespaceState | undefined> {
     try {
       return await this.#kernel.dump(name, ...shapes);
     } catch (error) {
@@ -273,13 +280,13 @@ export class Namespaces {
       }
       this.#log.warn('recreating a network namespace whose mount is missing', fields);
       await this.#kernel.removeNamespaces([name]);
-      await this.#kernel.makeNamespaces([name]);
+      await this.#kernel.createNamespaces([name]);
       return EMPTY_NAMESPACE;
     }
   }
 
   /** Creates the VXLAN devices and the links between the host and each network. */
-  async #makeDevices(settings: HostSettings, canEncrypt: boolean): Promise<void> {
+  async #createDevices(settings: HostSettings, canEncrypt: boolean): Promise<void> {
     const lines: string[] = [];
     const encrypted: string[] = [];
     for (const [id, space] of this.#networks) {
@@ -306,7 +313,7 @@ export class Namespaces {
       space.tuned = false;
       const [vxlan, gateway] = [wanted.get(VXLAN_LINK), wanted.get(GATEWAY_LINK)];
       if (vxlan !== undefined && missing.has(VXLAN_LINK)) {
-        const line = makeVxlan(VXLAN_LINK, networkNamespace(id), vxlan);
+        const line = createVxlanCommand(VXLAN_LINK, networkNamespace(id), vxlan);
         // A VXLAN device sends through the namespace that it was created in, even after it is moved.
         (isEncryptedNetwork(space.slice.network) ? encrypted : lines).push(line);
       }
@@ -314,8 +321,8 @@ export class Namespaces {
         lines.push(await this.#gatewayLine(settings, id, space.slice, gateway));
       }
     }
-    await this.#kernel.makeLinks(lines);
-    if (encrypted.length > 0) await this.#kernel.makeLinks(encrypted, ENCRYPTED_NAMESPACE);
+    await this.#kernel.createLinks(lines);
+    if (encrypted.length > 0) await this.#kernel.createLinks(encrypted, ENCRYPTED_NAMESPACE);
   }
 
   async #gatewayLine(
@@ -331,7 +338,7 @@ export class Namespaces {
     this.#host.state = withNewLinks(host, [[name, link]]);
     this.#host.madeFrom = undefined;
     const namespace = networkNamespace(id);
-    return makeGateway({ name, link }, { name: GATEWAY_LINK, namespace, link: gateway });
+    return createGatewayCommand({ name, link }, { name: GATEWAY_LINK, namespace, link: gateway });
   }
 
   async #tune(): Promise<void> {
@@ -352,7 +359,7 @@ export class Namespaces {
   async #applyNetwork(
     settings: HostSettings,
     id: string,
-    space: NetworkSpace,
+    space: CachedNetworkNamespace,
     local: Omit<NetworkInputs, 'slice' | 'hosts'>,
     revision: number,
   ): Promise<boolean> {
@@ -377,7 +384,7 @@ export class Namespaces {
     const desired = planNetwork(settings, inputs, space.memo);
     const shapes = networkShapes(slice);
     const name = networkNamespace(id);
-    return this.#bring(space, name, shapes, state, desired, from, revision);
+    return this.#applyChanges(space, name, shapes, state, desired, from, revision);
   }
 
   async #applyHost(
@@ -419,15 +426,17 @@ export class Namespaces {
     };
     const planned = planHost(settings, inputs);
     const desired =
-      view === undefined ? keepUnseen(state, planned, egressPool, unplannedLinks) : planned;
+      view === undefined
+        ? planBeforeFirstView(state, planned, egressPool, unplannedLinks)
+        : planned;
     const revision = view?.revision ?? 0;
     const shapes: Shapes = [hostTableOf(settings), hostTableOf(settings, IPV6)];
-    return this.#bring(this.#host, undefined, shapes, state, desired, from, revision);
+    return this.#applyChanges(this.#host, undefined, shapes, state, desired, from, revision);
   }
 
   /** Applies the changes from `actual` to `desired`. After a failure, the cached state is discarded. */
-  async #bring(
-    space: Space,
+  async #applyChanges(
+    space: CachedNamespace,
     name: string | undefined,
     [shape, shape6]: Shapes,
     actual: NamespaceState,
@@ -437,7 +446,7 @@ export class Namespaces {
   ): Promise<boolean> {
     try {
       const changes = diff(actual, desired, VXLAN_LINK);
-      const [missing] = changes.makeLinks.keys();
+      const [missing] = changes.createLinks.keys();
       if (missing !== undefined)
         throw new ShoalError('internal', `network interface ${missing} does not exist`);
       if (!isEmpty(changes) && desired.table !== undefined) {

@@ -31,7 +31,7 @@ import {
   vtepMac,
 } from '../model/names.ts';
 import type { NetworkSlice } from '../model/view.ts';
-import { heldAddresses, heldPorts, publishedKeys, readyByService } from './held.ts';
+import { heldAddresses, heldPorts, publishedKeys, readyByService } from './held-connections.ts';
 import { natAddress } from './nat-addresses.ts';
 
 /** Settings shared by all plans of this host. */
@@ -107,7 +107,7 @@ export function planNetwork(
   for (const { link } of inputs.locals) links.set(link, { kind: 'veth', up: true });
   const peers = peersOf(settings, inputs);
   const forwarding = new Map([...peers.values()].map((address) => [vtepMac(address), address]));
-  const ways: Ways = {
+  const ways: RoutingState = {
     addresses: new Set(),
     routes: new Map(),
     neighbours: new Map(),
@@ -123,7 +123,7 @@ export function planNetwork(
 }
 
 /** The routing state of a namespace, which the IPv4 and IPv6 parts of a plan both add to. */
-type Ways = {
+type RoutingState = {
   addresses: Set<string>;
   routes: Map<string, string>;
   neighbours: Map<string, string>;
@@ -137,7 +137,7 @@ function networkPart(
   { slice, locals, hostPorts, natIndex, isNatDeferred }: NetworkInputs,
   peers: ReadonlyMap<string, string>,
   family: Family,
-  { addresses, routes, neighbours, rules }: Ways,
+  { addresses, routes, neighbours, rules }: RoutingState,
   memory: Memory,
 ): TableState {
   const { network, endpoints } = slice;
@@ -233,7 +233,7 @@ export type HostInputs = Readonly<{
 export function planHost(settings: HostSettings, inputs: HostInputs): NamespaceState {
   const { networks, hosts, egressLinks, egressPool } = inputs;
   const links = new Map<string, LinkState>();
-  const ways: Ways = {
+  const ways: RoutingState = {
     addresses: new Set(),
     routes: new Map(),
     neighbours: new Map(),
@@ -267,7 +267,7 @@ function hostPart(
   settings: HostSettings,
   inputs: HostInputs,
   family: Family,
-  { addresses, routes, neighbours, rules }: Ways,
+  { addresses, routes, neighbours, rules }: RoutingState,
   egress: string[],
   sets: Sets,
 ): TableState {

@@ -1,12 +1,12 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
 /** Runs a job on request, one round at a time. Requests that arrive close together share a round. */
-export class Rounds {
+export class RoundScheduler {
   readonly #clock: Clock;
   readonly #work: () => Promise<void>;
   #timer: { timer: Timer; dueMs: number } | undefined;
   #running: Promise<void> | undefined;
-  #again: number | undefined;
+  #pending: number | undefined;
 
   /** `work` must not reject. */
   constructor(clock: Clock, work: () => Promise<void>) {
@@ -15,9 +15,9 @@ export class Rounds {
   }
 
   /** Requests a round that starts after this call, within `delayMs` from now or from the end of the running round. */
-  ask(delayMs: number): void {
+  request(delayMs: number): void {
     if (this.#running !== undefined) {
-      this.#again = Math.min(this.#again ?? delayMs, delayMs);
+      this.#pending = Math.min(this.#pending ?? delayMs, delayMs);
       return;
     }
     const dueMs = this.#clock.monotonicMs() + delayMs;
@@ -29,19 +29,19 @@ export class Rounds {
       this.#timer = undefined;
       this.#running = this.#work().finally(() => {
         this.#running = undefined;
-        const again = this.#again;
-        this.#again = undefined;
-        if (again !== undefined) this.ask(again);
+        const again = this.#pending;
+        this.#pending = undefined;
+        if (again !== undefined) this.request(again);
       });
     });
     this.#timer = { timer, dueMs };
   }
 
   /** Cancels requested rounds and waits for the running one. */
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     this.#timer?.timer.cancel();
     this.#timer = undefined;
-    this.#again = undefined;
+    this.#pending = undefined;
     await this.#running;
   }
 }

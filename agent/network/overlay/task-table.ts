@@ -1,38 +1,41 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { HeldPort, PortHolder } from '../kernel/ports.ts';
+import type { PortReservation, PortReserver } from '../kernel/ports.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { AttachedTask, EgressLink, HostPort, LocalLink } from '../model/facts.ts';
 import { egressLink } from '../model/names.ts';
-import type { LocalTask, Wiring } from '../model/types.ts';
+import type { LocalTask, TaskNetworking } from '../model/types.ts';
 import type { NetworkSlice } from '../model/view.ts';
 import {
   type ContainerPlan,
   freeEgressAddress,
   planContainer,
   portAddresses,
-  wiringOf,
+  taskNetworkingOf,
 } from './local.ts';
 
-export type Waiter = { resolve: (wiring: Wiring) => void; reject: (error: unknown) => void };
+export type Waiter = {
+  resolve: (networking: TaskNetworking) => void;
+  reject: (error: unknown) => void;
+};
 
 export type Entry = {
   task: LocalTask;
   /** `making` until the task is first attached. `broken` if its attachment could not be repaired. */
-  state: 'making' | 'wired' | 'broken';
+  state: 'attaching' | 'attached' | 'broken';
   waiters: Set<Waiter>;
   failures: number;
   plan?: ContainerPlan;
-  wiring?: Wiring;
+  networking?: TaskNetworking;
   egressAddress?: string;
-  held: HeldPort[];
+  held: PortReservation[];
   /** Host-mode ports with dynamic port numbers filled in. Undefined until the ports are reserved. */
   hostPorts: readonly PortConfig[] | undefined;
 };
 
 /** The external state that a task's network attachment depends on. */
-export type Surroundings = Readonly<{
+export type AttachContext = Readonly<{
   slices: readonly NetworkSlice[];
   mtu: number;
   /** The host's kernel state, which shows the addresses that a previous shoald process assigned. */
@@ -42,7 +45,7 @@ export type Surroundings = Readonly<{
 }>;
 
 export type TaskTableDeps = Readonly<{
-  ports: PortHolder;
+  ports: PortReserver;
   log: Log;
   egressPool: string;
   netnsDir: string;
@@ -75,7 +78,7 @@ export class TaskTable {
     return [...this.#entries.values()];
   }
 
-  add(task: LocalTask, state: 'making' | 'wired'): Entry {
+  add(task: LocalTask, state: 'attaching' | 'attached'): Entry {
     const entry: Entry = {
       task,
       state,
@@ -103,7 +106,7 @@ export class TaskTable {
    * Plans a task's interfaces and reserves its ports. Throws `failed-precondition` if a port is in use or a network
    * cannot be attached, and `resource-exhausted` if no egress address is free.
    */
-  async plan(entry: Entry, around: Surroundings): Promise<void> {
+  async plan(entry: Entry, around: AttachContext): Promise<void> {
     const { task } = entry;
     if (task.attachments.length === 0 || task.isBridged) {
       entry.egressAddress ??= this.#egressAddress(task.taskId, around.host);
@@ -111,10 +114,14 @@ export class TaskTable {
     const networks = new Map<string, Network>();
     for (const { network } of around.slices) networks.set(network.id, network);
     const plan = planContainer(task, networks, around.mtu, entry.egressAddress);
-    const hostPorts = entry.hostPorts ?? (await this.#holdPorts(entry, plan, around));
+    const hostPorts = entry.hostPorts ?? (await this.#reservePorts(entry, plan, around));
     entry.hostPorts = hostPorts;
     entry.plan = plan;
-    entry.wiring = wiringOf(plan, `${this.#deps.netnsDir}/${plan.namespace}`, hostPorts);
+    entry.networking = taskNetworkingOf(
+      plan,
+      `${this.#deps.netnsDir}/${plan.namespace}`,
+      hostPorts,
+    );
   }
 
   /** Returns the task links that exist in a network's namespace. */
@@ -202,10 +209,10 @@ export class TaskTable {
     );
   }
 
-  async #holdPorts(
+  async #reservePorts(
     entry: Entry,
     plan: ContainerPlan,
-    around: Surroundings,
+    around: AttachContext,
   ): Promise<readonly PortConfig[]> {
     const { ports, log } = this.#deps;
     const { address } = portAddresses(plan);
@@ -224,7 +231,7 @@ export class TaskTable {
         }
         const hold = await ports.hold(protocol, wanted);
         if (hold !== undefined) entry.held.push(hold);
-        else if (entry.state === 'making') throw new ShoalError('failed-precondition', taken);
+        else if (entry.state === 'attaching') throw new ShoalError('failed-precondition', taken);
         else
           log.warn('the published port of a running task is in use by another process', {
             port: wanted,

@@ -1,14 +1,14 @@
 import type { Counters, Kernel, Namespace } from '../kernel/kernel.ts';
-import { COUNTED, KNOCKS } from '../kernel/traffic-rules.ts';
+import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
 import type { AttachedTask } from '../model/facts.ts';
 import { addressIn, type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
 import { EGRESS_NETWORK, HOST_TABLE, NETWORK_TABLE, networkNamespace } from '../model/names.ts';
-import type { Knocking, TaskTraffic } from '../model/types.ts';
+import type { HeldConnections, TaskTraffic } from '../model/types.ts';
 import type { NetworkSlice } from '../model/view.ts';
-import { type Held, heldAddresses, heldPorts } from './held.ts';
+import { type HeldServices, heldAddresses, heldPorts } from './held-connections.ts';
 
 /** The namespace and table that contain a set of counters. */
-type Place = Readonly<{ namespace: Namespace; table: string }>;
+type CounterLocation = Readonly<{ namespace: Namespace; table: string }>;
 
 /** Reads the counters of `traffic-rules.ts`, with one call per namespace and table. */
 export class TrafficReader {
@@ -22,21 +22,23 @@ export class TrafficReader {
    * Returns each task's totals over all of its networks. A task is omitted if any of its networks cannot be read,
    * because a partial total would look like a counter reset.
    */
-  async ofTasks(tasks: readonly AttachedTask[]): Promise<Map<string, TaskTraffic>> {
-    const places = new Map<string, Place>();
+  async taskTotals(tasks: readonly AttachedTask[]): Promise<Map<string, TaskTraffic>> {
+    const places = new Map<string, CounterLocation>();
     for (const { addresses } of tasks) {
-      for (const { place } of countedPlaces(addresses)) places.set(placeKey(place), place);
+      for (const { place } of counterLocations(addresses)) places.set(locationKey(place), place);
     }
     const read = new Map<string, ReadonlyMap<string, Counters> | undefined>();
     await Promise.all(
-      [...places].map(async ([key, place]) => read.set(key, await this.#read(place, COUNTED))),
+      [...places].map(async ([key, place]) =>
+        read.set(key, await this.#read(place, TASK_COUNTERS)),
+      ),
     );
     const totals = new Map<string, TaskTraffic>();
     for (const { task, addresses } of tasks) {
       const total = { requests: 0, replies: 0, connections: 0 };
-      const whole = countedPlaces(addresses).every(({ place, address }) => {
-        const counters = read.get(placeKey(place));
-        return COUNTED.every((name) => {
+      const whole = counterLocations(addresses).every(({ place, address }) => {
+        const counters = read.get(locationKey(place));
+        return TASK_COUNTERS.every((name) => {
           const count = counters?.get(name)?.get(address);
           total[name] += count ?? 0;
           return count !== undefined;
@@ -53,16 +55,16 @@ export class TrafficReader {
   }
 
   /** Returns the number of held connection attempts for each set element, with the service that it belongs to. */
-  async knocks(
+  async heldConnections(
     slices: readonly NetworkSlice[],
     used: ReadonlySet<string>,
-  ): Promise<readonly Knocking[]> {
+  ): Promise<readonly HeldConnections[]> {
     const found = await Promise.all(
-      heldPlaces(slices, used).map(async ({ place, held }) => {
-        const counters = (await this.#read(place, [KNOCKS]))?.get(KNOCKS);
+      heldLocations(slices, used).map(async ({ place, held }) => {
+        const counters = (await this.#read(place, [WAKEUP_SET]))?.get(WAKEUP_SET);
         return [...held].flatMap(([element, serviceId]) => {
           const total = counters?.get(element);
-          const key = `${placeKey(place)} ${element}`;
+          const key = `${locationKey(place)} ${element}`;
           return total === undefined ? [] : [{ key, serviceId, total }];
         });
       }),
@@ -71,7 +73,7 @@ export class TrafficReader {
   }
 
   async #read(
-    { namespace, table }: Place,
+    { namespace, table }: CounterLocation,
     sets: readonly string[],
   ): Promise<ReadonlyMap<string, Counters> | undefined> {
     try {
@@ -87,49 +89,51 @@ export class TrafficReader {
  * Returns the tables in which held connections are counted. Published ports can be reached on every host. VIPs can be
  * reached only from tasks on their network, and `used` lists the networks with local tasks.
  */
-function heldPlaces(
+function heldLocations(
   slices: readonly NetworkSlice[],
   used: ReadonlySet<string>,
-): { place: Place; held: Held }[] {
-  const places: { place: Place; held: Held }[] = [];
+): { place: CounterLocation; held: HeldServices }[] {
+  const places: { place: CounterLocation; held: HeldServices }[] = [];
   for (const slice of slices) {
     const { network } = slice;
     for (const family of familiesOf(network)) {
       if (network.spec?.ingress === true) {
         const held = heldPorts(slice);
-        if (held.size > 0) places.push({ place: hostPlace(family), held });
+        if (held.size > 0) places.push({ place: hostLocation(family), held });
       }
       if (!used.has(network.id)) continue;
       const held = heldAddresses(slice, family);
-      if (held.size > 0) places.push({ place: networkPlace(network.id, family), held });
+      if (held.size > 0) places.push({ place: networkLocation(network.id, family), held });
     }
   }
   return places;
 }
 
 /** Returns the table in which each of a task's addresses is counted. */
-function countedPlaces(addresses: AttachedTask['addresses']): { place: Place; address: string }[] {
+function counterLocations(
+  addresses: AttachedTask['addresses'],
+): { place: CounterLocation; address: string }[] {
   return addresses.flatMap((each) =>
     [IPV4, IPV6].flatMap((family) => {
       const address = addressIn(family, each);
       if (address === '') return [];
       const place =
         each.networkId === EGRESS_NETWORK
-          ? hostPlace(family)
-          : networkPlace(each.networkId, family);
+          ? hostLocation(family)
+          : networkLocation(each.networkId, family);
       return [{ place, address }];
     }),
   );
 }
 
-function hostPlace({ ip }: Family): Place {
+function hostLocation({ ip }: Family): CounterLocation {
   return { namespace: undefined, table: `${ip} ${HOST_TABLE}` };
 }
 
-function networkPlace(networkId: string, { ip }: Family): Place {
+function networkLocation(networkId: string, { ip }: Family): CounterLocation {
   return { namespace: networkNamespace(networkId), table: `${ip} ${NETWORK_TABLE}` };
 }
 
-function placeKey({ namespace = '', table }: Place): string {
+function locationKey({ namespace = '', table }: CounterLocation): string {
   return `${namespace} ${table}`;
 }

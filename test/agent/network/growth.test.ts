@@ -58,9 +58,9 @@ test('a data plane does not grow from day to day', async (t) => {
       attachments,
       hostPorts: [],
     };
-    const wiring = plane.attach(local, new AbortController().signal);
+    const networking = plane.attach(local, new AbortController().signal);
     await run();
-    await wiring;
+    await networking;
     plane.count(new Set([`${id}t`]));
     await run();
     const gone = plane.detach(`${id}t`);

@@ -1,8 +1,8 @@
 import { Resolver } from 'node:dns/promises';
 import { messageOf } from '../../../../shared/errors.ts';
-import type { IptablesFamily } from '../../../network/kernel/foreign.ts';
+import type { IptablesFamily } from '../../../network/kernel/firewalls.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
-import { output } from '../../../network/kernel/io/foreign-filters.ts';
+import { output } from '../../../network/kernel/io/firewalls.ts';
 import { isForwardingRestricted } from '../../../network/kernel/io/forward-chain.ts';
 import { isForwarding } from '../../../network/kernel/io/forwarding.ts';
 import { tcpPaths } from '../tcp-paths.ts';

@@ -1,5 +1,5 @@
 import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { ambiguous, findNetwork as findAmong } from '../../../network/bridge/definitions.ts';
+import { ambiguousError, findNetwork as findAmong } from '../../../network/bridge/definitions.ts';
 import type { HostNetwork } from '../../../network/bridge/types.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Call, HttpError } from '../http.ts';
@@ -52,7 +52,7 @@ export async function findNetwork(
       }));
   const isWhole = overlay && (overlay.id === wanted || overlay.spec?.name === wanted);
   const partial = isWhole ? undefined : findAmong(own, wanted);
-  if (partial !== undefined && overlay) throw ambiguous(wanted, 2);
+  if (partial !== undefined && overlay) throw ambiguousError(wanted, 2);
   if (partial !== undefined) return { kind: 'host', network: partial };
   if (!overlay) throw notFound(wanted);
   return { kind: 'overlay', network: overlay, control };

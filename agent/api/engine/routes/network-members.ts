@@ -53,7 +53,7 @@ async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
     return empty(200);
   }
   checkNetworkMode(record);
-  if (deps.networks.wiring(config.id) === undefined) {
+  if (deps.networks.statusOf(config.id) === undefined) {
     if (isOn(config, record, network)) {
       throw new HttpError(
         403,
@@ -98,7 +98,7 @@ async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {
     return empty(200);
   }
   checkNetworkMode(record);
-  if (deps.networks.wiring(config.id) === undefined) {
+  if (deps.networks.statusOf(config.id) === undefined) {
     if (!isOn(config, record, network)) {
       throw new HttpError(
         403,
@@ -176,7 +176,7 @@ async function keep(
     const { networkingConfig } = requestJson(request);
     return { networkingConfig, isOffNetworks: request.networking.isOff ?? false };
   });
-  const endpoints = deps.networks.wiring(id)?.endpoints;
+  const endpoints = deps.networks.statusOf(id)?.endpoints;
   if (endpoints === undefined || namespace.mode !== 'netns') return;
   await deps.runtime.configure(id, { network: { ...namespace, endpoints } });
 }

@@ -4,7 +4,7 @@ import { overlapWarnings } from '../../../../shared/model/network/host-routes.ts
 import { networkWarning } from '../../../../shared/model/network/network-options.ts';
 import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
-import { isPredefined, nameTaken } from '../../../network/bridge/definitions.ts';
+import { isPredefined, nameTakenError } from '../../../network/bridge/definitions.ts';
 import { bridgeOptions, optionsWarning, parentOptions } from '../../../network/bridge/options.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -183,7 +183,7 @@ async function createHere(deps: EngineDeps, spec: HostNetworkSpec, call: Call): 
   checkHostUse(call.caller);
   const warning = spec.configOnly ? '' : optionsWarning(spec);
   const overlays = await clusterNetworks(deps, call);
-  if (overlays.some((network) => network.spec?.name === spec.name)) throw nameTaken(spec.name);
+  if (overlays.some((network) => network.spec?.name === spec.name)) throw nameTakenError(spec.name);
   // A macvlan or ipvlan network is meant to share the subnet of its parent.
   const subnets =
     spec.driver === 'bridge' && !spec.configOnly ? spec.pools.map(({ subnet }) => subnet) : [];
@@ -218,7 +218,7 @@ async function createInCluster(
   if (same !== undefined && isPredefined(same)) {
     throw new HttpError(403, `operation is not permitted on predefined ${spec.name} network`);
   }
-  if (same !== undefined) throw nameTaken(spec.name);
+  if (same !== undefined) throw nameTakenError(spec.name);
   const network = await deps.access
     .control(call.caller)
     .create({ kind: { $case: 'network', value: Network.fromPartial({ spec }) } })
@@ -230,7 +230,7 @@ async function createInCluster(
         error instanceof HttpError &&
         isShoalError(error.cause, 'already-exists')
       ) {
-        throw nameTaken(spec.name);
+        throw nameTakenError(spec.name);
       }
       throw error;
     });

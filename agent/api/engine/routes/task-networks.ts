@@ -7,9 +7,13 @@ import type {
   ContainerConfig,
   ContainerNetwork,
 } from '../../../containers/runtime/types.ts';
-import { refuseLateSysctls } from '../../../network/bridge/container.ts';
-import { isOfCluster } from '../../../network/bridge/definitions.ts';
-import type { EndpointRequest, HostNetwork, HostWiring } from '../../../network/bridge/types.ts';
+import { rejectLiveSysctls } from '../../../network/bridge/container.ts';
+import { isClusterScoped } from '../../../network/bridge/definitions.ts';
+import type {
+  EndpointRequest,
+  HostNetwork,
+  HostNetworkStatus,
+} from '../../../network/bridge/types.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import type { EngineDeps } from '../deps.ts';
 import { HttpError } from '../http.ts';
@@ -28,8 +32,8 @@ export async function connectTask(
 ): Promise<void> {
   const { config } = container;
   const namespace = namespaceOf(deps, container, network);
-  refuseLateSysctls(request);
-  const isAttached = deps.networks.wiring(config.id) !== undefined;
+  rejectLiveSysctls(request);
+  const isAttached = deps.networks.statusOf(config.id) !== undefined;
   if (!isAttached) {
     await deps.networks.attach(
       {
@@ -74,7 +78,7 @@ export async function disconnectTask(
 
 /** Returns the container's network namespace. Throws if its connection to `network` cannot be changed. */
 function namespaceOf(deps: Deps, { config, state }: Container, network: NetworkName): Namespace {
-  if (isOfCluster(network) || !deps.networks.list().some(({ id }) => id === network.id)) {
+  if (isClusterScoped(network) || !deps.networks.list().some(({ id }) => id === network.id)) {
     throw new HttpError(
       403,
       `container ${config.name} is a task of a service: use "docker service update" with --network-add or --network-rm for the cluster network ${network.name}`,
@@ -100,7 +104,11 @@ function freeInterface({ endpoints }: Namespace): string {
 }
 
 /** Stores the endpoints with the container, for inspect and for the next start of the daemon. */
-async function record(deps: Deps, config: ContainerConfig, wiring: HostWiring): Promise<void> {
+async function record(
+  deps: Deps,
+  config: ContainerConfig,
+  wiring: HostNetworkStatus,
+): Promise<void> {
   const { id, network } = config;
   if (network.mode !== 'netns') return;
   const ofDataPlane = network.endpoints.filter(({ endpointId }) => endpointId === undefined);

@@ -31,7 +31,7 @@ import type { ContainerDefaults } from '../../../containers/runtime/options.ts';
 import { plainExecError, refusalText } from '../../../containers/runtime/refusal.ts';
 import { buildSpec, type HostFacts } from '../../../containers/runtime/spec.ts';
 import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
-import type { HostNetworks, HostWiring } from '../../../network/bridge/types.ts';
+import type { HostNetworkStatus, HostNetworks } from '../../../network/bridge/types.ts';
 import type { RunStep } from '../../plan-types.ts';
 import type { BuildRequest } from '../../types.ts';
 import { hostnameOf, networkOf, runConfig } from '../run-config.ts';
@@ -194,7 +194,7 @@ export class StepRuntime {
     step: RunStep,
     request: BuildRequest,
     signal: AbortSignal,
-  ): Promise<HostWiring | undefined> {
+  ): Promise<HostNetworkStatus | undefined> {
     const network = networkOf(step, request);
     if (network === 'none' || network === 'host') return undefined;
     const hostname = hostnameOf(request);
@@ -214,7 +214,7 @@ export class StepRuntime {
     request: BuildRequest,
     draft: Draft,
     known: Readonly<{
-      wiring: HostWiring | undefined;
+      wiring: HostNetworkStatus | undefined;
       env: readonly string[];
       host: Host;
       bundle: string;

@@ -19,7 +19,7 @@ import type { ContainerNames } from '../../../network/bridge/container-names.ts'
 import type { HostNetworks } from '../../../network/bridge/types.ts';
 import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
 import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
-import type { SocketPortHolder } from '../../../network/kernel/io/host-ports.ts';
+import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.ts';
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
@@ -47,7 +47,7 @@ export type HostParts = Readonly<{
   networks: HostNetworks;
   containerNames: ContainerNames;
   /** Port reservations, shared by everything that publishes ports on this host. */
-  ports: SocketPortHolder;
+  ports: SocketPortReserver;
   /** Notifications of firewall changes by other programs. */
   rules: RuleChanges;
   log: Log;

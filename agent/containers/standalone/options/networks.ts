@@ -18,7 +18,7 @@ import {
 import type {
   EndpointRequest,
   HostAttachment,
-  HostWiring,
+  HostNetworkStatus,
   PublishRequest,
 } from '../../../network/bridge/types.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../common/name-files.ts';
@@ -235,7 +235,7 @@ const LOCALHOST = '127.0.0.1';
 export function nameFilesOf(
   { config, hostConfig, networking }: Asked,
   hostname: string,
-  wiring: HostWiring | undefined,
+  wiring: HostNetworkStatus | undefined,
   host: HostNameFiles & Readonly<{ gateway: string }>,
 ): HostNameFiles {
   const { dns, dnsSearch, dnsOptions, extraHosts, networkMode } = hostConfig;

@@ -2,9 +2,9 @@ import { readdir } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
-import type { Changes, CutFlow } from '../../kernel/diff.ts';
-import type { OwnLinks } from '../../kernel/foreign.ts';
-import { passForeignFilters, removeFromForeignFilters } from '../../kernel/io/foreign-filters.ts';
+import type { Changes, StaleFlow } from '../../kernel/diff.ts';
+import type { ManagedLinks } from '../../kernel/firewalls.ts';
+import { allowInFirewalls, removeFromFirewalls } from '../../kernel/io/firewalls.ts';
 import { type HostForwarding, isForwarding } from '../../kernel/io/forwarding.ts';
 import { LinuxKernel, writeSetting } from '../../kernel/io/linux-kernel.ts';
 import { run } from '../../kernel/io/run.ts';
@@ -21,7 +21,7 @@ import {
 import { parseHostState, parseLinks } from '../state.ts';
 
 const NETNS_DIR = '/run/netns';
-const DUMP = [
+const DUMP_SCRIPT = [
   'ip -d -j link show',
   'ip -j addr show',
   'ip -j route show table all',
@@ -48,7 +48,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
   async read(): Promise<HostState> {
     await this.#kernel.forgetLinks();
-    const { status, stdout, stderr } = await run('sh', [], DUMP);
+    const { status, stdout, stderr } = await run('sh', [], DUMP_SCRIPT);
     const [links, addresses, routes, routes6, table] = stdout.split('\n%%\n');
     if (status !== 0 || table === undefined) {
       throw new ShoalError(
@@ -66,7 +66,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
   }
 
   run(lines: readonly string[]): Promise<void> {
-    return this.#kernel.makeLinks(lines);
+    return this.#kernel.createLinks(lines);
   }
 
   async tune(bridges: readonly string[], ipv6: boolean): Promise<void> {
@@ -94,30 +94,30 @@ export class LinuxBridgeKernel implements BridgeKernel {
     return this.#kernel.removeNamespaces(names);
   }
 
-  async readInside(namespace: string): Promise<readonly LinkState[]> {
+  async readContainerLinks(namespace: string): Promise<readonly LinkState[]> {
     const { stdout } = await run('ip', ['-n', namespace, '-d', '-j', 'link', 'show']);
     return parseLinks(stdout);
   }
 
-  async wire(namespace: string, lines: readonly string[]): Promise<void> {
-    const [problem] = await this.#kernel.wire([{ namespace, lines }]);
+  async configureContainer(namespace: string, lines: readonly string[]): Promise<void> {
+    const [problem] = await this.#kernel.configureContainers([{ namespace, lines }]);
     if (problem !== undefined) {
       throw new ShoalError('internal', `cannot configure container network interfaces: ${problem}`);
     }
   }
 
-  applyTable(transactions: readonly string[], stranded: readonly CutFlow[]): Promise<void> {
+  applyTable(transactions: readonly string[], stranded: readonly StaleFlow[]): Promise<void> {
     return this.#kernel.apply(undefined, { ...NO_CHANGES, cut: stranded }, transactions);
   }
 
-  async passForeign(bridges: readonly string[]): Promise<readonly string[]> {
+  async allowInFirewalls(bridges: readonly string[]): Promise<readonly string[]> {
     const links = linksOf([BRIDGE_LINKS, ...bridges.filter(isNamedByUser)]);
-    const warnings = await passForeignFilters(links);
+    const warnings = await allowInFirewalls(links);
     return (await isForwarding('ip')) ? warnings : [...warnings, 'IPv4 forwarding is disabled'];
   }
 
-  async leaveForeign(bridge: string): Promise<void> {
-    if (isNamedByUser(bridge)) await removeFromForeignFilters(linksOf([bridge]));
+  async removeFromFirewalls(bridge: string): Promise<void> {
+    if (isNamedByUser(bridge)) await removeFromFirewalls(linksOf([bridge]));
   }
 
   close(): Promise<void> {
@@ -127,12 +127,12 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
 const isNamedByUser = (bridge: string) => !isOwnBridge(bridge);
 
-function linksOf(patterns: readonly string[]): OwnLinks {
+function linksOf(patterns: readonly string[]): ManagedLinks {
   return { patterns, legacyDnsAddress: LEGACY_DNS_ADDRESS, of: 'containers' };
 }
 
 const NO_CHANGES: Changes = {
-  makeLinks: new Map(),
+  createLinks: new Map(),
   before: [],
   forwarding: [],
   table: { kind: 'none' },

@@ -1,12 +1,12 @@
 import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
-import { SocketPortHolder } from '../../kernel/io/host-ports.ts';
+import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import { ContainerNames } from '../container-names.ts';
 import type { NetworkSettings } from '../definitions.ts';
-import { HostNetworkController, setUpError } from '../host-networks.ts';
+import { HostNetworkController, setupError } from '../host-networks.ts';
 import { containerNamespace } from '../names.ts';
-import type { HostAttachment, HostWiring, NetworkChange } from '../types.ts';
+import type { HostAttachment, HostNetworkStatus, NetworkChange } from '../types.ts';
 import { definitionFile } from './definition-file.ts';
 import { LinuxBridgeKernel } from './linux-bridge-kernel.ts';
 
@@ -15,7 +15,7 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
     onChange: (change: NetworkChange) => void;
     forwarding: HostForwarding;
     /** Port reservations, shared with everything else that publishes ports on this host. */
-    ports?: SocketPortHolder | undefined;
+    ports?: SocketPortReserver | undefined;
     /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
     rules?: RuleChanges | undefined;
     settings?: NetworkSettings | undefined;
@@ -39,7 +39,7 @@ export class LinuxHostNetworks extends HostNetworkController {
     const dns = new DnsResolvers(names, options);
     super({
       kernel: new LinuxBridgeKernel({ forwarding: options.forwarding, clock, log }),
-      ports: options.ports ?? new SocketPortHolder(),
+      ports: options.ports ?? new SocketPortReserver(),
       store: definitionFile(options.definitionFile, log),
       clock,
       random,
@@ -68,18 +68,21 @@ export class LinuxHostNetworks extends HostNetworkController {
     return [...super.warnings, ...this.#dns.warnings];
   }
 
-  override async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostWiring> {
+  override async attach(
+    attachment: HostAttachment,
+    signal: AbortSignal,
+  ): Promise<HostNetworkStatus> {
     const { containerId, sharedNamespace } = attachment;
-    const wiring = await super.attach(attachment, signal);
-    if (sharedNamespace !== undefined) return wiring;
+    const networking = await super.attach(attachment, signal);
+    if (sharedNamespace !== undefined) return networking;
     try {
       // `onNames` only reports a failure, but a new container must not start without its DNS server.
       await this.#dns.start(containerId, containerNamespace(containerId));
     } catch (error) {
       await this.detach(containerId);
-      throw setUpError(error);
+      throw setupError(error);
     }
-    return wiring;
+    return networking;
   }
 
   override async close(): Promise<void> {

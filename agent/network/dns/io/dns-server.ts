@@ -7,7 +7,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
-import type { Answer, NameSource } from '../directory.ts';
+import type { DnsAnswer, NameSource } from '../directory.ts';
 import type { ListenerPorts } from '../redirect.ts';
 import { encodeResponse } from '../response.ts';
 import type { Upstream } from '../upstreams.ts';
@@ -32,7 +32,7 @@ export type DnsServerDeps = Readonly<{
   client: string;
   names: NameSource;
   forwarder: Pick<DnsForwarder, 'forward'>;
-  upstreamsOf: (answer: Extract<Answer, { kind: 'forward' }>) => readonly Upstream[] | undefined;
+  upstreamsOf: (answer: Extract<DnsAnswer, { kind: 'forward' }>) => readonly Upstream[] | undefined;
   clock: Clock;
   random: Random;
   log: Log;

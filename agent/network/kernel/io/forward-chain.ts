@@ -1,6 +1,6 @@
-import { foreignChains, type IptablesFamily } from '../foreign.ts';
+import { firewallChains, type IptablesFamily } from '../firewalls.ts';
 import type { ForwardChain, ForwardPolicy } from '../forwarding.ts';
-import { listChains, nft, output } from './foreign-filters.ts';
+import { listChains, nft, output } from './firewalls.ts';
 import { run } from './run.ts';
 
 // The chain FORWARD of iptables. Other tools add their own exceptions to this chain, which would have no effect on a drop in a
@@ -14,7 +14,7 @@ export async function readForwardChain(family: IptablesFamily): Promise<ForwardC
     const listing = await output(TOOLS[family], [...WAIT_FOR_LOCK, '-S', 'FORWARD']);
     return listing.includes('-P FORWARD DROP') ? 'drop' : 'accept';
   }
-  const chain = foreignChains(await listChains()).find(
+  const chain = firewallChains(await listChains()).find(
     (each) => each.family === family && each.table === 'filter' && each.name === 'FORWARD',
   );
   if (chain === undefined) return 'missing';
@@ -24,7 +24,7 @@ export async function readForwardChain(family: IptablesFamily): Promise<ForwardC
 /** Reports whether any firewall has a policy or rule that drops forwarded packets. */
 export async function isForwardingRestricted(family: IptablesFamily): Promise<boolean> {
   if ((await readForwardChain(family)) === 'drop') return true;
-  const chains = foreignChains(await listChains()).filter(
+  const chains = firewallChains(await listChains()).filter(
     (chain) => chain.hook === 'forward' && [family, 'inet'].includes(chain.family),
   );
   for (const { family: own, table, name } of chains) {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { IptablesFamily } from '../foreign.ts';
+import type { IptablesFamily } from '../firewalls.ts';
 import { type ForwardingSettings, forwardingSteps } from '../forwarding.ts';
 import { readForwardChain, setForwardPolicy } from './forward-chain.ts';
 

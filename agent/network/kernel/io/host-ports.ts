@@ -1,13 +1,13 @@
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { HeldPort, PortHolder, Relay } from '../ports.ts';
+import type { PortReservation, PortReserver, Relay } from '../ports.ts';
 
 /** Maximum number of connections that shoald relays per port. */
 const RELAYED_CONNECTIONS = 256;
 
 /** Reserves host ports by listening on them. A connection that reaches the socket despite NAT is relayed or closed. */
-export class SocketPortHolder implements PortHolder {
+export class SocketPortReserver implements PortReserver {
   /** Ports that are published by nftables rules without a socket, in the form `tcp 80`. */
   #reserved: ReadonlySet<string> = new Set();
 
@@ -21,26 +21,26 @@ export class SocketPortHolder implements PortHolder {
     port: number,
     address = '0.0.0.0',
     relay: Relay = () => undefined,
-  ): Promise<HeldPort | undefined> {
-    const held = await hold(protocol, port, address, relay);
+  ): Promise<PortReservation | undefined> {
+    const held = await bind(protocol, port, address, relay);
     if (held === undefined || !this.#reserved.has(`${protocol} ${held.port}`)) return held;
     await held.release();
     return undefined;
   }
 }
 
-async function hold(
+async function bind(
   protocol: string,
   port: number,
   address: string,
   relay: Relay,
-): Promise<HeldPort | undefined> {
+): Promise<PortReservation | undefined> {
   try {
     switch (protocol) {
       case 'tcp':
-        return await holdTcp(port, address, relay);
+        return await bindTcp(port, address, relay);
       case 'udp':
-        return await holdUdp(port, address);
+        return await bindUdp(port, address);
       default:
         // Node cannot open sockets for other protocols, so those ports only get an nftables rule.
         return { port, release: () => Promise.resolve() };
@@ -51,13 +51,13 @@ async function hold(
   }
 }
 
-function holdTcp(port: number, host: string, relay: Relay): Promise<HeldPort> {
+function bindTcp(port: number, host: string, relay: Relay): Promise<PortReservation> {
   return new Promise((resolve, reject) => {
     const open = new Set<Socket>();
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       open.add(socket);
       socket.once('close', () => open.delete(socket));
-      passOn(socket, relay());
+      relayConnection(socket, relay());
     });
     server.maxConnections = RELAYED_CONNECTIONS;
     server.once('error', reject);
@@ -76,7 +76,7 @@ function holdTcp(port: number, host: string, relay: Relay): Promise<HeldPort> {
   });
 }
 
-function holdUdp(port: number, address: string): Promise<HeldPort> {
+function bindUdp(port: number, address: string): Promise<PortReservation> {
   return new Promise((resolve, reject) => {
     const type = address.includes(':') ? 'udp6' : 'udp4';
     const socket = createSocket({ type, ipv6Only: type === 'udp6' });
@@ -91,7 +91,7 @@ function holdUdp(port: number, address: string): Promise<HeldPort> {
   });
 }
 
-function passOn(socket: Socket, target: ReturnType<Relay>): void {
+function relayConnection(socket: Socket, target: ReturnType<Relay>): void {
   if (target === undefined) {
     socket.destroy();
     return;

@@ -10,8 +10,8 @@ import {
   TASK_NAMESPACE_PREFIX,
   VXLAN_LINK,
 } from '../../model/names.ts';
-import type { Changes, CutFlow } from '../diff.ts';
-import { OVERLAY_LINKS } from '../foreign.ts';
+import type { Changes, StaleFlow } from '../diff.ts';
+import { OVERLAY_LINKS } from '../firewalls.ts';
 import {
   type ContainerScript,
   type Counters,
@@ -23,9 +23,9 @@ import { LEGACY_RULE, LEGACY_TABLE } from '../legacy-flows.ts';
 import { type Dump, parseCounters, parseHost, parseNetwork } from '../parse.ts';
 import type { NamespaceState } from '../state.ts';
 import { ruleCount, type TableShape } from '../tables.ts';
-import { passForeignFilters, removeFromForeignFilters } from './foreign-filters.ts';
+import { allowInFirewalls, removeFromFirewalls } from './firewalls.ts';
 import type { HostForwarding } from './forwarding.ts';
-import { removeOldHistory } from './old-history.ts';
+import { removeOldHistory } from './nft-history.ts';
 import { pinFlows } from './pin-flows.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
@@ -36,7 +36,7 @@ const NSFS_MAGIC = 0x6e736673;
  * With at least this many flows to delete, it is cheaper to list the conntrack table first and skip flows that do not
  * exist.
  */
-const CUT_ONE_BY_ONE = 4;
+const MAX_BLIND_FLOW_DELETES = 4;
 
 type Shells = { ip: IpShell; ip6: IpShell; bridge: IpShell; nft: NftShell; reader: NftReader };
 
@@ -48,7 +48,7 @@ export class LinuxKernel implements Kernel {
   readonly #shells = new Map<Namespace, Shells>();
   readonly #scripts: ScriptShell;
   readonly #closing = new AbortController();
-  #tidied: Promise<void> | undefined;
+  #cleanedUp: Promise<void> | undefined;
   #conntrackMissing = false;
 
   constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding }) {
@@ -61,11 +61,11 @@ export class LinuxKernel implements Kernel {
   async prepareHost(): Promise<void> {
     await this.#forwarding.prepare();
     // Run this in the background, because the file can be large.
-    this.#tidied ??= removeOldHistory(this.#closing.signal, this.#log);
+    this.#cleanedUp ??= removeOldHistory(this.#closing.signal, this.#log);
   }
 
-  passForeign(): Promise<readonly string[]> {
-    return passForeignFilters(OVERLAY_LINKS);
+  allowInFirewalls(): Promise<readonly string[]> {
+    return allowInFirewalls(OVERLAY_LINKS);
   }
 
   async hasAddress(address: string): Promise<boolean> {
@@ -90,17 +90,17 @@ export class LinuxKernel implements Kernel {
     return isNamespace(name);
   }
 
-  async makeNamespaces(names: readonly string[]): Promise<void> {
+  async createNamespaces(names: readonly string[]): Promise<void> {
     // A tool that is still running in an old namespace of the same name would keep operating on that one.
     await Promise.all(names.map((name) => this.#closeShells(name)));
     const lines = names.map((name) => `netns add ${name}`);
-    check(lines, await this.#of(undefined).ip.run(lines), /File exists/);
+    check(lines, await this.#shellsOf(undefined).ip.run(lines), /File exists/);
   }
 
   async removeNamespaces(names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => this.#closeShells(name)));
     const lines = names.map((name) => `netns del ${name}`);
-    const errors = await this.#of(undefined).ip.run(lines);
+    const errors = await this.#shellsOf(undefined).ip.run(lines);
     // A crash can leave a stale name that is not a mount point. Only its file needs to be removed.
     for (const { index } of errors)
       await unlink(`${NETNS_DIR}/${names[index]}`).catch(ignoreMissing);
@@ -115,7 +115,7 @@ export class LinuxKernel implements Kernel {
         await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
         if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
       }
-      if (ipv6 && (await this.#forwarding.enableIpv6())) await this.passForeign();
+      if (ipv6 && (await this.#forwarding.enableIpv6())) await this.allowInFirewalls();
       return;
     }
     const outcome = await run(
@@ -169,24 +169,26 @@ export class LinuxKernel implements Kernel {
     table: string,
     sets: readonly string[],
   ): Promise<ReadonlyMap<string, Counters>> {
-    const answers = await this.#of(namespace).reader.sets(table, sets);
+    const answers = await this.#shellsOf(namespace).reader.sets(table, sets);
     return new Map(sets.map((name, index) => [name, parseCounters(answers[index] ?? '')]));
   }
 
-  async makeLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
+  async createLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
     // "File exists" is an error here. Such a link belongs to a namespace that is being destroyed, so a retry will
     // succeed.
-    check(lines, await this.#of(namespace).ip.run(lines), /^$/);
+    check(lines, await this.#shellsOf(namespace).ip.run(lines), /^$/);
     // The namespace may be recreated under the same name, and a running tool would keep operating on the old one.
     if (namespace !== undefined) await this.#closeShells(namespace);
   }
 
   async removeLinks(namespace: Namespace, names: readonly string[]): Promise<void> {
     const lines = names.map((name) => `link del ${name}`);
-    check(lines, await this.#of(namespace).ip.run(lines), GONE);
+    check(lines, await this.#shellsOf(namespace).ip.run(lines), NOT_FOUND_PATTERN);
   }
 
-  async wire(containers: readonly ContainerScript[]): Promise<(string | undefined)[]> {
+  async configureContainers(
+    containers: readonly ContainerScript[],
+  ): Promise<(string | undefined)[]> {
     if (containers.length === 0) return [];
     const script = containers
       .map(
@@ -216,13 +218,13 @@ export class LinuxKernel implements Kernel {
     changes: Changes,
     transactions: readonly string[],
   ): Promise<void> {
-    const { bridge, nft } = this.#of(namespace);
+    const { bridge, nft } = this.#shellsOf(namespace);
     await this.#runIp(namespace, changes.before, /File exists/);
     check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
     for (const transaction of transactions) await nft.apply(transaction);
-    await this.#cut(namespace, changes.cut);
+    await this.#deleteFlows(namespace, changes.cut);
     await this.#pin(changes.pinned ?? []);
-    await this.#runIp(namespace, changes.after, GONE);
+    await this.#runIp(namespace, changes.after, NOT_FOUND_PATTERN);
   }
 
   /** A failure interrupts old connections, but must not prevent the conversion. */
@@ -240,7 +242,7 @@ export class LinuxKernel implements Kernel {
 
   /** Runs `ip` lines. Those with the `-6` prefix go to a separate `ip -6` process. */
   async #runIp(namespace: Namespace, lines: readonly string[], tolerated: RegExp): Promise<void> {
-    const { ip, ip6 } = this.#of(namespace);
+    const { ip, ip6 } = this.#shellsOf(namespace);
     const { rulePrefix } = IPV6;
     const isIpv6 = (line: string) => line.startsWith(rulePrefix);
     const plain = lines.filter((line) => !isIpv6(line));
@@ -262,21 +264,21 @@ export class LinuxKernel implements Kernel {
     const links = (JSON.parse(stdout || '[]') as { ifname: string }[])
       .map(({ ifname }) => ifname)
       .filter((name) => name.startsWith(HOST_LINK_PREFIX));
-    const { ip } = this.#of(undefined);
+    const { ip } = this.#shellsOf(undefined);
     const lines = [
       ...links.map((name) => `link del ${name}`),
       ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
-    check(lines, await ip.run(lines), GONE);
+    check(lines, await ip.run(lines), NOT_FOUND_PATTERN);
     // Most hosts have neither the rule nor the table, so ignore the exit status.
     const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
     for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
-    await removeFromForeignFilters(OVERLAY_LINKS);
+    await removeFromFirewalls(OVERLAY_LINKS);
   }
 
   async close(): Promise<void> {
     this.#closing.abort();
-    await this.#tidied;
+    await this.#cleanedUp;
     await Promise.all([
       this.#scripts.close(),
       ...[...this.#shells.keys()].map((namespace) => this.#closeShells(namespace)),
@@ -287,13 +289,13 @@ export class LinuxKernel implements Kernel {
    * Deletes the conntrack entries of UDP flows to removed backends, which would otherwise last as long as the client
    * sends. Without the conntrack tool, the entries can only time out, and a warning is logged once.
    */
-  async #cut(namespace: Namespace, flows: readonly CutFlow[]): Promise<void> {
+  async #deleteFlows(namespace: Namespace, flows: readonly StaleFlow[]): Promise<void> {
     let wanted = flows.flatMap((flow) => {
       const args = conntrackArguments(flow);
       return args === undefined ? [] : [args];
     });
     if (wanted.length === 0 || this.#conntrackMissing) return;
-    if (wanted.length >= CUT_ONE_BY_ONE) {
+    if (wanted.length >= MAX_BLIND_FLOW_DELETES) {
       const known = await this.#conntrack(namespace, [['-L', '-p', 'udp', '-o', 'extended']]);
       wanted = wanted.filter((args) => {
         const [, , , service = '', , backend] = args;
@@ -332,7 +334,7 @@ export class LinuxKernel implements Kernel {
     return stdout;
   }
 
-  #of(namespace: Namespace): Shells {
+  #shellsOf(namespace: Namespace): Shells {
     const known = this.#shells.get(namespace);
     if (known !== undefined) return known;
     const shells: Shells = {
@@ -360,7 +362,7 @@ export async function isNamespace(name: string): Promise<boolean> {
 }
 
 /** Matches the errors for removing something that no longer exists. */
-const GONE =
+const NOT_FOUND_PATTERN =
   /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/;
 
 /**

@@ -16,13 +16,13 @@ export function networkFeatures(): NetworkFeature[] {
 
 /** Reports whether WireGuard is available, as a kernel module or as wireguard-go. */
 function canEncrypt(): boolean {
-  kernelHasWireguard ??= looksForModule();
+  kernelHasWireguard ??= probesModule();
   return hasTool('wg') && (kernelHasWireguard || hasTool('wireguard-go'));
 }
 
 let kernelHasWireguard: boolean | undefined;
 
-function looksForModule(): boolean {
+function probesModule(): boolean {
   if (existsSync('/sys/module/wireguard')) return true;
   const folder = `/lib/modules/${release()}`;
   return ['modules.dep', 'modules.builtin'].some((name) => {

@@ -14,9 +14,9 @@ export const TOOL_ENV = {
 };
 
 /** Timeout after which a tool is killed. The slowest legitimate call is a dump of a very large table. */
-const LIMIT_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
-export type Outcome = Readonly<{ status: number; stdout: string; stderr: string }>;
+export type CommandResult = Readonly<{ status: number; stdout: string; stderr: string }>;
 
 /**
  * Runs a tool and returns its output and exit status, even if that is not 0. Throws only if the tool cannot be started.
@@ -25,12 +25,12 @@ export function run(
   command: string,
   args: readonly string[],
   input: string | undefined = undefined,
-): Promise<Outcome> {
+): Promise<CommandResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, {
       env: TOOL_ENV,
       stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
-      timeout: LIMIT_MS,
+      timeout: TIMEOUT_MS,
     });
     const out: Buffer[] = [];
     const err: Buffer[] = [];

@@ -2,12 +2,12 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Namespace } from '../kernel.ts';
-import { type Outcome, run, TOOL_ENV } from './run.ts';
+import { type CommandResult, run, TOOL_ENV } from './run.ts';
 
 /** Idle time after which a tool is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
 const IDLE_MS = 5_000;
 /** Timeout for one batch, after which the tool is killed. */
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 /**
  * Amount of input after which a tool is restarted, because nft keeps every line in its in-memory history. With one
  * query per second, this happens every few minutes and costs 5 ms.
@@ -20,7 +20,7 @@ const MAX_LINE_BYTES = 60_000;
 export type LineError = Readonly<{ index: number; message: string }>;
 
 /** A tool's response to one batch. `output` is its stderr, and `shown` is its stdout if that is captured. */
-type Said = Readonly<{ output: string; linesBefore: number; shown: string }>;
+type BatchOutput = Readonly<{ output: string; linesBefore: number; shown: string }>;
 
 /**
  * A long-running tool that reads commands from a pipe. A batch takes 0.3 ms, compared with 4 ms for a new process. Each
@@ -29,11 +29,11 @@ type Said = Readonly<{ output: string; linesBefore: number; shown: string }>;
 abstract class Shell {
   readonly #clock: Clock;
   readonly #command: readonly string[];
-  readonly #shows: boolean;
+  readonly #capturesStdout: boolean;
   #child: ChildProcess | undefined;
   #output = '';
   /** The tool's stdout, if it is captured. */
-  #shown = '';
+  #stdout = '';
   #waiting: { done: () => boolean; reject: (error: Error) => void } | undefined;
   #idle: Timer | undefined;
   /** Never rejects. */
@@ -45,14 +45,14 @@ abstract class Shell {
 
   constructor(clock: Clock, namespace: Namespace, tool: readonly string[], shows = false) {
     this.#clock = clock;
-    this.#shows = shows;
+    this.#capturesStdout = shows;
     this.#command = inNamespace(namespace, tool);
   }
 
   /** Stops the tool after the queued batches. The next batch starts it again. */
   close(): Promise<void> {
     this.#idle?.cancel();
-    const ended = this.#queue.then(() => this.#end());
+    const ended = this.#queue.then(() => this.#stop());
     this.#queue = ended;
     return ended;
   }
@@ -65,7 +65,7 @@ abstract class Shell {
     text: (sequence: number) => string,
     end: (sequence: number) => string,
     complete: (output: string, shown: string) => boolean = () => true,
-  ): Promise<Said> {
+  ): Promise<BatchOutput> {
     const next = this.#queue.then(() => {
       this.#sequence += 1;
       return this.#exchange(text(this.#sequence), end(this.#sequence), complete);
@@ -81,28 +81,28 @@ abstract class Shell {
     text: string,
     end: string,
     complete: (output: string, shown: string) => boolean,
-  ): Promise<Said> {
+  ): Promise<BatchOutput> {
     this.#idle?.cancel();
-    if (this.#bytesFed >= RENEW_BYTES) await this.#end();
+    if (this.#bytesFed >= RENEW_BYTES) await this.#stop();
     const child = this.#start();
     this.#output = '';
-    this.#shown = '';
+    this.#stdout = '';
     const linesBefore = this.#linesFed;
     this.#linesFed += text.split('\n').length - 1;
     this.#bytesFed += text.length;
-    const limit = this.#clock.after(ANSWER_MS, () => child.kill('SIGKILL'));
+    const limit = this.#clock.after(RESPONSE_TIMEOUT_MS, () => child.kill('SIGKILL'));
     try {
       const output = await new Promise<string>((resolve, reject) => {
         const done = () => {
           const at = this.#output.indexOf(end);
-          if (at < 0 || !complete(this.#output.slice(0, at), this.#shown)) return false;
+          if (at < 0 || !complete(this.#output.slice(0, at), this.#stdout)) return false;
           resolve(this.#output.slice(0, at));
           return true;
         };
         this.#waiting = { done, reject };
         child.stdin?.write(text);
       });
-      return { output, linesBefore, shown: this.#shown };
+      return { output, linesBefore, shown: this.#stdout };
     } finally {
       limit.cancel();
       this.#waiting = undefined;
@@ -110,11 +110,11 @@ abstract class Shell {
     }
   }
 
-  async #end(): Promise<void> {
+  async #stop(): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const limit = this.#clock.after(ANSWER_MS, () => child.kill('SIGKILL'));
+    const limit = this.#clock.after(RESPONSE_TIMEOUT_MS, () => child.kill('SIGKILL'));
     await new Promise<void>((resolve) => {
       child.once('exit', () => resolve());
       child.stdin?.end();
@@ -125,7 +125,7 @@ abstract class Shell {
   #start(): ChildProcess {
     if (this.#child !== undefined) return this.#child;
     const [command = '', ...args] = this.#command;
-    const shows = this.#shows ? 'pipe' : 'ignore';
+    const shows = this.#capturesStdout ? 'pipe' : 'ignore';
     const child = spawn(command, args, { env: TOOL_ENV, stdio: ['pipe', shows, 'pipe'] });
     this.#child = child;
     this.#linesFed = 0;
@@ -151,7 +151,7 @@ abstract class Shell {
     });
     child.stdout?.setEncoding('utf8');
     child.stdout?.on('data', (chunk: string) => {
-      this.#shown += chunk;
+      this.#stdout += chunk;
       heard();
     });
     return child;
@@ -259,35 +259,39 @@ export class NftReader extends Shell {
     const commands = names.map((name) => `list set ${table} ${name}`);
     if (this.#isInteractive) {
       try {
-        return await this.#show(commands);
+        return await this.#list(commands);
       } catch (error) {
         if (!isWithoutShell(error)) throw error;
         this.#isInteractive = false;
       }
     }
     // Use one process per set, because nft 1.0 finds only the last set if one invocation lists several.
-    return Promise.all(commands.map((command) => this.#showAlone(command)));
+    return Promise.all(commands.map((command) => this.#listOnce(command)));
   }
 
-  async #show(commands: readonly string[]): Promise<string[]> {
+  async #list(commands: readonly string[]): Promise<string[]> {
     const { output, shown } = await this.batch(
       (n) => `${commands.join('\n')}\nlist map ip shoal sync${n}\n`,
       (n) => `list map ip shoal sync${n}`,
-      (said, text) => answersIn(text).length + errorsOf(said).length >= commands.length,
+      (said, text) => responsesIn(text).length + errorsOf(said).length >= commands.length,
     );
     const [error] = errorsOf(output);
     if (error !== undefined) throw new ShoalError('internal', `nft: ${oneLine(error)}`);
-    return answersIn(shown);
+    return responsesIn(shown);
   }
 
-  async #showAlone(command: string): Promise<string> {
+  async #listOnce(command: string): Promise<string> {
     const { status, stdout, stderr } = await once(this.#namespace, [this.#tool, '-j', command]);
     if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
     return stdout;
   }
 }
 
-function once(namespace: Namespace, tool: readonly string[], input?: string): Promise<Outcome> {
+function once(
+  namespace: Namespace,
+  tool: readonly string[],
+  input?: string,
+): Promise<CommandResult> {
   const [command = '', ...args] = inNamespace(namespace, tool);
   return run(command, args, input);
 }
@@ -303,7 +307,7 @@ function isWithoutShell(error: unknown): boolean {
 }
 
 /** Returns the complete JSON lines. nft built with readline also echoes its prompt and each command. */
-function answersIn(text: string): string[] {
+function responsesIn(text: string): string[] {
   const answers: string[] = [];
   let from = 0;
   for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n', from)) {

@@ -1,12 +1,12 @@
-import { type Answer, Directory, type LocalNames } from '../../dns/directory.ts';
+import { Directory, type DnsAnswer, type LocalNames } from '../../dns/directory.ts';
 import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
-import { SocketPortHolder } from '../../kernel/io/host-ports.ts';
+import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
 import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
 import { hasIpv6 } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import { EGRESS_POOL, taskNamespace } from '../../model/names.ts';
-import type { LocalTask, NetworkView, Wiring } from '../../model/types.ts';
+import type { LocalTask, NetworkView, TaskNetworking } from '../../model/types.ts';
 import { publishedEverywhere, taskWithoutIpv6, withoutIpv6 } from '../../model/view.ts';
 import { NetworkController } from '../data-plane.ts';
 import { WireGuard } from './wireguard.ts';
@@ -18,7 +18,7 @@ export type LinuxDataPlaneOptions = DnsResolversOptions &
     hostAddress: string;
     forwarding: HostForwarding;
     /** Port reservations, shared with everything else that publishes ports on this host. */
-    ports?: SocketPortHolder | undefined;
+    ports?: SocketPortReserver | undefined;
     /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
     rules?: RuleChanges | undefined;
     localNames?: LocalNames | undefined;
@@ -39,7 +39,7 @@ export class LinuxDataPlane extends NetworkController {
   readonly #unlisten: (() => void) | undefined;
 
   constructor(options: LinuxDataPlaneOptions) {
-    const { nodeId, hostAddress, clock, log, ports = new SocketPortHolder() } = options;
+    const { nodeId, hostAddress, clock, log, ports = new SocketPortReserver() } = options;
     const directory = new Directory(options.localNames);
     const dns = new DnsResolvers(directory, options);
     const encryption = new WireGuard({ clock, log });
@@ -67,7 +67,7 @@ export class LinuxDataPlane extends NetworkController {
   }
 
   /** Resolves a name as the task would. */
-  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): Answer {
+  lookup(taskId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
     return this.#directory.lookup(taskId, question);
   }
 
@@ -79,18 +79,18 @@ export class LinuxDataPlane extends NetworkController {
     return [...super.warnings, ...this.#dns.warnings];
   }
 
-  override async attach(task: LocalTask, signal: AbortSignal): Promise<Wiring> {
+  override async attach(task: LocalTask, signal: AbortSignal): Promise<TaskNetworking> {
     const { taskId, guest } = task;
-    const wiring = await super.attach(this.#hasIpv6 ? task : taskWithoutIpv6(task), signal);
+    const networking = await super.attach(this.#hasIpv6 ? task : taskWithoutIpv6(task), signal);
     // The bridge module runs the DNS server of a standalone container.
-    if (guest !== undefined) return wiring;
+    if (guest !== undefined) return networking;
     try {
       await this.#dns.start(taskId, taskNamespace(taskId));
     } catch (error) {
       await this.detach(taskId);
       throw error;
     }
-    return wiring;
+    return networking;
   }
 
   override async detach(taskId: string): Promise<void> {

@@ -8,10 +8,10 @@ import type { Log } from '../../../../shared/log.ts';
 import { isNamespace } from '../../kernel/io/linux-kernel.ts';
 import { run, TOOL_ENV } from '../../kernel/io/run.ts';
 import {
-  type EncryptedWay,
-  type EncryptedWayPlan,
+  type EncryptedTunnel,
   type KeyPair,
   type KnownKeys,
+  type TunnelPlan,
   unmetPeers,
   wireguardConfig,
 } from '../../model/encryption.ts';
@@ -25,13 +25,13 @@ const NETNS = `/run/netns/${ENCRYPTED_NAMESPACE}`;
 /** Key rotation interval, which is the same as Docker's. */
 const ROTATE_MS = 12 * 3_600_000;
 /** Timeout for reading the key. The call is synchronous and blocks the daemon. */
-const KEY_ANSWER_MS = 5_000;
+const KEY_TIMEOUT_MS = 5_000;
 
 /**
  * Encrypts traffic between hosts with the WireGuard kernel module, or with `wireguard-go` as a fallback. Keys are never
  * written to disk.
  */
-export class WireGuard implements EncryptedWay {
+export class WireGuard implements EncryptedTunnel {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #listeners = new Set<() => void>();
@@ -39,7 +39,7 @@ export class WireGuard implements EncryptedWay {
   /** The next key. It is announced, but not used until the managers have distributed it. */
   #next: KeyPair | undefined;
   /** The applied plan. If undefined, the device may be partially configured. */
-  #plan: EncryptedWayPlan | undefined;
+  #plan: TunnelPlan | undefined;
   #config = '';
   /** The keys in `#config`. */
   #keys: KnownKeys | undefined;
@@ -68,12 +68,13 @@ export class WireGuard implements EncryptedWay {
     for (const listener of this.#listeners) listener();
   }
 
-  async bring(plan: EncryptedWayPlan, look: boolean): Promise<void> {
+  async apply(plan: TunnelPlan, look: boolean): Promise<void> {
     const { address, mtu } = plan;
     const isOther = this.#plan?.address !== address || this.#plan.mtu !== mtu;
     if (look || isOther) {
-      const isThere = !isOther && (await inside('wg', ['show', DEVICE, 'public-key'])).status === 0;
-      if (!isThere) await this.#make(plan);
+      const isThere =
+        !isOther && (await inNamespace('wg', ['show', DEVICE, 'public-key'])).status === 0;
+      if (!isThere) await this.#create(plan);
     }
     if (this.#next !== undefined && plan.announcedKey === this.#next.publicKey) {
       this.#key = this.#next;
@@ -101,7 +102,7 @@ export class WireGuard implements EncryptedWay {
     this.close();
     this.#forget();
     if (!existsSync(NETNS)) return;
-    await inside('ip', ['link', 'del', DEVICE]);
+    await inNamespace('ip', ['link', 'del', DEVICE]);
     await this.#removeUnmoved();
     await run('ip', ['netns', 'del', ENCRYPTED_NAMESPACE]);
     // wireguard-go now exits on its own. Wait for that, or it would delete the device of a new instance with the same
@@ -121,12 +122,13 @@ export class WireGuard implements EncryptedWay {
     this.#keys = undefined;
   }
 
-  async #make({ address, mtu }: EncryptedWayPlan): Promise<void> {
+  async #create({ address, mtu }: TunnelPlan): Promise<void> {
     this.#forget();
     // A crash can leave a stale name without a namespace.
     if (existsSync(NETNS) && !(await isNamespace(ENCRYPTED_NAMESPACE))) await rm(NETNS);
-    if (!existsSync(NETNS)) await must('ip', ['netns', 'add', ENCRYPTED_NAMESPACE]);
-    if ((await inside('ip', ['link', 'show', DEVICE])).status !== 0) await this.#makeDevice();
+    if (!existsSync(NETNS)) await runOrThrow('ip', ['netns', 'add', ENCRYPTED_NAMESPACE]);
+    if ((await inNamespace('ip', ['link', 'show', DEVICE])).status !== 0)
+      await this.#createDevice();
     // The device's UDP socket stays in the host's namespace, where the device was created.
     const lines = [
       'link set lo up',
@@ -136,10 +138,10 @@ export class WireGuard implements EncryptedWay {
       `link set ${DEVICE} up`,
       `route replace default dev ${DEVICE}`,
     ];
-    await must('nsenter', [`--net=${NETNS}`, 'ip', '-batch', '-'], `${lines.join('\n')}\n`);
+    await runOrThrow('nsenter', [`--net=${NETNS}`, 'ip', '-batch', '-'], `${lines.join('\n')}\n`);
   }
 
-  async #makeDevice(): Promise<void> {
+  async #createDevice(): Promise<void> {
     await this.#removeUnmoved();
     const byKernel = await run('ip', ['link', 'add', DEVICE, 'type', 'wireguard']);
     if (byKernel.status !== 0) {
@@ -150,12 +152,12 @@ export class WireGuard implements EncryptedWay {
         throw new ShoalError('failed-precondition', `this host cannot encrypt networks: ${why}`);
       }
       // wireguard-go daemonizes, and it exits if its device is moved before it has initialized. Wait until it responds.
-      await must('wg', ['show', DEVICE, 'public-key']);
+      await runOrThrow('wg', ['show', DEVICE, 'public-key']);
       this.#log.info(
         'the kernel does not support WireGuard, using wireguard-go to encrypt networks',
       );
     }
-    await must('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
+    await runOrThrow('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
   }
 
   /** Removes a device that a crash left in the host's namespace before it could be moved. */
@@ -165,17 +167,21 @@ export class WireGuard implements EncryptedWay {
 
   async #configure(config: string): Promise<void> {
     // Pipe through `cat`, because Node provides stdin as a socket, which cannot be opened as /dev/stdin.
-    const { status } = await inside('sh', ['-c', `cat | wg syncconf ${DEVICE} /dev/stdin`], config);
+    const { status } = await inNamespace(
+      'sh',
+      ['-c', `cat | wg syncconf ${DEVICE} /dev/stdin`],
+      config,
+    );
     // Do not include the tool's output, which may contain a key.
     if (status !== 0) throw new ShoalError('internal', `wg syncconf failed with status ${status}`);
   }
 }
 
-function inside(command: string, args: readonly string[], input?: string) {
+function inNamespace(command: string, args: readonly string[], input?: string) {
   return run('nsenter', [`--net=${NETNS}`, command, ...args], input);
 }
 
-async function must(command: string, args: readonly string[], input?: string): Promise<void> {
+async function runOrThrow(command: string, args: readonly string[], input?: string): Promise<void> {
   const { status, stderr } = await run(command, [...args], input);
   if (status === 0) return;
   throw new ShoalError('internal', `${command} ${args.join(' ')} failed: ${stderr.trim()}`);
@@ -199,7 +205,7 @@ function keyInUse(): KeyPair | undefined {
       encoding: 'utf8',
       env: TOOL_ENV,
       stdio: ['ignore', 'pipe', 'ignore'],
-      timeout: KEY_ANSWER_MS,
+      timeout: KEY_TIMEOUT_MS,
     }).trim();
   try {
     const [privateKey, publicKey] = [ask('private-key'), ask('public-key')];

@@ -59,7 +59,7 @@ function sideOf(written: Role, certificate: Role) {
     },
     followHost: async () => 0,
     inbound: { run: async () => 0 },
-    guests: { shown: () => undefined, leave: () => undefined },
+    guests: { setAttachments: () => undefined, leave: () => undefined },
     signals: { refresh: () => undefined, close: async () => 0 },
     certificates: { run: async () => 0 },
     remember: async ({ role }: { role: Role }) => {

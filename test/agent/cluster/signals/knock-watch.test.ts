@@ -1,11 +1,11 @@
 import test from 'ava';
 import { fresh, KnockWatch } from '../../../../agent/cluster/signals/knock-watch.ts';
-import type { Knocking } from '../../../../agent/network/model/types.ts';
+import type { HeldConnections } from '../../../../agent/network/model/types.ts';
 import type { Knock } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 
-const knocking = (key: string, total: number, serviceId = 'web'): Knocking => ({
+const knocking = (key: string, total: number, serviceId = 'web'): HeldConnections => ({
   key,
   serviceId,
   total,
@@ -37,9 +37,9 @@ function setUp() {
   const sent: Knock[] = [];
   const meter = {
     isHolding: false,
-    found: [] as Knocking[],
+    found: [] as HeldConnections[],
     looks: 0,
-    async knocks() {
+    async heldConnections() {
       meter.looks += 1;
       return meter.found;
     },

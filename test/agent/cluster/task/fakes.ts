@@ -5,7 +5,11 @@ import type {
   Runtime,
 } from '../../../../agent/containers/runtime/types.ts';
 import type { Image, Images } from '../../../../agent/image/types.ts';
-import type { DataPlane, LocalTask, Wiring } from '../../../../agent/network/model/types.ts';
+import type {
+  DataPlane,
+  LocalTask,
+  TaskNetworking,
+} from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 
 export const IMAGE: Image = {
@@ -141,7 +145,7 @@ export class FakeDataPlane
   appliedRevision = Number.POSITIVE_INFINITY;
   #listener: (revision: number) => void = () => undefined;
   failures: Error[] = [];
-  async attach(task: LocalTask): Promise<Wiring> {
+  async attach(task: LocalTask): Promise<TaskNetworking> {
     this.log.push('attach');
     const failure = this.failures.shift();
     if (failure) throw failure;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { interfaceNames, interfaceSysctls } from '../../../../agent/cluster/task/interfaces.ts';
-import type { Wiring } from '../../../../agent/network/model/types.ts';
+import type { TaskNetworking } from '../../../../agent/network/model/types.ts';
 import { taskFixture, taskSpecFixture } from '../../../support/objects.ts';
 
 const NAME = 'com.docker.network.endpoint.ifname';
@@ -44,7 +44,7 @@ test('sysctls of a network are set on its interface', (t) => {
     { networkId: 'app', name: 'eth0' },
     { networkId: 'db', name: 'eth1' },
   ];
-  t.deepEqual(interfaceSysctls(task, { interfaces } as unknown as Wiring), {
+  t.deepEqual(interfaceSysctls(task, { interfaces } as unknown as TaskNetworking), {
     'net.ipv4.conf.eth1.log_martians': '1',
     'net.ipv4.conf.eth1.forwarding': '0',
   });

@@ -4,7 +4,7 @@ import {
   resolvConf,
   withEmbeddedServer,
 } from '../../../../agent/containers/common/name-files.ts';
-import type { Wiring } from '../../../../agent/network/model/types.ts';
+import type { TaskNetworking } from '../../../../agent/network/model/types.ts';
 
 const HOST = {
   resolvConf: '# by dhcp\ndomain old\nnameserver 10.0.0.1\nsearch corp.example\noptions edns0\n',
@@ -18,7 +18,7 @@ const link = (address: string, isIngress = false) => ({
   name: '',
   isIngress,
 });
-const wiring = (...interfaces: Wiring['interfaces'][number][]): Wiring => ({
+const networking = (...interfaces: TaskNetworking['interfaces'][number][]): TaskNetworking => ({
   netnsPath: '/run/netns/x',
   nameservers: ['127.0.0.11'],
   sysctls: {},
@@ -54,7 +54,7 @@ for (const [title, dns, hasWiring, text] of [
   ],
 ] as const) {
   test(`a container has in resolv.conf ${title}`, (t) => {
-    t.is(resolvConf(dns, hasWiring ? wiring() : undefined, HOST), text);
+    t.is(resolvConf(dns, hasWiring ? networking() : undefined, HOST), text);
   });
 }
 
@@ -109,34 +109,34 @@ for (const [title, own, interfaces, files, text] of [
   ],
 ] as const) {
   test(`on the default bridge, resolv.conf lists ${title}`, (t) => {
-    t.is(resolvConf(own, wiring(...interfaces), { hosts: '', ...files }), text);
+    t.is(resolvConf(own, networking(...interfaces), { hosts: '', ...files }), text);
   });
 }
 
 test('withEmbeddedServer() replaces the servers and keeps the other settings', (t) => {
-  const embedded = resolvConf({}, wiring(), HOST);
-  t.is(withEmbeddedServer(resolvConf({}, wiring(BRIDGE), HOST)), embedded);
+  const embedded = resolvConf({}, networking(), HOST);
+  t.is(withEmbeddedServer(resolvConf({}, networking(BRIDGE), HOST)), embedded);
   t.is(withEmbeddedServer(embedded), embedded);
 });
 
 test('a host name stands for the addresses that peers can reach', (t) => {
   const extra = ['192.0.2.1  db  d'];
-  const both = wiring(link('10.0.0.9/24', true), link('10.80.1.11/24'), link('10.80.2.11/24'));
+  const both = networking(link('10.0.0.9/24', true), link('10.80.1.11/24'), link('10.80.2.11/24'));
   const own = (text: string) => text.split('\n').filter((line) => line.endsWith('\tme'));
   t.deepEqual(own(hostsFile(extra, 'me', '', both, undefined)), [
     '10.80.1.11\tme',
     '10.80.2.11\tme',
   ]);
-  const published = wiring(link('10.0.0.9/24', true));
+  const published = networking(link('10.0.0.9/24', true));
   t.deepEqual(own(hostsFile(extra, 'me', '', published, undefined)), ['10.0.0.9\tme']);
-  const dual = wiring({ ...link('10.80.1.11/24'), address6: 'fd00::11/64' });
+  const dual = networking({ ...link('10.80.1.11/24'), address6: 'fd00::11/64' });
   t.deepEqual(own(hostsFile([], 'me', '', dual, undefined)), ['10.80.1.11\tme', 'fd00::11\tme']);
   t.is(hostsFile(extra, 'me', '', undefined, HOST), `${HOST.hosts}192.0.2.1\tdb d\n`);
 });
 
 test('host-gateway stands for the address of the host', (t) => {
   const hosts = ['host-gateway host.docker.internal gateway', '192.0.2.1 db'];
-  const text = hostsFile(hosts, 'me', '10.9.0.1', wiring(link('10.80.1.11/24')), undefined);
+  const text = hostsFile(hosts, 'me', '10.9.0.1', networking(link('10.80.1.11/24')), undefined);
   t.deepEqual(text.split('\n').slice(-4), [
     '10.9.0.1\thost.docker.internal gateway',
     '192.0.2.1\tdb',

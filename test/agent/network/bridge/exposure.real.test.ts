@@ -121,9 +121,11 @@ test.serial('the drop policy returns after a firewall reload', async (t) => {
 });
 
 test.serial('a routed network opens published ports without NAT', async (t) => {
-  const { wiring, netns } = await container(underlay.host(1), 3, { gateway_mode_ipv6: 'routed' });
+  const { networking, netns } = await container(underlay.host(1), 3, {
+    gateway_mode_ipv6: 'routed',
+  });
   t.deepEqual(
-    wiring.ports.map(({ hostAddress, published }) => `${hostAddress} ${published}`).sort(),
+    networking.ports.map(({ hostAddress, published }) => `${hostAddress} ${published}`).sort(),
     ['0.0.0.0 8003', ':: 0'],
   );
   t.true(await passes('fd00:3::2', 80));

@@ -24,7 +24,7 @@ async function serve(name: string, more: Parameters<typeof host.attachHere>[0] |
   await new Promise((resolve) => child.stdout?.once('data', resolve));
   return {
     ...container,
-    address: container.wiring.endpoints[0]?.address.replace(/\/.*/, '') ?? '',
+    address: container.networking.endpoints[0]?.address.replace(/\/.*/, '') ?? '',
   };
 }
 
@@ -47,8 +47,8 @@ test.serial(
   async (t) => {
     const one = await serve('one');
     const two = await serve('two');
-    t.is(one.wiring.endpoints[0]?.address, '172.17.0.2/16');
-    t.is(one.wiring.endpoints[0]?.gateway, '172.17.0.1');
+    t.is(one.networking.endpoints[0]?.address, '172.17.0.2/16');
+    t.is(one.networking.endpoints[0]?.gateway, '172.17.0.1');
     t.is(await ask(one.netns, 'tcp', two.address, 8000), `two ${one.address}`);
     t.is(await ask(hostNs(), 'tcp', two.address, 8000), 'two 172.17.0.1');
     const outside = underlay.start(underlay.client, NODE, support('echo.mjs'), 'outside', '9000');

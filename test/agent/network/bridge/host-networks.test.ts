@@ -90,9 +90,9 @@ test('a start that its client gives up leaves nothing', async (t) => {
   const { kernel, networks } = controller();
   await networks.adopt([]);
   const abort = new AbortController();
-  kernel.wire = async () => abort.abort(new Error('gone'));
+  kernel.configureContainer = async () => abort.abort(new Error('gone'));
   await t.throwsAsync(networks.attach(attachment('one'), abort.signal), { message: 'gone' });
-  t.is(networks.wiring(attachment('one').containerId), undefined);
+  t.is(networks.statusOf(attachment('one').containerId), undefined);
   t.true(kernel.commands.some((line) => line.startsWith('netns del')));
   await networks.close();
 });
@@ -112,11 +112,11 @@ test('a network that a container cannot join is left, and the first reason is to
     pools: [],
   });
   const reasons = ['no memory', 'no such link'];
-  kernel.wire = async () => {
+  kernel.configureContainer = async () => {
     throw new Error(reasons.shift());
   };
   await t.throwsAsync(networks.connect(one.containerId, { network: id }), { message: 'no memory' });
-  t.is(networks.wiring(one.containerId)?.endpoints.length, 1);
+  t.is(networks.statusOf(one.containerId)?.endpoints.length, 1);
   await networks.close();
 });
 

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { holdPorts } from '../../../../agent/network/bridge/ports.ts';
+import { reservePorts } from '../../../../agent/network/bridge/ports.ts';
 import type { PublishedPort, PublishRequest } from '../../../../agent/network/bridge/types.ts';
-import type { PortHolder } from '../../../../agent/network/kernel/ports.ts';
+import type { PortReserver } from '../../../../agent/network/kernel/ports.ts';
 
 /** A fake host on which other processes already use some ports. */
-class FakeHolder implements PortHolder {
+class FakeHolder implements PortReserver {
   readonly held = new Set<string>();
   #next = 32_768;
   constructor(...taken: string[]) {
@@ -43,22 +43,25 @@ const published = (port: number, more: Partial<PublishedPort> = {}): PublishedPo
 test('of a range the first free port is taken, on all addresses together', async (t) => {
   const holder = new FakeHolder('tcp 0.0.0.0 8000', 'tcp :: 8001');
   const rules = { ...RULES, defaultAddresses: ['0.0.0.0', '::'], taken: [published(8002)] };
-  const { ports } = await holdPorts(holder, [publish(8000, 8009)], rules);
+  const { ports } = await reservePorts(holder, [publish(8000, 8009)], rules);
   t.deepEqual(ports, [published(8003), published(8003, { hostAddress: '::' })]);
   t.false(holder.held.has('tcp 0.0.0.0 8001'), 'what was held in vain is free again');
 });
 
 test('a port that one request cannot have frees those of the others', async (t) => {
   const holder = new FakeHolder('tcp 0.0.0.0 81');
-  await t.throwsAsync(holdPorts(holder, [publish(80), publish(81)], RULES), {
+  await t.throwsAsync(reservePorts(holder, [publish(80), publish(81)], RULES), {
     message: 'failed to bind host port 0.0.0.0:81/tcp: address already in use',
   });
   t.deepEqual([...holder.held], ['tcp 0.0.0.0 81']);
-  await t.throwsAsync(holdPorts(holder, [publish(81, 81)], { ...RULES, taken: [published(81)] }), {
-    message: 'Bind for 0.0.0.0:81 failed: port is already allocated',
-  });
   await t.throwsAsync(
-    holdPorts(new FakeHolder('tcp 0.0.0.0 1', 'tcp 0.0.0.0 2'), [publish(1, 2)], RULES),
+    reservePorts(holder, [publish(81, 81)], { ...RULES, taken: [published(81)] }),
+    {
+      message: 'Bind for 0.0.0.0:81 failed: port is already allocated',
+    },
+  );
+  await t.throwsAsync(
+    reservePorts(new FakeHolder('tcp 0.0.0.0 1', 'tcp 0.0.0.0 2'), [publish(1, 2)], RULES),
     {
       message: 'Bind for 0.0.0.0:1-2 failed: all ports are allocated',
     },
@@ -68,7 +71,7 @@ test('a port that one request cannot have frees those of the others', async (t) 
 test('one address of the host does not stand in the way of another', async (t) => {
   const rules = { ...RULES, taken: [published(80, { hostAddress: '127.0.0.1' })] };
   const on = (hostAddress: string) =>
-    holdPorts(new FakeHolder(), [publish(80, 80, { hostAddress })], rules);
+    reservePorts(new FakeHolder(), [publish(80, 80, { hostAddress })], rules);
   t.is((await on('127.0.0.2')).ports[0]?.hostAddress, '127.0.0.2');
   await t.throwsAsync(on('127.0.0.1'), { message: /already allocated/ });
   await t.throwsAsync(on('0.0.0.0'), { message: /already allocated/ });
@@ -77,6 +80,6 @@ test('one address of the host does not stand in the way of another', async (t) =
 test('after a restart a container keeps the port that was chosen for it, even one that is taken now', async (t) => {
   const rules = { ...RULES, known: [published(40_000)] };
   const holder = new FakeHolder('tcp 0.0.0.0 40000');
-  const { ports } = await holdPorts(holder, [publish(0)], rules);
+  const { ports } = await reservePorts(holder, [publish(0)], rules);
   t.deepEqual(ports, [published(40_000)]);
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { bridgeTable, strandedFlows } from '../../../../agent/network/bridge/table.ts';
+import { bridgeTable, staleUdpFlows } from '../../../../agent/network/bridge/table.ts';
 
 const leadingTo = (...addresses: string[]) =>
   bridgeTable(
@@ -14,9 +14,9 @@ const leadingTo = (...addresses: string[]) =>
     })),
   );
 
-test('strandedFlows() returns the UDP flows of both families when a port moves', (t) => {
+test('staleUdpFlows() returns the UDP flows of both families when a port moves', (t) => {
   t.deepEqual(
-    strandedFlows(leadingTo('172.17.0.2', 'fd00::2'), leadingTo('172.17.0.3', 'fd00::3')),
+    staleUdpFlows(leadingTo('172.17.0.2', 'fd00::2'), leadingTo('172.17.0.3', 'fd00::3')),
     [
       { key: 'udp . 514', backend: '172.17.0.2 . 5514' },
       { key: 'udp . 514', backend: 'fd00::2 . 5514', isIpv6: true },
@@ -24,8 +24,8 @@ test('strandedFlows() returns the UDP flows of both families when a port moves',
   );
 });
 
-test('strandedFlows() returns the flows that the host answered before a port was published', (t) => {
-  t.deepEqual(strandedFlows(leadingTo(), leadingTo('fd00::2')), [
+test('staleUdpFlows() returns the flows that the host answered before a port was published', (t) => {
+  t.deepEqual(staleUdpFlows(leadingTo(), leadingTo('fd00::2')), [
     { key: 'udp . 514', backend: '', isIpv6: true },
   ]);
 });

@@ -72,9 +72,9 @@ test.serial(
     const db = await serve('db', {
       endpoints: [{ network: 'back', aliases: ['database'], address: '10.9.0.5' }],
     });
-    t.is(db.wiring.endpoints[0]?.address, '10.9.0.5/24');
+    t.is(db.networking.endpoints[0]?.address, '10.9.0.5/24');
     const web = await serve('web', on('back', 'front'));
-    t.is(web.wiring.endpoints[0]?.address, '10.9.0.128/24');
+    t.is(web.networking.endpoints[0]?.address, '10.9.0.128/24');
     t.deepEqual(await resolve(web.netns, 'resolve4', 'db'), ['10.9.0.5']);
     t.deepEqual(await resolve(web.netns, 'resolve4', 'Database.back'), ['10.9.0.5']);
     t.deepEqual(await resolve(db.netns, 'resolve4', 'web'), ['10.9.0.128']);
@@ -87,10 +87,10 @@ test.serial(
       await ask(
         stranger.netns,
         'tcp',
-        String(web.wiring.endpoints[1]?.address).replace(/\/.*/, ''),
+        String(web.networking.endpoints[1]?.address).replace(/\/.*/, ''),
         8000,
       ),
-      `web ${stranger.wiring.endpoints[0]?.address.replace(/\/.*/, '')}`,
+      `web ${stranger.networking.endpoints[0]?.address.replace(/\/.*/, '')}`,
     );
     t.is((await host.call<unknown[]>('networks.members', back.id)).length, 2);
   },
@@ -126,9 +126,9 @@ test.serial('an internal network leads nowhere, but has names', async (t) => {
     ports: [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7000, last: 7000 }],
   });
   const two = await serve('two', on('vault'));
-  t.deepEqual(one.wiring.ports, []);
+  t.deepEqual(one.networking.ports, []);
   t.deepEqual(await resolve(two.netns, 'resolve4', 'one'), [
-    one.wiring.endpoints[0]?.address.replace(/\/.*/, ''),
+    one.networking.endpoints[0]?.address.replace(/\/.*/, ''),
   ] as string[]);
   t.not(await ask(two.netns, 'tcp', `${UNDERLAY}.100`, 9000), `outside ${HOST}`);
   t.is(await ask(underlay.client, 'tcp', HOST, 7000), 'ECONNREFUSED');
@@ -150,8 +150,8 @@ test.serial('containers of a macvlan network are on the host’s own, with names
   const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7002, last: 7002 }];
   const one = await serve('mac1', { ...on('lan'), ports });
   const two = await serve('mac2', on('lan'));
-  t.is(one.wiring.endpoints.length, 1);
-  t.deepEqual(one.wiring.ports, []);
+  t.is(one.networking.endpoints.length, 1);
+  t.deepEqual(one.networking.ports, []);
   const address = `${UNDERLAY}.192`;
   t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
   t.is(await ask(two.netns, 'tcp', `${UNDERLAY}.100`, 9000), `outside ${UNDERLAY}.193`);
@@ -179,7 +179,7 @@ test.serial(
     t.is(dual.pools.length, 2);
     const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7001, last: 7001 }];
     const six = await host.attachHere({ name: 'six', ...on('dual'), ports: ports as never });
-    t.is(six.wiring.endpoints[0]?.address6, 'fd12:1::2/64');
+    t.is(six.networking.endpoints[0]?.address6, 'fd12:1::2/64');
     const code = `require('net').createServer((s) => { s.on('error', () => 0); s.end('six ' + s.remoteAddress + '\\n'); }).listen(8000, '::', () => console.log('ready'))`;
     const child = underlay.start(six.netns, NODE, '-e', code);
     await new Promise((done) => child.stdout?.once('data', done));
@@ -187,7 +187,7 @@ test.serial(
     t.deepEqual(await resolve(other.netns, 'resolve6', 'six'), ['fd12:1::2']);
     t.is(await ask(other.netns, 'tcp', 'fd12:1::2', 8000), 'six fd12:1::3');
     t.deepEqual(
-      six.wiring.ports.map(({ hostAddress }) => hostAddress),
+      six.networking.ports.map(({ hostAddress }) => hostAddress),
       ['0.0.0.0', '::'],
     );
     const hostNs = `/run/netns/${host.netns}`;

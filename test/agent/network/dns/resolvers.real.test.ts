@@ -50,8 +50,8 @@ async function run(name: string, network: string, nameservers?: string[]) {
     nameservers,
   };
   attachments.push(attachment);
-  const { netns, wiring } = await host.attachHere(attachment);
-  return { netns, address: withoutPrefix(wiring.endpoints[0]?.address ?? '') };
+  const { netns, networking } = await host.attachHere(attachment);
+  return { netns, address: withoutPrefix(networking.endpoints[0]?.address ?? '') };
 }
 
 /** Starts a server that resolves `example.test` to `answer`. The test hosts forward to port 5353. */

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { HostAttachment } from '../../../../agent/network/bridge/types.ts';
 import { ClusterLinks } from '../../../../agent/network/guests/cluster-links.ts';
 import { ContainerNetworks } from '../../../../agent/network/guests/container-networks.ts';
-import type { LocalTask, Wiring } from '../../../../agent/network/model/types.ts';
+import type { LocalTask, TaskNetworking } from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { AttachNetworkRequest } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -52,9 +52,9 @@ class Managers {
   }
 
   readonly dataPlane = {
-    attach: async (task: LocalTask): Promise<Wiring> => {
+    attach: async (task: LocalTask): Promise<TaskNetworking> => {
       this.wired.set(task.taskId, task);
-      return {} as Wiring;
+      return {} as TaskNetworking;
     },
     detach: async (taskId: string) => void this.wired.delete(taskId),
     expect: (tasks: readonly LocalTask[]) => {
@@ -86,7 +86,7 @@ function host(t: ExecutionContext, managers = new Managers(), seed = 1) {
     onChange: (action, { networkName }) => events.push(`${action} ${networkName}`),
   });
   const show = async () => {
-    links.shown(managers.shown(), managers.revision);
+    links.setAttachments(managers.shown(), managers.revision);
     await clock.advance(0);
   };
   return { clock, links, own, networks, managers, events, show };
@@ -102,8 +102,8 @@ const container = (name: string, ...on: string[]): HostAttachment => ({
   })),
   ports: [],
 });
-const namesOf = (wiring: Wiring | undefined) =>
-  wiring?.interfaces.map(({ name, networkId }) => `${name} ${networkId.slice(0, 2)}`);
+const namesOf = (networking: TaskNetworking | undefined) =>
+  networking?.interfaces.map(({ name, networkId }) => `${name} ${networkId.slice(0, 2)}`);
 
 test('settings of an interface name it as it is called in the container', async (t) => {
   const { links, networks } = host(t);
@@ -114,8 +114,8 @@ test('settings of an interface name it as it is called in the container', async 
     'net.ipv4.conf.ifname.proxy_arp': '1',
   };
   const endpoints = web.endpoints.map((one) => ({ ...one, sysctls }));
-  const wiring = await networks.attach({ ...web, endpoints }, never);
-  t.like(wiring.sysctls, {
+  const networking = await networks.attach({ ...web, endpoints }, never);
+  t.like(networking.sysctls, {
     'net.ipv4.conf.eth0.log_martians': '1',
     'net.ipv4.conf.eth1.log_martians': '1',
     'net.ipv4.conf.eth1.proxy_arp': '1',
@@ -149,10 +149,10 @@ test('a container has networks of its host and of its cluster, each by one inter
   const { links, networks, managers, events, own } = host(t);
   links.join(managers);
   const web = container('web', 'bridge', 'shared');
-  const wiring = await networks.attach(web, never);
-  t.deepEqual(namesOf(wiring), ['eth0 b1', 'eth1 ss']);
-  t.deepEqual(wiring.endpoints[1]?.dnsNames, ['web', 'web-shared', 'web000000000']);
-  t.deepEqual(await networks.attach(web, never), wiring, 'asked again, it is the same');
+  const networking = await networks.attach(web, never);
+  t.deepEqual(namesOf(networking), ['eth0 b1', 'eth1 ss']);
+  t.deepEqual(networking.endpoints[1]?.dnsNames, ['web', 'web-shared', 'web000000000']);
+  t.deepEqual(await networks.attach(web, never), networking, 'asked again, it is the same');
   const [task] = managers.wired.values();
   t.is(task?.guest?.namespace, 'sw-c-web000000000');
   t.deepEqual(task?.attachments, [{ networkId: SHARED, address: '10.0.1.2/24' }]);
@@ -180,7 +180,7 @@ test('a container has networks of its host and of its cluster, each by one inter
   t.is(links.lookup(web.containerId, { name: 'else', type: 'A' }), undefined);
   await networks.detach(web.containerId);
   t.deepEqual(
-    [managers.held.size, managers.wired.size, own.wiring(web.containerId)],
+    [managers.held.size, managers.wired.size, own.statusOf(web.containerId)],
     [0, 0, undefined],
   );
 });
@@ -243,7 +243,7 @@ test('refusals are told in the words of Docker, and leave nothing', async (t) =>
   const asked = { ...web, endpoints: [{ network: 'shared', address6: 'fd00::2' }] };
   await t.throwsAsync(networks.attach(asked, never), { code: 'invalid-argument' });
   t.deepEqual(
-    [managers.held.size, managers.wired.size, own.wiring(web.containerId)],
+    [managers.held.size, managers.wired.size, own.statusOf(web.containerId)],
     [0, 0, undefined],
   );
   managers.troubles = Array.from({ length: 100 }, () => 'away' as const);

@@ -130,7 +130,7 @@ function carriedOut(
 ): NamespaceState {
   const changes = diff(actual, desired, 'vx');
   const model = ModelNamespace.from(actual);
-  for (const [name, link] of changes.makeLinks) {
+  for (const [name, link] of changes.createLinks) {
     if (model.links.has(name)) model.dropLink(name);
     model.links.set(name, { ...link, up: false });
   }
@@ -205,7 +205,7 @@ for (const [kind, shape] of [
         const changes = diff(ModelNamespace.from(plan).state(), plan, 'vx');
         assert.deepEqual(
           [
-            changes.makeLinks.size,
+            changes.createLinks.size,
             changes.before,
             changes.forwarding,
             changes.table,
@@ -318,7 +318,7 @@ test('diff() makes a VXLAN device anew when the underlay address changed, and wh
     vxlan: { vni: 4096, port: 4789, local: '192.0.2.9' },
   });
   const changes = diff({ ...network, links }, network, 'vx');
-  t.deepEqual([...changes.makeLinks.keys()], ['vx']);
+  t.deepEqual([...changes.createLinks.keys()], ['vx']);
   t.true(changes.before.includes('route replace 10.80.2.1 via 192.0.2.2 dev vx onlink'));
   t.deepEqual(changes.forwarding, [
     'fdb replace 02:44:c0:00:02:02 dev vx dst 192.0.2.2 self permanent',

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { conntrackArguments } from '../../../../agent/network/kernel/kernel.ts';
 import {
-  makeGateway,
-  makeVxlan,
+  createGatewayCommand,
+  createVxlanCommand,
   tableTransactions,
 } from '../../../../agent/network/kernel/render.ts';
 import { hostTable, networkTable } from '../../../../agent/network/kernel/tables.ts';
@@ -96,7 +96,7 @@ test('tables of another kind have another fingerprint', (t) => {
 
 test('devices are made in the namespace they are for', (t) => {
   t.is(
-    makeVxlan('vx', 'sw-n-a', {
+    createVxlanCommand('vx', 'sw-n-a', {
       kind: 'vxlan',
       up: true,
       mtu: 1450,
@@ -107,7 +107,7 @@ test('devices are made in the namespace they are for', (t) => {
   );
   const end = (mac: string) => ({ kind: 'veth' as const, up: true, mtu: 1450, mac });
   t.is(
-    makeGateway(
+    createGatewayCommand(
       { name: 'sw-na', link: end('02:45:00:00:00:01') },
       { name: 'gw', namespace: 'sw-n-a', link: end('02:46:00:00:00:01') },
     ),
@@ -126,8 +126,8 @@ for (const [key, backend, args] of [
   });
 }
 
-test('makeVxlan() omits the source address and the outer checksum behind NAT', (t) => {
+test('createVxlanCommand() omits the source address and the outer checksum behind NAT', (t) => {
   const vxlan = { vni: 5000, port: 4789, local: '' };
-  const line = makeVxlan('vx', 'sw-n-a', { kind: 'vxlan', up: true, vxlan });
+  const line = createVxlanCommand('vx', 'sw-n-a', { kind: 'vxlan', up: true, vxlan });
   t.regex(line, / type vxlan id 5000 dstport 4789 noudpcsum nolearning$/);
 });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import {
-  planEncryptedWay,
+  planTunnel,
   unmetPeers,
   wireguardConfig,
 } from '../../../../agent/network/model/encryption.ts';
@@ -25,8 +25,8 @@ const { hosts } = decodeView(
   'a',
 );
 
-test('planEncryptedWay() knows the keys of other hosts, and leaves out those without a good one', (t) => {
-  t.deepEqual(planEncryptedWay(SETTINGS, hosts), {
+test('planTunnel() knows the keys of other hosts, and leaves out those without a good one', (t) => {
+  t.deepEqual(planTunnel(SETTINGS, hosts), {
     address: '192.0.2.1',
     port: 4790,
     mtu: 1440,
@@ -39,7 +39,7 @@ test('planEncryptedWay() knows the keys of other hosts, and leaves out those wit
 });
 
 test('wireguardConfig() is the same for the same peers, and begins with those that are new', (t) => {
-  const plan = planEncryptedWay(SETTINGS, hosts);
+  const plan = planTunnel(SETTINGS, hosts);
   const turned = { ...plan, peers: new Map([...plan.peers].reverse()) };
   const config = wireguardConfig('OWN', plan);
   t.is(config, wireguardConfig('OWN', turned));

@@ -138,7 +138,7 @@ test.after.always(() => (underlay.hosts.length > 0 ? underlay.down() : undefined
     const failures = async () => (await Promise.all(clients.map((check) => check()))).flat();
     t.regex(await underlay.host(1).run('ip', 'route'), /10\.84\.1\.0\/24/);
 
-    for (const [index, { wiring }] of [first, second].entries()) {
+    for (const [index, { networking }] of [first, second].entries()) {
       const host = underlay.host(index + 1);
       await host.crash();
       await host.start();
@@ -147,7 +147,10 @@ test.after.always(() => (underlay.hosts.length > 0 ? underlay.down() : undefined
       t.deepEqual(await failures(), []);
       t.notRegex(await host.run('ip', 'route'), /^(10\.84\.|172\.29\.0\.)/m);
       t.notRegex(await host.run('ip', '-6', 'route'), /^fd84:/m);
-      t.deepEqual((await host.attach(taskOf(index + 1))).wiring.hostPorts, wiring.hostPorts);
+      t.deepEqual(
+        (await host.attach(taskOf(index + 1))).networking.hostPorts,
+        networking.hostPorts,
+      );
     }
 
     // Another restart keeps the converted connections and the dynamic port.
@@ -157,7 +160,7 @@ test.after.always(() => (underlay.hosts.length > 0 ? underlay.down() : undefined
     await host.call('adopt', [taskOf(1)]);
     await host.call('setView', view());
     t.deepEqual(await failures(), []);
-    t.deepEqual((await host.attach(taskOf(1))).wiring.hostPorts, first.wiring.hostPorts);
+    t.deepEqual((await host.attach(taskOf(1))).networking.hostPorts, first.networking.hostPorts);
 
     // UDP flows from before the conversion leave a backend that is removed.
     const legacyFlows = () => host.run('conntrack', '-L', '-p', 'udp', '--orig-port-dst', '8080');

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import type { Wiring } from '../../../../agent/network/model/types.ts';
+import type { TaskNetworking } from '../../../../agent/network/model/types.ts';
 import { ask, names, resolve, serve, sources, transfer } from '../support/clients.ts';
 import { CallError, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
@@ -22,7 +22,7 @@ const WEB_VIP = '10.80.1.2';
 const EMPTY_VIP = '10.80.1.3';
 const BACK_VIP = '10.80.2.2';
 
-type Container = { netns: string; wiring: Wiring };
+type Container = { netns: string; networking: TaskNetworking };
 const containers = new Map<string, Container>();
 let revision = 0;
 let services: PlainView['services'] = [];
@@ -298,7 +298,7 @@ test.serial('a container without networks has egress, names and its host ports',
   await serve(underlay, plain.netns, 'plain');
   t.deepEqual(await ask(plain.netns, 'tcp', `${UNDERLAY}.100`, 9000), [`outside ${UNDERLAY}.3`]);
   t.is(await resolve(plain.netns, 'resolve4', 'web'), 'ESERVFAIL');
-  const [fixed, dynamic] = plain.wiring.hostPorts;
+  const [fixed, dynamic] = plain.networking.hostPorts;
   t.is(fixed?.publishedPort, 8090);
   t.true((dynamic?.publishedPort ?? 0) > 1024);
   for (const published of [8090, dynamic?.publishedPort ?? 0]) {
@@ -385,8 +385,8 @@ test.serial(
       'nothing was rewritten',
     );
     t.deepEqual(await resolve(netns, 'resolve4', 'web'), [WEB_VIP]);
-    const { wiring } = await host.attach({ ...webTaskOf(1) });
-    t.deepEqual(wiring, container('web1').wiring, 'attaching again gives the same wiring');
+    const { networking } = await host.attach({ ...webTaskOf(1) });
+    t.deepEqual(networking, container('web1').networking, 'attaching again gives the same wiring');
   },
 );
 

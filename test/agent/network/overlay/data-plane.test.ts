@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { HeldPort, PortHolder } from '../../../../agent/network/kernel/ports.ts';
+import type { PortReservation, PortReserver } from '../../../../agent/network/kernel/ports.ts';
 import type { LocalTask } from '../../../../agent/network/model/types.ts';
 import { NetworkController } from '../../../../agent/network/overlay/data-plane.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -11,9 +11,9 @@ const FRONT = 'front000000';
 const NS = 'sw-n-front000';
 const SIGNAL = new AbortController().signal;
 
-class FakePorts implements PortHolder {
+class FakePorts implements PortReserver {
   readonly taken = new Set<string>();
-  async hold(protocol: string, port: number): Promise<HeldPort | undefined> {
+  async hold(protocol: string, port: number): Promise<PortReservation | undefined> {
     const wanted = port || 40_000 + this.taken.size;
     const key = `${protocol}/${wanted}`;
     if (this.taken.has(key)) return undefined;
@@ -96,10 +96,10 @@ const attached = async (
   wanted: LocalTask,
   signal = SIGNAL,
 ) => {
-  const wiring = world.plane.attach(wanted, signal);
-  wiring.catch(() => undefined);
+  const networking = world.plane.attach(wanted, signal);
+  networking.catch(() => undefined);
   await world.run();
-  return wiring;
+  return networking;
 };
 
 test('a view becomes namespaces, and its revision is told when it is applied', async (t) => {
@@ -138,8 +138,8 @@ test('a host that cannot encrypt serves its other networks, and says why', async
   const both = plain();
   both.networks.push(secret);
   world.plane.setView(view(both));
-  const wiring = await attached(world, task('web1', '10.0.1.11'));
-  t.is(wiring.interfaces[0]?.address, '10.0.1.11/24');
+  const networking = await attached(world, task('web1', '10.0.1.11'));
+  t.is(networking.interfaces[0]?.address, '10.0.1.11/24');
   t.true(world.kernel.space(undefined).routes.has('main 169.254.112.1'));
   t.false(world.kernel.space('sw-n-secret00').links.has('vx'), 'nothing leaves in clear');
   t.deepEqual([...new Set(faults)], ['nothing was to be encrypted']);
@@ -209,10 +209,10 @@ test('attach() waits for its network, wires, and gives the same wiring again', a
   t.false(wired);
   world.plane.setView(view());
   await world.run();
-  const wiring = await first;
-  t.is(wiring.netnsPath, '/run/netns/sw-t-web1');
-  t.is(wiring.interfaces[0]?.address, '10.0.1.11/24');
-  t.deepEqual(await attached(world, task('web1', '10.0.1.11')), wiring);
+  const networking = await first;
+  t.is(networking.netnsPath, '/run/netns/sw-t-web1');
+  t.is(networking.interfaces[0]?.address, '10.0.1.11/24');
+  t.deepEqual(await attached(world, task('web1', '10.0.1.11')), networking);
   const space = world.kernel.space(NS);
   t.is(space.routes.get('main 10.0.1.11'), 'dev cweb1 scope link');
   t.is(space.links.get('cweb1')?.up, true);
@@ -289,9 +289,9 @@ test('attach() says that a port is taken: by a task, by a process, by a publishe
 test('attach() ends with its signal, and nothing of the task stays', async (t) => {
   const world = await make();
   const stop = new AbortController();
-  const wiring = world.plane.attach(task('web1', '10.0.1.11'), stop.signal);
+  const networking = world.plane.attach(task('web1', '10.0.1.11'), stop.signal);
   stop.abort(new Error('enough'));
-  await t.throwsAsync(wiring, { message: 'enough' });
+  await t.throwsAsync(networking, { message: 'enough' });
   world.plane.setView(view());
   await world.run();
   t.false(world.kernel.space(NS).links.has('cweb1'));
@@ -302,10 +302,10 @@ test('attach() says so after three rounds that failed', async (t) => {
   world.plane.setView(view());
   await world.run();
   world.kernel.failing.set('wire', 3);
-  const wiring = world.plane.attach(task('web1', '10.0.1.11'), SIGNAL);
-  wiring.catch(() => undefined);
+  const networking = world.plane.attach(task('web1', '10.0.1.11'), SIGNAL);
+  networking.catch(() => undefined);
   await world.run(2_000);
-  await t.throwsAsync(wiring, {
+  await t.throwsAsync(networking, {
     code: 'unavailable',
     message: /cannot set up networking for task web1/,
   });
@@ -427,9 +427,9 @@ test('a guest gets one interface in a namespace that somebody else makes, and ke
   world.kernel.spaces.set(namespace, new ModelNamespace());
   world.plane.setView(view());
   const guest = { namespace, interfaceName: 'eth3', macAddress: '02:42:00:00:00:01' };
-  const wiring = await attached(world, { ...task('guest', '10.0.1.40'), guest });
+  const networking = await attached(world, { ...task('guest', '10.0.1.40'), guest });
   t.deepEqual(
-    wiring.interfaces.map(({ name, macAddress }) => [name, macAddress]),
+    networking.interfaces.map(({ name, macAddress }) => [name, macAddress]),
     [['eth3', guest.macAddress]],
   );
   t.is(world.kernel.space(NS).routes.get('main 10.0.1.40'), 'dev cguest scope link');
@@ -539,7 +539,7 @@ test('what stands in the way on the host is looked for at start and once a minut
   t.deepEqual(plane.warnings, ['a filter drops it']);
   await run(2_000);
   t.deepEqual(plane.warnings, []);
-  kernel.failing.set('passForeign', 1);
+  kernel.failing.set('allowInFirewalls', 1);
   await run(61_000);
   t.regex(plane.warnings.join(), /cannot check for third-party firewall rules/);
   plane.setView(view());
@@ -655,16 +655,16 @@ test('clients of a service that asks for it are held while it has no back-end, a
   kernel.space(undefined).packets.set(`knocks ${port}`, 3);
   kernel.space(NS).packets.set('knocks 10.0.1.2', 1);
   t.deepEqual(
-    (await plane.knocks()).map(({ serviceId, total }) => [serviceId, total]),
+    (await plane.heldConnections()).map(({ serviceId, total }) => [serviceId, total]),
     [['web', 3]],
     'a network without tasks here has nobody who could try',
   );
   const wired = plane.attach(task('client', '10.0.1.50'), SIGNAL);
   await run();
   await wired;
-  t.deepEqual((await plane.knocks()).map(({ total }) => total).sort(), [1, 3]);
+  t.deepEqual((await plane.heldConnections()).map(({ total }) => total).sort(), [1, 3]);
   kernel.failing.set('counters', 1);
-  t.is((await plane.knocks()).length, 1);
+  t.is((await plane.heldConnections()).length, 1);
 
   plane.setView(view(from(3, false, false)));
   await run();
@@ -672,7 +672,7 @@ test('clients of a service that asks for it are held while it has no back-end, a
   plane.setView(view(from(4, true)));
   await run();
   t.false(plane.isHolding);
-  t.deepEqual(await plane.knocks(), []);
+  t.deepEqual(await plane.heldConnections(), []);
   await plane.close();
 });
 

@@ -5,7 +5,7 @@ import {
   freeEgressAddress,
   planContainer,
   portAddresses,
-  wiringOf,
+  taskNetworkingOf,
 } from '../../../../agent/network/overlay/local.ts';
 import { decodeView, type PlainView } from '../support/views.ts';
 
@@ -78,7 +78,7 @@ for (const [on, gateway] of [
     t.is(plan.gateway?.networkId, gateway);
     const last = plan.interfaces.at(-1);
     t.like(last, { name: `eth${on.length}`, address: '172.26.0.2', networkId: 'bridge' });
-    const links = wiringOf(plan, '/run/netns/x', []).interfaces;
+    const links = taskNetworkingOf(plan, '/run/netns/x', []).interfaces;
     t.true(links.at(-1)?.isIngress, 'peers cannot reach it there');
   });
 }
@@ -138,10 +138,10 @@ test('a container without networks is linked to the host, by an address of its p
   const [line] = containerCommands(plan, '77').filter((text) => text.startsWith('link add'));
   t.regex(line ?? '', /peer name sw-gtask000000 .* netns 77$/);
   t.is(portAddresses(plan).address, '172.26.0.2');
-  const wiring = wiringOf(plan, '/run/netns/x', []);
-  t.deepEqual(wiring.nameservers, ['127.0.0.11']);
-  t.deepEqual(wiring.sysctls, {});
-  t.is(wiring.interfaces[0]?.networkId, 'bridge');
+  const networking = taskNetworkingOf(plan, '/run/netns/x', []);
+  t.deepEqual(networking.nameservers, ['127.0.0.11']);
+  t.deepEqual(networking.sysctls, {});
+  t.is(networking.interfaces[0]?.networkId, 'bridge');
 });
 
 test('names of links fit into 15 characters', (t) => {

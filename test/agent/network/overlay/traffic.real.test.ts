@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import type { Knocking, TaskTraffic, Wiring } from '../../../../agent/network/model/types.ts';
+import type {
+  HeldConnections,
+  TaskNetworking,
+  TaskTraffic,
+} from '../../../../agent/network/model/types.ts';
 import { sh, type TestHost, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
 
@@ -19,7 +23,7 @@ const WEB_VIP = '10.81.1.2';
 const ZERO_VIP = '10.81.1.3';
 const NONE_VIP = '10.81.1.4';
 
-type Container = { netns: string; wiring: Wiring };
+type Container = { netns: string; networking: TaskNetworking };
 let revision = 0;
 let isUp = false;
 let web: Container;
@@ -89,7 +93,7 @@ async function started(netns: string, script: string, ...args: string[]) {
 
 const traffic = (host: TestHost) => host.call<Record<string, TaskTraffic>>('traffic');
 const knocksFor = async (host: TestHost, serviceId: string) =>
-  (await host.call<Knocking[]>('knocks'))
+  (await host.call<HeldConnections[]>('knocks'))
     .filter((knock) => knock.serviceId === serviceId)
     .reduce((sum, { total }) => sum + total, 0);
 

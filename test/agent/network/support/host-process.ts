@@ -11,7 +11,7 @@ import type {
   HostNetworkSpec,
 } from '../../../../agent/network/bridge/types.ts';
 import { HostForwarding } from '../../../../agent/network/kernel/io/forwarding.ts';
-import { SocketPortHolder } from '../../../../agent/network/kernel/io/host-ports.ts';
+import { SocketPortReserver } from '../../../../agent/network/kernel/io/host-ports.ts';
 import { RuleWatch } from '../../../../agent/network/kernel/io/rule-watch.ts';
 import type { LocalTask } from '../../../../agent/network/model/types.ts';
 import { LinuxDataPlane } from '../../../../agent/network/overlay/io/linux-data-plane.ts';
@@ -30,7 +30,7 @@ const common = {
   dnsForwarders: server === undefined ? [] : [server],
   dnsForwarderPort: port === undefined ? undefined : Number(port),
   forwarding: new HostForwarding({ enable: true, noDrop: false }, '/run'),
-  ports: new SocketPortHolder(),
+  ports: new SocketPortReserver(),
   rules: new RuleWatch({
     program: await sanitized('shoal-rule-watch'),
     clock: systemClock,
@@ -48,7 +48,7 @@ const networks = new LinuxHostNetworks({
 let callsLeft = Number.POSITIVE_INFINITY;
 type Calls = Record<string, (...args: unknown[]) => unknown>;
 const kernelCalls = LinuxBridgeKernel.prototype as unknown as Calls;
-for (const name of ['run', 'undo', 'wire', 'applyTable', 'removeNamespaces']) {
+for (const name of ['run', 'undo', 'configureContainer', 'applyTable', 'removeNamespaces']) {
   const call = kernelCalls[name];
   kernelCalls[name] = function (...args) {
     if (callsLeft-- === 0) process.kill(process.pid, 'SIGKILL');
@@ -75,7 +75,7 @@ const methods: Record<string, (args: never) => unknown> = {
   count: (taskIds: string[]) => plane.count(new Set(taskIds)),
   traffic: async () => Object.fromEntries(await plane.traffic()),
   isHolding: () => plane.isHolding,
-  knocks: () => plane.knocks(),
+  knocks: () => plane.heldConnections(),
   warnings: () => plane.warnings,
   'networks.dieAfter': (calls: number) => {
     callsLeft = calls;

@@ -8,7 +8,7 @@ import type {
 import { SLOT_COUNTS } from '../../../../agent/network/kernel/slots.ts';
 import type { LinkState, NamespaceState } from '../../../../agent/network/kernel/state.ts';
 import type { TableShape } from '../../../../agent/network/kernel/tables.ts';
-import type { EncryptedWay } from '../../../../agent/network/model/encryption.ts';
+import type { EncryptedTunnel } from '../../../../agent/network/model/encryption.ts';
 
 /** A model of a network namespace. It interprets Shoal's commands and fails where the kernel would. */
 export class ModelNamespace {
@@ -208,8 +208,8 @@ export class ModelNamespace {
 }
 
 /** For hosts without encrypted networks. */
-export const NO_ENCRYPTION: EncryptedWay = {
-  bring: () => Promise.reject(new Error('nothing was to be encrypted')),
+export const NO_ENCRYPTION: EncryptedTunnel = {
+  apply: () => Promise.reject(new Error('nothing was to be encrypted')),
   remove: () => Promise.resolve(),
 };
 
@@ -231,9 +231,9 @@ export class ModelKernel implements Kernel {
     return space;
   }
 
-  async passForeign(): Promise<readonly string[]> {
-    this.#note('passForeign');
-    if (this.#fails('passForeign')) throw new Error('no nft');
+  async allowInFirewalls(): Promise<readonly string[]> {
+    this.#note('allowInFirewalls');
+    if (this.#fails('allowInFirewalls')) throw new Error('no nft');
     return this.foreign;
   }
 
@@ -253,7 +253,7 @@ export class ModelKernel implements Kernel {
     return !this.hollow.has(name);
   }
 
-  async makeNamespaces(names: readonly string[]): Promise<void> {
+  async createNamespaces(names: readonly string[]): Promise<void> {
     for (const name of names) {
       this.hollow.delete(name);
       if (!this.spaces.has(name)) this.spaces.set(name, new ModelNamespace());
@@ -294,7 +294,7 @@ export class ModelKernel implements Kernel {
     );
   }
 
-  async makeLinks(lines: readonly string[]): Promise<void> {
+  async createLinks(lines: readonly string[]): Promise<void> {
     for (const line of lines) {
       const words = line.split(' ');
       const after = (word: string) => words[words.indexOf(word) + 1] ?? '';
@@ -325,7 +325,9 @@ export class ModelKernel implements Kernel {
     for (const link of names) if (this.space(name).links.has(link)) this.space(name).dropLink(link);
   }
 
-  async wire(containers: readonly ContainerScript[]): Promise<(string | undefined)[]> {
+  async configureContainers(
+    containers: readonly ContainerScript[],
+  ): Promise<(string | undefined)[]> {
     this.#note(`wire ${containers.length}`);
     if (this.#fails('wire')) return containers.map(() => 'refused by the test');
     for (const { namespace, lines } of containers) {

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import type { HostAttachment, HostWiring } from '../../../../agent/network/bridge/types.ts';
-import type { LocalTask, Wiring } from '../../../../agent/network/model/types.ts';
+import type { HostAttachment, HostNetworkStatus } from '../../../../agent/network/bridge/types.ts';
+import type { LocalTask, TaskNetworking } from '../../../../agent/network/model/types.ts';
 import type { PlainView } from './views.ts';
 
 const exec = promisify(execFile);
@@ -205,36 +205,36 @@ export class TestHost {
   /** Attaches a task and returns a path to its network namespace that this process can use. */
   async attach(
     task: Partial<LocalTask> & { taskId: string },
-  ): Promise<{ netns: string; wiring: Wiring }> {
-    const wiring = await this.call<Wiring>('attach', {
+  ): Promise<{ netns: string; networking: TaskNetworking }> {
+    const networking = await this.call<TaskNetworking>('attach', {
       serviceId: 'svc',
       hostname: task.taskId,
       attachments: [],
       hostPorts: [],
       ...task,
     });
-    return { netns: await this.#enter(wiring), wiring };
+    return { netns: await this.#enter(networking), networking };
   }
 
   /** Like `attach`, for a container on host-local networks. */
   async attachHere(
     container: Partial<HostAttachment> & { name: string },
-  ): Promise<{ netns: string; wiring: HostWiring }> {
+  ): Promise<{ netns: string; networking: HostNetworkStatus }> {
     const { name } = container;
-    const wiring = await this.call<HostWiring>('networks.attach', {
+    const networking = await this.call<HostNetworkStatus>('networks.attach', {
       containerId: containerIdOf(name),
       hostname: name,
       endpoints: [{ network: 'bridge' }],
       ports: [],
       ...container,
     });
-    return { netns: await this.#enter(wiring), wiring };
+    return { netns: await this.#enter(networking), networking };
   }
 
   /** Applies the attachment's sysctls, as runc does when it starts a container. */
-  async #enter(wiring: Wiring): Promise<string> {
-    const netns = this.path(wiring.netnsPath);
-    for (const [name, value] of Object.entries(wiring.sysctls)) {
+  async #enter(networking: TaskNetworking): Promise<string> {
+    const netns = this.path(networking.netnsPath);
+    for (const [name, value] of Object.entries(networking.sysctls)) {
       const file = `/proc/sys/${name.replaceAll('.', '/')}`;
       await sh('nsenter', `--net=${netns}`, 'sh', '-c', `echo ${value} > ${file}`);
     }

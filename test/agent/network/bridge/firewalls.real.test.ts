@@ -34,7 +34,7 @@ test('containers pass filters of iptables that drop all others', async (t) => {
   const code = `const { Resolver } = require('dns').promises; const resolver = new Resolver({ timeout: 20_000, tries: 1 });
     resolver.setServers(['127.0.0.11']); resolver.resolve4('web').then((found) => console.log(found[0]), console.log);`;
   const name = await sh('nsenter', `--net=${web.netns}`, NODE, '-e', code);
-  t.is(`${name.trim()}/16`, web.wiring.endpoints[0]?.address ?? '');
+  t.is(`${name.trim()}/16`, web.networking.endpoints[0]?.address ?? '');
   const rules = await host.run('iptables', '-S');
   for (const link of ['shoal+', 'br-own']) t.true(rules.includes(`-i ${link} -j ACCEPT`), rules);
   t.regex(await host.run('ip6tables', '-S'), /-i br-own -j ACCEPT/);

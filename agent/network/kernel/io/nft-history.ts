@@ -9,7 +9,7 @@ import { HOST_TABLE, NETWORK_TABLE } from '../../model/names.ts';
 const OLD_HISTORY = '/.nft.history';
 const LIBEDIT_HEADER = '_HiStOrY_V2_';
 const MARKER = /^list map ip shoal sync\d+$/;
-const OWN = new RegExp(
+const SHOAL_COMMAND = new RegExp(
   `^(?:(?:add|delete) element|list set) ip (?:${HOST_TABLE}|${NETWORK_TABLE}) `,
 );
 
@@ -20,7 +20,7 @@ export async function removeOldHistory(
   path = OLD_HISTORY,
 ): Promise<void> {
   try {
-    if (!(await isOwn(path, signal))) return;
+    if (!(await isShoalHistory(path, signal))) return;
     await unlink(path);
     log.info('removed a stale nft history file', { path });
   } catch (error) {
@@ -30,14 +30,17 @@ export async function removeOldHistory(
   }
 }
 
-async function isOwn(path: string, signal: AbortSignal): Promise<boolean> {
+async function isShoalHistory(path: string, signal: AbortSignal): Promise<boolean> {
   const input = createReadStream(path, { encoding: 'utf8', signal });
   let markers = 0;
   try {
     for await (const escaped of createInterface({ input })) {
       const line = escaped.replaceAll('\\040', ' '); // libedit's escape for a space
       if (MARKER.test(line)) markers += 1;
-      else if (line !== LIBEDIT_HEADER && !line.split('; ').every((part) => OWN.test(part))) {
+      else if (
+        line !== LIBEDIT_HEADER &&
+        !line.split('; ').every((part) => SHOAL_COMMAND.test(part))
+      ) {
         return false;
       }
     }

@@ -1,19 +1,19 @@
 import test from 'ava';
 import {
-  type ForeignFilter,
-  foreignChains,
-  foreignWarnings,
-  legacyPassCommands,
-  legacyUnpassCommands,
+  allowCommands,
+  type FirewallFilter,
+  firewallChains,
+  firewallWarnings,
+  legacyAllowCommands,
+  legacyRevokeCommands,
   linksInZones,
   listCommand,
-  passCommands,
-  unpassCommands,
+  revokeCommands,
   userChains,
   zoneArguments,
-} from '../../../../agent/network/kernel/foreign.ts';
+} from '../../../../agent/network/kernel/firewalls.ts';
 
-const FORWARD: ForeignFilter = {
+const FORWARD: FirewallFilter = {
   family: 'ip',
   table: 'filter',
   name: 'FORWARD',
@@ -21,7 +21,7 @@ const FORWARD: ForeignFilter = {
   policy: 'accept',
   text: '',
 };
-const INPUT: ForeignFilter = { ...FORWARD, name: 'INPUT', hook: 'input' };
+const INPUT: FirewallFilter = { ...FORWARD, name: 'INPUT', hook: 'input' };
 const chain = (policy: string, ...rules: string[]) =>
   `table ip filter {\n\tchain FORWARD { # handle 1\n\t\ttype filter hook forward priority filter; policy ${policy};\n${rules
     .map((rule) => `\t\t${rule}\n`)
@@ -31,7 +31,7 @@ const OURS = [
   'oifname "sw-*" counter packets 0 bytes 0 accept # handle 8',
 ];
 
-test('foreignChains() names the base filters that see forwarded and incoming packets, ours left out', (t) => {
+test('firewallChains() names the base filters that see forwarded and incoming packets, ours left out', (t) => {
   const base = (fields: object) => ({
     chain: { family: 'ip', table: 'filter', name: 'x', type: 'filter', prio: 0, ...fields },
   });
@@ -48,12 +48,12 @@ test('foreignChains() names the base filters that see forwarded and incoming pac
       { chain: { family: 'ip', table: 'filter', name: 'DOCKER-USER' } },
     ],
   });
-  t.deepEqual(foreignChains(json), [
+  t.deepEqual(firewallChains(json), [
     { family: 'ip', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
     { family: 'inet', table: 'mine', name: 'in', hook: 'input', policy: 'accept' },
     { family: 'ip6', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
   ]);
-  t.deepEqual(foreignChains('{"nftables": [{"metainfo": {}}]}'), []);
+  t.deepEqual(firewallChains('{"nftables": [{"metainfo": {}}]}'), []);
 });
 
 test('only chains that can be in the way are listed', (t) => {
@@ -66,12 +66,12 @@ test('only chains that can be in the way are listed', (t) => {
 
 test('a policy of DROP gets our rules at its top, once', (t) => {
   const drop = { ...FORWARD, policy: 'drop', text: chain('drop') };
-  t.deepEqual(passCommands([drop]), [
+  t.deepEqual(allowCommands([drop]), [
     'insert rule ip filter FORWARD iifname "sw-*" counter accept',
     'insert rule ip filter FORWARD oifname "sw-*" counter accept',
   ]);
-  t.deepEqual(passCommands([{ ...drop, text: chain('drop', ...OURS) }]), []);
-  t.deepEqual(passCommands([{ ...drop, text: chain('drop', ...OURS.slice(1)) }]), [
+  t.deepEqual(allowCommands([{ ...drop, text: chain('drop', ...OURS) }]), []);
+  t.deepEqual(allowCommands([{ ...drop, text: chain('drop', ...OURS.slice(1)) }]), [
     'insert rule ip filter FORWARD iifname "sw-*" counter accept',
   ]);
 });
@@ -82,7 +82,7 @@ test('rules of the administrator for Docker come first', (t) => {
     'counter packets 0 bytes 0 jump DOCKER-USER # handle 3',
     'counter packets 0 bytes 0 jump DOCKER-FORWARD # handle 4',
   );
-  t.deepEqual(passCommands([{ ...FORWARD, policy: 'drop', text }]), [
+  t.deepEqual(allowCommands([{ ...FORWARD, policy: 'drop', text }]), [
     'add rule ip filter FORWARD handle 3 iifname "sw-*" counter accept',
     'add rule ip filter FORWARD handle 3 oifname "sw-*" counter accept',
   ]);
@@ -115,8 +115,8 @@ for (const [what, policy, rules, commands] of [
 ] as const) {
   test(`the chain DOCKER-USER comes before our rules: ${what}`, (t) => {
     const filter = { ...FORWARD, policy, text: chain(policy, ...rules) };
-    t.deepEqual(passCommands([filter], ['ip']), commands);
-    t.is(unpassCommands([filter]).length, rules.filter((rule) => rule.includes('sw-')).length);
+    t.deepEqual(allowCommands([filter], ['ip']), commands);
+    t.is(revokeCommands([filter]).length, rules.filter((rule) => rule.includes('sw-')).length);
   });
 }
 
@@ -126,49 +126,49 @@ test('the chain DOCKER-USER is found, also where iptables has no FORWARD yet', (
   t.deepEqual(userChains(json('DOCKER-USER')), ['ip']);
   t.deepEqual(userChains(json('DOCKER-USER', 'mine')), []);
   t.deepEqual(userChains(json('DOCKER')), []);
-  const commands = passCommands([INPUT], ['ip']);
+  const commands = allowCommands([INPUT], ['ip']);
   t.regex(commands[0] ?? '', /^add chain ip filter FORWARD \{ type filter hook forward/);
   t.is(commands.length, 3);
 });
 
 test('a chain that accepts is left alone, one that ends in a rejection is not', (t) => {
   const lets = chain('accept', 'iifname "lo" counter packets 0 bytes 0 accept # handle 3');
-  t.deepEqual(passCommands([{ ...FORWARD, text: lets }]), []);
+  t.deepEqual(allowCommands([{ ...FORWARD, text: lets }]), []);
   for (const end of ['reject with icmp host-prohibited', 'drop', 'xt target "REJECT"']) {
     const text = chain('accept', `counter packets 0 bytes 0 ${end} # handle 3`);
-    t.is(passCommands([{ ...FORWARD, text }]).length, 2, end);
+    t.is(allowCommands([{ ...FORWARD, text }]).length, 2, end);
   }
 });
 
 test('input chains need no rules, and those of earlier versions are removed', (t) => {
   const text = chain('drop', 'iifname "sw-*" ip daddr 169.254.64.1 accept # handle 4');
-  t.deepEqual(passCommands([{ ...INPUT, policy: 'drop' }]), []);
-  t.deepEqual(foreignWarnings([{ ...INPUT, family: 'inet', policy: 'drop' }]), []);
-  t.deepEqual(unpassCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
+  t.deepEqual(allowCommands([{ ...INPUT, policy: 'drop' }]), []);
+  t.deepEqual(firewallWarnings([{ ...INPUT, family: 'inet', policy: 'drop' }]), []);
+  t.deepEqual(revokeCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
 });
 
 test('ip6tables gets rules of its own', (t) => {
   const six = { ...FORWARD, family: 'ip6', policy: 'drop' };
-  t.deepEqual(passCommands([six, { ...six, name: 'INPUT', hook: 'input' }]), [
+  t.deepEqual(allowCommands([six, { ...six, name: 'INPUT', hook: 'input' }]), [
     'insert rule ip6 filter FORWARD iifname "sw-*" counter accept',
     'insert rule ip6 filter FORWARD oifname "sw-*" counter accept',
   ]);
-  t.deepEqual(unpassCommands([{ ...six, text: chain('drop', ...OURS) }]), [
+  t.deepEqual(revokeCommands([{ ...six, text: chain('drop', ...OURS) }]), [
     'delete rule ip6 filter FORWARD handle 7',
     'delete rule ip6 filter FORWARD handle 8',
   ]);
   const listing = '-P INPUT DROP\n-P FORWARD DROP\n';
-  t.is(legacyPassCommands(listing, undefined, 'ip6').length, 2);
-  t.is(legacyPassCommands(listing).length, 2);
+  t.is(legacyAllowCommands(listing, undefined, 'ip6').length, 2);
+  t.is(legacyAllowCommands(listing).length, 2);
 });
 
-test('unpassCommands() takes away our rules and no others', (t) => {
+test('revokeCommands() takes away our rules and no others', (t) => {
   const text = chain('drop', 'iifname "sw-x" accept # handle 3', ...OURS);
-  t.deepEqual(unpassCommands([{ ...FORWARD, policy: 'drop', text }]), [
+  t.deepEqual(revokeCommands([{ ...FORWARD, policy: 'drop', text }]), [
     'delete rule ip filter FORWARD handle 7',
     'delete rule ip filter FORWARD handle 8',
   ]);
-  t.deepEqual(unpassCommands([{ ...FORWARD, family: 'inet', text }]), []);
+  t.deepEqual(revokeCommands([{ ...FORWARD, family: 'inet', text }]), []);
 });
 
 test('native nftables is the administrator’s: what to do is said, until it is done', (t) => {
@@ -180,11 +180,11 @@ test('native nftables is the administrator’s: what to do is said, until it is 
     policy: 'drop',
     text: '',
   };
-  t.deepEqual(passCommands([fwd]), []);
-  t.deepEqual(foreignWarnings([fwd, { ...FORWARD, policy: 'drop' }]), [
+  t.deepEqual(allowCommands([fwd]), []);
+  t.deepEqual(firewallWarnings([fwd, { ...FORWARD, policy: 'drop' }]), [
     'chain forwarding of table inet fw drops traffic of services (published ports and outbound traffic from containers do not work); run these commands, and add the rules to the file that defines the table: nft insert rule inet fw forwarding iifname "sw-*" accept; nft insert rule inet fw forwarding oifname "sw-*" accept',
   ]);
-  t.deepEqual(foreignWarnings([{ ...fwd, text: 'iifname "sw-*" accept' }]), []);
+  t.deepEqual(firewallWarnings([{ ...fwd, text: 'iifname "sw-*" accept' }]), []);
 });
 
 test('firewalld gets links that it has in no zone', (t) => {
@@ -199,7 +199,7 @@ test('firewalld gets links that it has in no zone', (t) => {
   const half = { zoned: ['shoal+'], zoneless: ['br-own'] };
   t.deepEqual(linksInZones([{ ...firewalld, text }], own), half);
   t.deepEqual(linksInZones([FORWARD], own), { zoned: [], zoneless: [] });
-  t.deepEqual(foreignWarnings([firewalld], own), []);
+  t.deepEqual(firewallWarnings([firewalld], own), []);
   t.deepEqual(zoneArguments('add', ['shoal+', 'br-own']), [
     '--zone=trusted',
     '--add-interface=shoal+',
@@ -209,25 +209,25 @@ test('firewalld gets links that it has in no zone', (t) => {
 
 test('iptables-legacy gets the same rules', (t) => {
   const bare = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n';
-  t.deepEqual(legacyPassCommands(bare), [
+  t.deepEqual(legacyAllowCommands(bare), [
     ['-I', 'FORWARD', '1', '-i', 'sw-+', '-j', 'ACCEPT'],
     ['-I', 'FORWARD', '1', '-o', 'sw-+', '-j', 'ACCEPT'],
   ]);
   const docker = `${bare}-A FORWARD -j DOCKER-USER\n`;
-  t.deepEqual(legacyPassCommands(docker)[0]?.slice(0, 3), ['-I', 'FORWARD', '2']);
+  t.deepEqual(legacyAllowCommands(docker)[0]?.slice(0, 3), ['-I', 'FORWARD', '2']);
   const user = `${bare}-N DOCKER-USER\n`;
-  t.deepEqual(legacyPassCommands(user).slice(2), [
+  t.deepEqual(legacyAllowCommands(user).slice(2), [
     ['-I', 'FORWARD', '1', '-i', 'sw-+', '-j', 'DOCKER-USER'],
     ['-I', 'FORWARD', '1', '-o', 'sw-+', '-j', 'DOCKER-USER'],
   ]);
   const jumps = `${user}-A FORWARD -o sw-+ -j DOCKER-USER\n-A FORWARD -i sw-+ -j DOCKER-USER\n`;
-  t.deepEqual(legacyPassCommands(jumps)[0], ['-I', 'FORWARD', '3', '-i', 'sw-+', '-j', 'ACCEPT']);
-  t.is(legacyUnpassCommands(jumps).length, 2);
+  t.deepEqual(legacyAllowCommands(jumps)[0], ['-I', 'FORWARD', '3', '-i', 'sw-+', '-j', 'ACCEPT']);
+  t.is(legacyRevokeCommands(jumps).length, 2);
   const done = `${docker}-A FORWARD -o sw-+ -j ACCEPT\n-A FORWARD -i sw-+ -j ACCEPT\n`;
-  t.deepEqual(legacyPassCommands(done), []);
-  t.deepEqual(legacyUnpassCommands(done), [
+  t.deepEqual(legacyAllowCommands(done), []);
+  t.deepEqual(legacyRevokeCommands(done), [
     ['-D', 'FORWARD', '-i', 'sw-+', '-j', 'ACCEPT'],
     ['-D', 'FORWARD', '-o', 'sw-+', '-j', 'ACCEPT'],
   ]);
-  t.deepEqual(legacyPassCommands('-P INPUT DROP\n-P FORWARD ACCEPT\n'), []);
+  t.deepEqual(legacyAllowCommands('-P INPUT DROP\n-P FORWARD ACCEPT\n'), []);
 });

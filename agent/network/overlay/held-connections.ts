@@ -4,11 +4,14 @@ import { addressIn, type Family, IPV4 } from '../model/family.ts';
 import type { NetworkSlice } from '../model/view.ts';
 
 /** Maps elements of the nftables set `knocks` to the ID of the service whose connections they hold. */
-export type Held = ReadonlyMap<string, string>;
+export type HeldServices = ReadonlyMap<string, string>;
 
-const NOTHING: Held = new Map();
-const addresses = { 4: new WeakMap<NetworkSlice, Held>(), 6: new WeakMap<NetworkSlice, Held>() };
-const ports = new WeakMap<NetworkSlice, Held>();
+const NOTHING: HeldServices = new Map();
+const addresses = {
+  4: new WeakMap<NetworkSlice, HeldServices>(),
+  6: new WeakMap<NetworkSlice, HeldServices>(),
+};
+const ports = new WeakMap<NetworkSlice, HeldServices>();
 
 /** Ready back-ends by service. */
 export function readyByService(
@@ -38,7 +41,7 @@ export function publishedKeys({ ports: published }: ServiceVip) {
 }
 
 /** Returns the VIPs on a network whose services have no ready backend and hold connections until one starts. */
-export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): Held {
+export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): HeldServices {
   return remembered(addresses[family.version], slice, (vip) => {
     const address = addressIn(family, vip);
     return address === '' ? [] : [address];
@@ -46,7 +49,7 @@ export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): Held 
 }
 
 /** Returns the published ports of services that are holding connections. `slice` is the ingress network. */
-export function heldPorts(slice: NetworkSlice | undefined): Held {
+export function heldPorts(slice: NetworkSlice | undefined): HeldServices {
   if (slice === undefined) return NOTHING;
   return remembered(ports, slice, (vip) =>
     publishedKeys(vip)
@@ -57,10 +60,10 @@ export function heldPorts(slice: NetworkSlice | undefined): Held {
 
 /** Memoizes the result per slice, because it is requested several times a second. */
 function remembered(
-  memo: WeakMap<NetworkSlice, Held>,
+  memo: WeakMap<NetworkSlice, HeldServices>,
   slice: NetworkSlice,
   keysOf: (vip: ServiceVip) => readonly string[],
-): Held {
+): HeldServices {
   const known = memo.get(slice);
   if (known !== undefined) return known;
   const held = heldBy(slice, keysOf);
@@ -68,7 +71,7 @@ function remembered(
   return held;
 }
 
-function heldBy(slice: NetworkSlice, keysOf: (vip: ServiceVip) => readonly string[]): Held {
+function heldBy(slice: NetworkSlice, keysOf: (vip: ServiceVip) => readonly string[]): HeldServices {
   const candidates = slice.vips.filter(({ hold }) => hold);
   if (candidates.length === 0) return NOTHING;
   const ready = readyByService(slice.endpoints);

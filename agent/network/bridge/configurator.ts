@@ -4,12 +4,12 @@ import { diffTable } from '../kernel/diff.ts';
 import { tableTransactions } from '../kernel/render.ts';
 import type { TableState } from '../kernel/state.ts';
 import {
-  type Attached,
+  type AttachedContainer,
+  type BridgeEndpoint,
   bridgePlan,
   interfacesOf,
   isDirect,
   linkPlan,
-  type Place,
   portFacts,
 } from './container.ts';
 import type { BridgeKernel } from './kernel.ts';
@@ -23,11 +23,11 @@ import {
 } from './links.ts';
 import { hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
-import { BRIDGE_SHAPE, bridgeTable, strandedFlows } from './table.ts';
+import { BRIDGE_SHAPE, bridgeTable, staleUdpFlows } from './table.ts';
 import type { HostNetwork } from './types.ts';
 
 /** Applies networks and container attachments to the kernel. Calls must not run concurrently. */
-export class BridgeWirer {
+export class BridgeConfigurator {
   readonly #kernel: BridgeKernel;
   readonly #log: Log;
   readonly #allowDirectRouting: boolean;
@@ -37,7 +37,7 @@ export class BridgeWirer {
   #table: TableState | undefined;
   #prepared = false;
   #warnings: readonly string[] = [];
-  #told: ReadonlySet<string> = new Set();
+  #loggedWarnings: ReadonlySet<string> = new Set();
 
   constructor(kernel: BridgeKernel, log: Log, allowDirectRouting: boolean) {
     this.#allowDirectRouting = allowDirectRouting;
@@ -57,13 +57,13 @@ export class BridgeWirer {
     return this.#bridged.has(networkId);
   }
 
-  async makeBridge(network: HostNetwork, state: HostState): Promise<void> {
-    await this.#mendBridge(network, state);
-    await this.passForeign();
+  async createBridge(network: HostNetwork, state: HostState): Promise<void> {
+    await this.#repairBridge(network, state);
+    await this.allowInFirewalls();
   }
 
   /** Creates the parent VLAN link of a macvlan or ipvlan network, unless it exists. */
-  async makeParent(network: HostNetwork, { devices }: HostState): Promise<void> {
+  async createParent(network: HostNetwork, { devices }: HostState): Promise<void> {
     const { parent, vlan } = parentOptions(network);
     if (vlan === undefined || devices.has(parent)) return;
     await this.#kernel.run(vlanCommands(parent, vlan, network.id));
@@ -83,11 +83,11 @@ export class BridgeWirer {
     const { bridges } = await this.#kernel.read();
     if (bridges.get(name)?.networkId !== network.id) return;
     await this.#kernel.undo([`link del ${name}`]);
-    await this.#kernel.leaveForeign(name);
+    await this.#kernel.removeFromFirewalls(name);
   }
 
   /** Creates a container's namespace and all of its links. */
-  async wire(container: Attached): Promise<void> {
+  async attach(container: AttachedContainer): Promise<void> {
     const { attachment, places } = container;
     const namespace = namespaceOf(attachment);
     const plans = places.map((place) => linkPlan(attachment.containerId, place));
@@ -95,30 +95,30 @@ export class BridgeWirer {
       ...(attachment.sharedNamespace === undefined ? [`netns add ${namespace}`] : []),
       ...plans.flatMap((plan) => linkCommands(plan, namespace)),
     ]);
-    await this.#kernel.wire(namespace, commandsOf(container));
+    await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
   /** Adds one link to a container that may be running, and updates its routes for all of its networks. */
-  async join(container: Attached, place: Place): Promise<void> {
+  async join(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
     const { attachment } = container;
     const namespace = namespaceOf(attachment);
     await this.#kernel.run(linkCommands(linkPlan(attachment.containerId, place), namespace));
-    await this.#kernel.wire(namespace, commandsOf(container));
+    await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
-  async part(container: Attached, place: Place): Promise<void> {
+  async leave(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
     const namespace = namespaceOf(container.attachment);
-    if (isDirect(place)) await this.#removeInside(namespace, [place]);
+    if (isDirect(place)) await this.#removeContainerLink(namespace, [place]);
     else await this.#kernel.undo([`link del ${hostLinkOf(place.endpoint.endpointId)}`]);
-    await this.#kernel.wire(namespace, commandsOf(container));
+    await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
-  async unwire({ attachment, places }: Attached): Promise<void> {
+  async detach({ attachment, places }: AttachedContainer): Promise<void> {
     // The kernel destroys a namespace asynchronously. Until then, these links would answer for addresses that may be
     // reassigned.
     const inside = places.filter(isDirect);
     if (inside.length > 0) {
-      await this.#removeInside(namespaceOf(attachment), inside);
+      await this.#removeContainerLink(namespaceOf(attachment), inside);
     }
     if (attachment.sharedNamespace !== undefined) {
       const links = places.map(({ endpoint }) => `link del ${hostLinkOf(endpoint.endpointId)}`);
@@ -130,9 +130,9 @@ export class BridgeWirer {
     ]);
   }
 
-  async #removeInside(namespace: string, places: readonly Place[]): Promise<void> {
+  async #removeContainerLink(namespace: string, places: readonly BridgeEndpoint[]): Promise<void> {
     const lines = places.map(({ endpoint }) => `link del ${endpoint.interfaceName}`);
-    await this.#kernel.wire(namespace, lines).catch((error) => {
+    await this.#kernel.configureContainer(namespace, lines).catch((error) => {
       // Usually the namespace was deleted manually, together with its links.
       this.#log.warn('failed to remove the network interfaces of a container', {
         error: messageOf(error),
@@ -141,7 +141,7 @@ export class BridgeWirer {
   }
 
   /** Updates the nftables table for the current bridges and these containers. */
-  async applyTable(containers: readonly Attached[]): Promise<void> {
+  async applyTable(containers: readonly AttachedContainer[]): Promise<void> {
     const bridges = [...this.#bridged.values()].map((network) => {
       const { masquerade, gatewayModes, trustedInterfaces } = bridgeOptions(network);
       return {
@@ -161,30 +161,30 @@ export class BridgeWirer {
     this.#table = undefined; // The state is unknown until the update succeeds.
     await this.#kernel.applyTable(
       tableTransactions(BRIDGE_SHAPE, wanted, change, 0),
-      strandedFlows(before, wanted),
+      staleUdpFlows(before, wanted),
     );
     this.#table = wanted;
   }
 
   /** Reconciles the kernel with the given networks and containers. Links that are already correct are not touched. */
-  async mend(
+  async reconcile(
     state: HostState,
     networks: readonly HostNetwork[],
-    containers: readonly Attached[],
+    containers: readonly AttachedContainer[],
   ): Promise<void> {
     this.#table = state.table;
     this.#prepared = false; // The host's sysctls may have been reloaded.
     for (const network of networks) {
-      await this.#mendBridge(network, state).catch((error) => {
+      await this.#repairBridge(network, state).catch((error) => {
         // Continue with the other networks. The next attach to this one retries and reports the error.
         const reason = messageOf(error);
         this.#log.error('failed to create a bridge', { network: network.name, error: reason });
         this.#bridged.delete(network.id);
       });
     }
-    if (networks.length > 0) await this.passForeign();
+    if (networks.length > 0) await this.allowInFirewalls();
     const namespaces = new Set(await this.#kernel.namespaces());
-    await this.#mendLinks(state, containers, namespaces);
+    await this.#repairLinks(state, containers, namespaces);
     const known = new Set(networks.map(({ id }) => id));
     const strays = [...state.bridges].filter(
       ([, { networkId }]) => networkId !== '' && !known.has(networkId),
@@ -202,7 +202,7 @@ export class BridgeWirer {
     }
   }
 
-  async #mendBridge(network: HostNetwork, state: HostState): Promise<void> {
+  async #repairBridge(network: HostNetwork, state: HostState): Promise<void> {
     if (!this.#prepared) await this.#kernel.prepare();
     this.#prepared = true;
     const plan = bridgePlan(network);
@@ -211,9 +211,9 @@ export class BridgeWirer {
     this.#bridged.set(network.id, network);
   }
 
-  async #mendLinks(
+  async #repairLinks(
     state: HostState,
-    containers: readonly Attached[],
+    containers: readonly AttachedContainer[],
     namespaces: ReadonlySet<string>,
   ): Promise<void> {
     const found = new Map(state.links.map((link) => [link.name, link]));
@@ -247,22 +247,22 @@ export class BridgeWirer {
   }
 
   /** Lets bridge traffic through other tools' firewalls, which can be installed or reloaded at any time. */
-  async passForeign(): Promise<void> {
+  async allowInFirewalls(): Promise<void> {
     const bridges = [...this.#bridged.values()].map((network) => bridgePlan(network).name);
     const warnings = await this.#kernel
-      .passForeign(bridges)
+      .allowInFirewalls(bridges)
       .catch((error) => [`cannot check for third-party firewall rules: ${messageOf(error)}`]);
     this.#warn(warnings);
   }
 
   #warn(warnings: readonly string[]): void {
-    for (const warning of warnings) if (!this.#told.has(warning)) this.#log.warn(warning);
-    this.#told = new Set([...this.#told, ...warnings]);
+    for (const warning of warnings) if (!this.#loggedWarnings.has(warning)) this.#log.warn(warning);
+    this.#loggedWarnings = new Set([...this.#loggedWarnings, ...warnings]);
     this.#warnings = warnings;
   }
 }
 
-function commandsOf(container: Attached): string[] {
+function commandsOf(container: AttachedContainer): string[] {
   const isShared = container.attachment.sharedNamespace !== undefined;
   return containerCommands(interfacesOf(container), isShared);
 }

@@ -9,44 +9,51 @@ import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
 /** Number of failed rounds after which `attach` rejects. */
 const ATTACH_ROUNDS = 3;
 
-export type TaskWirerDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
+export type TaskAttacherDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
 
 /** Callbacks for tasks that could not be attached. */
-export type WirerEnds = Readonly<{
+export type AttachFailureHandlers = Readonly<{
   /** Requests another round to retry a failed task. */
-  again(): void;
+  retry(): void;
   /** Abandons a task and removes everything that was created for it. */
-  giveUp(entry: Entry): void;
+  abandon(entry: Entry): void;
 }>;
 
 /** Sets up the container side of links and resolves pending `attach` calls. Only one round can use it at a time. */
-export class TaskWirer {
-  readonly #deps: TaskWirerDeps;
+export class TaskAttacher {
+  readonly #deps: TaskAttacherDeps;
   readonly #tasks: TaskTable;
   readonly #namespaces: Namespaces;
-  readonly #ends: WirerEnds;
+  readonly #onFailure: AttachFailureHandlers;
 
-  constructor(deps: TaskWirerDeps, tasks: TaskTable, namespaces: Namespaces, ends: WirerEnds) {
+  constructor(
+    deps: TaskAttacherDeps,
+    tasks: TaskTable,
+    namespaces: Namespaces,
+    ends: AttachFailureHandlers,
+  ) {
     this.#deps = deps;
     this.#tasks = tasks;
     this.#namespaces = namespaces;
-    this.#ends = ends;
+    this.#onFailure = ends;
   }
 
   /** Creates the links of new tasks and recreates links that have disappeared. */
-  async wire(settings: HostSettings, verifying: boolean): Promise<void> {
+  async attachPending(settings: HostSettings, verifying: boolean): Promise<void> {
     const { kernel, hostNamespace } = this.#deps;
     const todo: { entry: Entry; plan: ContainerPlan }[] = [];
     for (const entry of this.#tasks.all()) {
       const plan = await this.#planOf(entry, settings, verifying);
       if (plan === undefined) continue;
       const whole = plan.interfaces.every((link) => this.#namespaces.peerLink(link) !== undefined);
-      if (entry.state === 'making' || !whole) todo.push({ entry, plan });
+      if (entry.state === 'attaching' || !whole) todo.push({ entry, plan });
     }
     if (todo.length === 0) return;
     // This includes tasks under repair. A new namespace does not help a running container, but it is harmless.
-    await kernel.makeNamespaces(todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])));
-    const problems = await kernel.wire(
+    await kernel.createNamespaces(
+      todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])),
+    );
+    const problems = await kernel.configureContainers(
       todo.map(({ plan }) => ({
         namespace: plan.namespace,
         lines: containerCommands(plan, hostNamespace),
@@ -56,11 +63,11 @@ export class TaskWirer {
     for (const [index, { entry, plan }] of todo.entries()) {
       const problem = problems[index];
       if (problem !== undefined) {
-        await this.#notWired(entry, plan, problem);
+        await this.#attachFailed(entry, plan, problem);
         continue;
       }
-      if (entry.state === 'broken') entry.state = 'wired';
-      this.#namespaces.noteLinks(plan);
+      if (entry.state === 'broken') entry.state = 'attached';
+      this.#namespaces.recordLinks(plan);
       for (const { peer, peerNamespace } of plan.interfaces) {
         if (peerNamespace === undefined) direct.push(peer);
       }
@@ -69,17 +76,17 @@ export class TaskWirer {
   }
 
   /** Resolves the `attach` calls of tasks that are now attached, and rejects those of tasks that keep failing. */
-  answer(good: boolean, fault: string): void {
+  resolveWaiters(good: boolean, fault: string): void {
     for (const entry of this.#tasks.all()) {
       const { plan } = entry;
       if (plan === undefined || entry.waiters.size === 0) continue;
       const up = plan.interfaces.every((link) => this.#namespaces.peerLink(link)?.up === true);
       // Without the host's rules, there is no DNS, egress or port publishing.
-      if (entry.state === 'making' && up && this.#namespaces.hostState !== undefined) {
-        entry.state = 'wired';
+      if (entry.state === 'attaching' && up && this.#namespaces.hostState !== undefined) {
+        entry.state = 'attached';
       }
-      if (entry.state === 'wired' && entry.wiring !== undefined) {
-        for (const waiter of entry.waiters) waiter.resolve(entry.wiring);
+      if (entry.state === 'attached' && entry.networking !== undefined) {
+        for (const waiter of entry.waiters) waiter.resolve(entry.networking);
         entry.waiters.clear();
       } else if (!good) {
         this.#failOnce(entry, `failed to update overlay networks: ${fault}`);
@@ -95,7 +102,7 @@ export class TaskWirer {
   ): Promise<ContainerPlan | undefined> {
     const known = entry.task.attachments.every(({ networkId }) => this.#namespaces.has(networkId));
     if (!known || (entry.state === 'broken' && !verifying)) return undefined;
-    if (entry.plan !== undefined && entry.state !== 'making') return entry.plan;
+    if (entry.plan !== undefined && entry.state !== 'attaching') return entry.plan;
     try {
       await this.#tasks.plan(entry, {
         slices: this.#namespaces.slices(),
@@ -105,15 +112,15 @@ export class TaskWirer {
       });
       return entry.plan;
     } catch (error) {
-      this.#refuse(entry, error);
+      this.#reject(entry, error);
       return undefined;
     }
   }
 
-  async #notWired(entry: Entry, plan: ContainerPlan, problem: string): Promise<void> {
+  async #attachFailed(entry: Entry, plan: ContainerPlan, problem: string): Promise<void> {
     const { kernel, log } = this.#deps;
     log.warn('failed to attach a container to its networks', { task: entry.task.taskId, problem });
-    if (entry.state !== 'making') {
+    if (entry.state !== 'attaching') {
       entry.state = 'broken';
       return;
     }
@@ -124,21 +131,21 @@ export class TaskWirer {
 
   #failOnce(entry: Entry, problem: string): void {
     entry.failures += 1;
-    this.#ends.again();
+    this.#onFailure.retry();
     if (entry.failures < ATTACH_ROUNDS) return;
     const { taskId } = entry.task;
-    this.#refuse(
+    this.#reject(
       entry,
       new ShoalError('unavailable', `cannot set up networking for task ${taskId}: ${problem}`),
     );
   }
 
   /** Handles a task that cannot be attached. A new task is removed completely. A running task is left as it is. */
-  #refuse(entry: Entry, error: unknown): void {
+  #reject(entry: Entry, error: unknown): void {
     const { taskId } = entry.task;
-    if (entry.state === 'making') {
+    if (entry.state === 'attaching') {
       this.#tasks.delete(taskId);
-      this.#ends.giveUp(entry);
+      this.#onFailure.abandon(entry);
     } else {
       entry.state = 'broken';
       this.#deps.log.warn('failed to restore the network attachments of a task', {

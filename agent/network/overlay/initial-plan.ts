@@ -7,7 +7,7 @@ import { EGRESS_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
  * Returns the plan for the host's namespace before the first view arrives. Networks and published ports left by the
  * previous shoald process are assumed to be correct and are kept. Containers without networks are planned as usual.
  */
-export function keepUnseen(
+export function planBeforeFirstView(
   actual: NamespaceState,
   planned: NamespaceState,
   egressPool: string,

@@ -9,22 +9,22 @@ import { BRIDGE_TABLE, HOST_INNER_ADDRESS, HOST_LINK_PREFIX, HOST_TABLE } from '
 // Shoal's own table still filters the traffic that these firewalls accept.
 
 /** Netfilter hooks at which another firewall can block Shoal's traffic. */
-export type ForeignHook = 'forward' | 'input';
+export type FirewallHook = 'forward' | 'input';
 
 /** A base chain of another tool. */
-export type ForeignChain = Readonly<{
+export type FirewallChain = Readonly<{
   family: string;
   table: string;
   name: string;
-  hook: ForeignHook;
+  hook: FirewallHook;
   policy: string;
 }>;
 
 /** A base chain with its listing. For firewalld, `text` is the listing of the whole table. */
-export type ForeignFilter = ForeignChain & Readonly<{ text: string }>;
+export type FirewallFilter = FirewallChain & Readonly<{ text: string }>;
 
 /** Shoal's links that a firewall must allow. Each pattern is an interface name or a prefix that ends in `*`. */
-export type OwnLinks = Readonly<{
+export type ManagedLinks = Readonly<{
   patterns: readonly string[];
   /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
   legacyDnsAddress: string;
@@ -33,7 +33,7 @@ export type OwnLinks = Readonly<{
 }>;
 
 /** The links of the cluster's overlay networks. */
-export const OVERLAY_LINKS: OwnLinks = {
+export const OVERLAY_LINKS: ManagedLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
   legacyDnsAddress: HOST_INNER_ADDRESS,
   of: 'services',
@@ -51,10 +51,10 @@ const IPTABLES_FAMILIES = ['ip', 'ip6'] as const;
 export type IptablesFamily = (typeof IPTABLES_FAMILIES)[number];
 
 type Match = Readonly<{ nft: string; legacy: readonly string[] }>;
-type Hooked = Readonly<{ family: string; hook: ForeignHook }>;
+type Hooked = Readonly<{ family: string; hook: FirewallHook }>;
 
 function matchesOf(
-  { patterns, legacyDnsAddress }: OwnLinks,
+  { patterns, legacyDnsAddress }: ManagedLinks,
   { family, hook }: Hooked,
 ): readonly Match[] {
   return patterns.flatMap((pattern) => {
@@ -74,7 +74,7 @@ function matchesOf(
 }
 
 /** Returns the base chains that could block Shoal's traffic, from the output of `nft -j list chains`. */
-export function foreignChains(json: string): ForeignChain[] {
+export function firewallChains(json: string): FirewallChain[] {
   const { nftables = [] } = JSON.parse(json) as {
     nftables?: { chain?: Record<string, unknown> }[];
   };
@@ -111,7 +111,7 @@ export function userChains(json: string): IptablesFamily[] {
 }
 
 /** Returns the `nft` command that lists a chain's rules, or undefined if the chain cannot block Shoal's traffic. */
-export function listCommand(chain: ForeignChain): string | undefined {
+export function listCommand(chain: FirewallChain): string | undefined {
   const { family, table, name, policy } = chain;
   if (table === FIREWALLD_TABLE) return `list table ${family} ${table}`;
   if (!isIptables(chain) && policy !== 'drop') return undefined;
@@ -122,15 +122,15 @@ export function listCommand(chain: ForeignChain): string | undefined {
  * Returns the `nft` commands that make iptables' FORWARD chains send Shoal's traffic through DOCKER-USER and then
  * accept it. The listings in `filters` must include rule handles.
  */
-export function passCommands(
-  filters: readonly ForeignFilter[],
+export function allowCommands(
+  filters: readonly FirewallFilter[],
   userFamilies: readonly string[] = [],
   own = OVERLAY_LINKS,
 ): string[] {
   const forward = filters.filter((filter) => isIptables(filter) && filter.hook === 'forward');
   const commands = forward.flatMap((filter) => {
     const rules = rulesOf(filter.text);
-    const plan = passPlan(
+    const plan = allowPlan(
       rules.map(({ text }) => text),
       matchesOf(own, filter).map(({ nft }) => ({
         accept: `${nft} accept`,
@@ -139,7 +139,7 @@ export function passCommands(
       {
         generalJump: USER_JUMP,
         userChain: userFamilies.includes(filter.family),
-        isInTheWay: isInTheWay(filter),
+        isInTheWay: blocksTraffic(filter),
       },
     );
     const handle = plan.after === undefined ? undefined : rules[plan.after]?.handle;
@@ -165,8 +165,8 @@ export function passCommands(
   return [...commands, ...made];
 }
 
-/** Returns the `nft` commands that remove the rules added by `passCommands`. */
-export function unpassCommands(filters: readonly ForeignFilter[], own = OVERLAY_LINKS): string[] {
+/** Returns the `nft` commands that remove the rules added by `allowCommands`. */
+export function revokeCommands(filters: readonly FirewallFilter[], own = OVERLAY_LINKS): string[] {
   return filters.filter(isIptables).flatMap((filter) => {
     const rules = new Set(
       matchesOf(own, filter).flatMap(({ nft }) => [`${nft} accept`, `${nft} ${USER_JUMP}`]),
@@ -182,7 +182,7 @@ export function unpassCommands(filters: readonly ForeignFilter[], own = OVERLAY_
 /**
  * Returns the `iptables-legacy` or `ip6tables-legacy` arguments for each missing rule. `listing` is the output of `-S`.
  */
-export function legacyPassCommands(
+export function legacyAllowCommands(
   listing: string,
   own = OVERLAY_LINKS,
   family: IptablesFamily = 'ip',
@@ -191,7 +191,7 @@ export function legacyPassCommands(
   const prefix = '-A FORWARD ';
   const rules = lines.flatMap((line) => (line.startsWith(prefix) ? line.slice(prefix.length) : []));
   const drops = rules.some((rule) => / -j (DROP|REJECT)\b/.test(` ${rule}`));
-  const plan = passPlan(
+  const plan = allowPlan(
     rules,
     matchesOf(own, { family, hook: 'forward' }).map(({ legacy }) => ({
       accept: `${legacy.join(' ')} -j ACCEPT`,
@@ -213,8 +213,8 @@ export function legacyPassCommands(
   return [...plan.accepts.map(insert(place)), ...plan.jumps.map(insert(1))];
 }
 
-/** Returns the arguments that remove the rules added by `legacyPassCommands`. */
-export function legacyUnpassCommands(
+/** Returns the arguments that remove the rules added by `legacyAllowCommands`. */
+export function legacyRevokeCommands(
   listing: string,
   own = OVERLAY_LINKS,
   family: IptablesFamily = 'ip',
@@ -231,7 +231,7 @@ export function legacyUnpassCommands(
   });
 }
 
-type PassPlan = Readonly<{
+type AllowPlan = Readonly<{
   /** Missing accept rules. They are inserted after the rule at index `after`, or at the top if that is undefined. */
   accepts: readonly string[];
   after: number | undefined;
@@ -243,11 +243,11 @@ type PassPlan = Readonly<{
  * Returns the rules that one chain lacks. DOCKER-USER takes effect only if the jump precedes Shoal's accept rules. An
  * existing unconditional jump is sufficient if it comes first.
  */
-function passPlan(
+function allowPlan(
   rules: readonly string[],
   own: readonly Readonly<{ accept: string; jump: string }>[],
   known: Readonly<{ generalJump: string; userChain: boolean; isInTheWay: boolean }>,
-): PassPlan {
+): AllowPlan {
   const accepts = new Set(own.map(({ accept }) => accept));
   const jumps = new Set(own.map(({ jump }) => jump));
   const firstAccept = rules.findIndex((rule) => accepts.has(rule));
@@ -267,7 +267,10 @@ function passPlan(
  * Returns a warning for each native nftables chain that drops Shoal's traffic, since Shoal does not modify those
  * chains.
  */
-export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY_LINKS): string[] {
+export function firewallWarnings(
+  filters: readonly FirewallFilter[],
+  own = OVERLAY_LINKS,
+): string[] {
   const warnings = filters.flatMap((filter) => {
     const { family, table, name, hook, text } = filter;
     if (hook !== 'forward' || isIptables(filter) || table === FIREWALLD_TABLE) return [];
@@ -289,7 +292,7 @@ export function foreignWarnings(filters: readonly ForeignFilter[], own = OVERLAY
  * empty if firewalld is not running.
  */
 export function linksInZones(
-  filters: readonly ForeignFilter[],
+  filters: readonly FirewallFilter[],
   { patterns } = OVERLAY_LINKS,
 ): { zoned: string[]; zoneless: string[] } {
   const firewalld = filters.find(({ table }) => table === FIREWALLD_TABLE);
@@ -319,11 +322,11 @@ function names(text: string, pattern: string): boolean {
   return text.includes(`"${pattern.replace('*', '')}`);
 }
 
-function isIptables({ family, table, name, hook }: ForeignChain): boolean {
+function isIptables({ family, table, name, hook }: FirewallChain): boolean {
   return (family === 'ip' || family === 'ip6') && table === 'filter' && name === hook.toUpperCase();
 }
 
-function isInTheWay({ policy, text }: ForeignFilter): boolean {
+function blocksTraffic({ policy, text }: FirewallFilter): boolean {
   return policy === 'drop' || /\b(drop|reject|REJECT)\b/.test(text.replace(/policy \w+;/, ''));
 }
 

@@ -1,21 +1,21 @@
 import { readFile } from 'node:fs/promises';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import {
-  type ForeignFilter,
+  allowCommands,
+  type FirewallFilter,
+  firewallChains,
   firewalldWarning,
-  foreignChains,
-  foreignWarnings,
+  firewallWarnings,
   type IptablesFamily,
-  legacyPassCommands,
-  legacyUnpassCommands,
+  legacyAllowCommands,
+  legacyRevokeCommands,
   linksInZones,
   listCommand,
-  type OwnLinks,
-  passCommands,
-  unpassCommands,
+  type ManagedLinks,
+  revokeCommands,
   userChains,
   zoneArguments,
-} from '../foreign.ts';
+} from '../firewalls.ts';
 import { run } from './run.ts';
 import { oneLine } from './shells.ts';
 
@@ -28,18 +28,18 @@ const LEGACY: readonly Readonly<{ family: IptablesFamily; tool: string; tables: 
 ];
 
 /** Lets Shoal's traffic through other tools' firewalls. Returns warnings about those that still block it. */
-export async function passForeignFilters(own: OwnLinks): Promise<readonly string[]> {
+export async function allowInFirewalls(own: ManagedLinks): Promise<readonly string[]> {
   const chains = await listChains();
-  const filters = await foreignFilters(chains);
-  await nft(passCommands(filters, userChains(chains), own));
-  await legacy((rules, family) => legacyPassCommands(rules, own, family));
-  return [...(await passFirewalld(filters, own)), ...foreignWarnings(filters, own)];
+  const filters = await firewallFilters(chains);
+  await nft(allowCommands(filters, userChains(chains), own));
+  await legacy((rules, family) => legacyAllowCommands(rules, own, family));
+  return [...(await allowInFirewalld(filters, own)), ...firewallWarnings(filters, own)];
 }
 
-export async function removeFromForeignFilters(own: OwnLinks): Promise<void> {
-  const filters = await foreignFilters(await listChains());
-  await nft(unpassCommands(filters, own));
-  await legacy((rules, family) => legacyUnpassCommands(rules, own, family));
+export async function removeFromFirewalls(own: ManagedLinks): Promise<void> {
+  const filters = await firewallFilters(await listChains());
+  await nft(revokeCommands(filters, own));
+  await legacy((rules, family) => legacyRevokeCommands(rules, own, family));
   const { zoned } = linksInZones(filters, own);
   if (zoned.length > 0) await firewallCmd(zoneArguments('remove', zoned));
 }
@@ -48,9 +48,9 @@ export async function removeFromForeignFilters(own: OwnLinks): Promise<void> {
  * Adds Shoal's links to a zone in firewalld's runtime configuration. The permanent configuration is left to the
  * administrator.
  */
-async function passFirewalld(
-  filters: readonly ForeignFilter[],
-  own: OwnLinks,
+async function allowInFirewalld(
+  filters: readonly FirewallFilter[],
+  own: ManagedLinks,
 ): Promise<readonly string[]> {
   const { zoneless } = linksInZones(filters, own);
   if (zoneless.length === 0) return [];
@@ -70,9 +70,9 @@ async function firewallCmd(args: readonly string[]): Promise<string | undefined>
 
 export const listChains = () => output('nft', ['-j', 'list', 'chains']);
 
-async function foreignFilters(chains: string): Promise<ForeignFilter[]> {
-  const filters: ForeignFilter[] = [];
-  for (const chain of foreignChains(chains)) {
+async function firewallFilters(chains: string): Promise<FirewallFilter[]> {
+  const filters: FirewallFilter[] = [];
+  for (const chain of firewallChains(chains)) {
     const command = listCommand(chain);
     if (command === undefined) continue;
     filters.push({ ...chain, text: await output('nft', ['-a', ...command.split(' ')]) });

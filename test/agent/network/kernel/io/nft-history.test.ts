@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { removeOldHistory } from '../../../../../agent/network/kernel/io/old-history.ts';
+import { removeOldHistory } from '../../../../../agent/network/kernel/io/nft-history.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'old-history-'));
