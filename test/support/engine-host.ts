@@ -14,7 +14,6 @@ import type { HostCheck } from '../../agent/api/doctor/types.ts';
 import { ControlAccess } from '../../agent/api/engine/control-access.ts';
 import type { EngineDeps } from '../../agent/api/engine/deps.ts';
 import { type Dispatch, engineDispatch } from '../../agent/api/engine/dispatch.ts';
-import type { Reply } from '../../agent/api/engine/http.ts';
 import { watchRequest } from '../../agent/api/engine/io/control-client.ts';
 import { processTable } from '../../agent/api/engine/io/process-table.ts';
 import { EngineServer } from '../../agent/api/engine/io/server.ts';
@@ -28,6 +27,7 @@ import type {
   ObjectKind,
   ObjectOf,
 } from '../../agent/api/engine/types.ts';
+import type { Reply } from '../../agent/api/http/http.ts';
 import { type RelayedCall, relayedRoutes } from '../../agent/api/relay/relayed-routes.ts';
 import { taskRoutes } from '../../agent/api/relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-routes.ts';

@@ -16,7 +16,7 @@ import type { Definition } from '../../../shared/gen/buildkit/ops.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { BuildEvent, Builder, BuildRequest, Built, Origin } from '../../builder/types.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
-import { notSupported } from '../engine/http.ts';
+import { notSupported } from '../http/http.ts';
 import { Arrivals } from './arrivals.ts';
 import { buildStatus } from './build-status.ts';
 import { answerCall } from './calls.ts';

@@ -2,7 +2,7 @@ import { parseReference } from '../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Exporter } from '../../../shared/gen/buildkit/control.ts';
 import type { Annotation } from '../../builder/types.ts';
-import { notSupported } from '../engine/http.ts';
+import { notSupported } from '../http/http.ts';
 
 const TYPES = ['moby', 'image', 'local', 'tar', 'docker', 'oci'] as const;
 

@@ -1,8 +1,8 @@
 import { isObject } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { buildLimits } from '../../builder/limits.ts';
 import type { BuildRequest } from '../../builder/types.ts';
-import { buildLimits } from '../engine/build/limits.ts';
-import { notSupported } from '../engine/http.ts';
+import { notSupported } from '../http/http.ts';
 import type { Call } from './calls.ts';
 import { booleanOption } from './exporter-options.ts';
 

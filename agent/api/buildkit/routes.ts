@@ -1,5 +1,5 @@
-import { HttpError } from '../engine/http.ts';
-import type { Route } from '../engine/router.ts';
+import { HttpError } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
 
 /** Rejects requests to these paths that do not upgrade to HTTP/2. `io/door.ts` serves the requests that do. */
 export const buildkitRoutes: readonly Route[] = ['POST /session', 'POST /grpc'].map((pattern) => [

@@ -15,7 +15,7 @@ import {
 } from '../access/browser.ts';
 import { revalidate } from '../access/revalidate.ts';
 import { type Dispatch, engineDispatch, type RawRequest } from '../engine/dispatch.ts';
-import { type Call, errorAnswer, HttpError, json, type Reply } from '../engine/http.ts';
+import { type Call, errorAnswer, HttpError, json, type Reply } from '../http/http.ts';
 
 /** The dashboard URL of another manager. */
 export type OtherDashboard = Readonly<{ nodeId: string; url: string }>;

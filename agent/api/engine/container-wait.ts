@@ -1,6 +1,6 @@
 import type { EventBus } from '../../containers/events/events.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 const CONDITIONS = ['', 'not-running', 'next-exit', 'removed'];
 

@@ -2,9 +2,10 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
-import { HttpError, rpcError } from './http.ts';
+import type { Reads } from '../http/http.ts';
+import { HttpError, rpcError } from '../http/http.ts';
 import { LOCKED, NOT_A_MANAGER } from './swarm-words.ts';
-import type { ControlClient, Membership, ObjectKind, Reads } from './types.ts';
+import type { ControlClient, Membership, ObjectKind } from './types.ts';
 
 const WORKER =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";

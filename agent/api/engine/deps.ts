@@ -27,7 +27,10 @@ import type { HostCheck } from '../doctor/types.ts';
 import type { ControlAccess } from './control-access.ts';
 import type { HostFacts, Membership, ProcessTable } from './types.ts';
 
-/** Dependencies through which the Engine API reads and changes state. */
+/**
+ * All dependencies through which the Engine API reads and changes state. Only `routes/all.ts` takes the whole type. Each
+ * route file picks the fields that it uses.
+ */
 export type EngineDeps = Readonly<{
   membership: Membership;
   access: ControlAccess;

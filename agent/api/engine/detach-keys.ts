@@ -1,4 +1,4 @@
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /** ctrl-p, ctrl-q. */
 const DEFAULT = [16, 17];

@@ -1,8 +1,8 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isOutOfSpace } from '../../../shared/disk-errors.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
-import type { Call, Handler, Reply } from './http.ts';
-import type { Route } from './router.ts';
+import type { Call, Handler, Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
 
 type Deps = Readonly<{ disk: Pick<DiskMonitor, 'ensureHeadroom' | 'explained'>; clock: Clock }>;
 

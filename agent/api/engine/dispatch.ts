@@ -2,10 +2,10 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { parseExactJson } from '../../../shared/json-integers.ts';
 import { decodeJsonText } from '../../../shared/text.ts';
-import { type Call, errorAnswer, HttpError, isTrue, json, type Reply } from './http.ts';
+import { type Call, errorAnswer, HttpError, isTrue, json, type Reply } from '../http/http.ts';
+import { type Route, Router } from '../http/router.ts';
 import { MarkedReads } from './reads.ts';
 import { checkRoute } from './rights.ts';
-import { type Route, Router } from './router.ts';
 import { splitVersion } from './version.ts';
 
 /** An HTTP request as received by the server, before routing. */

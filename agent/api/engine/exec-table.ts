@@ -2,7 +2,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { ExecConfig, ExecProcess } from '../../containers/runtime/types.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /** An exec instance. Separate API requests create, start and inspect it. */
 export type Exec = {

@@ -1,6 +1,6 @@
 import { isObject } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /**
  * Filter values by filter name. An object must match every filter. Within a filter it must match any value, or all

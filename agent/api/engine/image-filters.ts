@@ -1,8 +1,8 @@
 import { familiarRepository, parseReference } from '../../../shared/docker/reference.ts';
 import { linearRegExp } from '../../../shared/io/linear-regexp.ts';
 import type { Image } from '../../image/types.ts';
+import { HttpError } from '../http/http.ts';
 import { booleanIn, type Filters, labelsMatch, valuesIn } from './filters.ts';
-import { HttpError } from './http.ts';
 import { nanoseconds, parseTime } from './times.ts';
 
 export const IMAGE_FILTERS = [

@@ -2,7 +2,7 @@ import { isObject } from '../../../shared/codec.ts';
 import type { Platform } from '../../image/manifest.ts';
 import type { Image, Images } from '../../image/types.ts';
 import { matchesPlatform, noSuchPlatform } from '../../image/variants.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /** Parses the JSON of a `platform` query parameter. Returns undefined if it is empty. Throws HttpError 400. */
 export function parsePlatformQuery(raw: string | null): Platform | undefined {

@@ -1,6 +1,6 @@
 import type { FoundRepository } from '../../image/types.ts';
+import { HttpError } from '../http/http.ts';
 import { booleanIn, type Filters, valuesIn } from './filters.ts';
-import { HttpError } from './http.ts';
 
 export const SEARCH_FILTERS = ['is-automated', 'is-official', 'stars'];
 

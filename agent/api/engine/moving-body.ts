@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /** Minimum transfer rate of a request body. At least `leastBytes` must arrive in every `withinMs` of waiting. */
 export type Pace = Readonly<{ withinMs: number; leastBytes: number }>;

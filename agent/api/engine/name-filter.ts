@@ -1,6 +1,6 @@
 import { matchingAny } from '../../../shared/pattern.ts';
+import { HttpError } from '../http/http.ts';
 import { type Filters, valuesIn } from './filters.ts';
-import { HttpError } from './http.ts';
 
 /**
  * Returns the items that pass the `name` filter. As in Docker, each value is a regular expression in Go's syntax, and an

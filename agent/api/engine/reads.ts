@@ -1,5 +1,4 @@
-import type { Reply } from './http.ts';
-import type { Reads } from './types.ts';
+import type { Reads, Reply } from '../http/http.ts';
 
 /**
  * Tracks the cluster reads of one request and reports their freshness in response headers. `Shoal-Index` is the

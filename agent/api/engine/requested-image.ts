@@ -3,7 +3,7 @@
 import { withTag } from '../../../shared/docker/reference.ts';
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { REQUESTED_IMAGE_LABEL } from '../../../shared/labels/names.ts';
-import type { Call } from './http.ts';
+import type { Call } from '../http/http.ts';
 
 /** Reports whether the client expects to read back the image name that it sent. */
 export function comparesImages({ headers }: Pick<Call, 'headers'>): boolean {

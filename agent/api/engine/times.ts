@@ -1,5 +1,5 @@
 import { parseSignedDuration } from '../../../shared/docker/duration.ts';
-import { HttpError } from './http.ts';
+import { HttpError } from '../http/http.ts';
 
 /**
  * Parses a `since` or `until` value, which is Unix seconds with an optional fraction, an RFC 3339 time, or a Go

@@ -28,6 +28,7 @@ import type {
 import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
 import type { ProxySettings } from '../../host/http/proxy.ts';
 import type { FoundImage } from '../../image/found-image.ts';
+import type { Reads } from '../http/http.ts';
 import type { Head } from './list-chunk.ts';
 
 /** This host's cluster status, as `docker info` shows it. */
@@ -116,14 +117,6 @@ type StoreKinds = NonNullable<StoreObject['kind']>;
 export type ObjectKind = Exclude<StoreKinds['$case'], 'cluster'>;
 export type WatchedKind = StoreKinds['$case'];
 export type ObjectOf<K extends ObjectKind> = Extract<StoreKinds, { $case: K }>['value'];
-
-/** Sets the consistency of one request's reads and records the index of each. */
-export interface Reads {
-  /** If true, reads use this manager's replica however old it is, and work without a leader. */
-  readonly stale: boolean;
-  /** Called with the replica's index for each read. */
-  note(index: number): void;
-}
 
 /** Starting point of a watch: the present, a past time, or the index of the last change received. */
 export type WatchStart =

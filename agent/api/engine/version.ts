@@ -1,4 +1,4 @@
-import { type Call, HttpError } from './http.ts';
+import { type Call, HttpError } from '../http/http.ts';
 
 export const MAX_MINOR = 51;
 const MIN_MINOR = 24;

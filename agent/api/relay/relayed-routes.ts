@@ -3,10 +3,10 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
-import { type Call, type Handler, json, type Reply } from '../engine/http.ts';
-import type { Route } from '../engine/router.ts';
 import { findContainer } from '../engine/routes/find-container.ts';
 import type { ControlClient } from '../engine/types.ts';
+import { type Call, type Handler, json, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
 import { RelayedExecs } from './relayed-execs.ts';
 import { isOfExec, STREAM_CALLS, TASK_CALLS } from './task-calls.ts';
 

@@ -1,6 +1,6 @@
 import type { Runtime } from '../../containers/runtime/types.ts';
-import { type Call, HttpError } from '../engine/http.ts';
-import type { Route } from '../engine/router.ts';
+import { type Call, HttpError } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
 import { isOfExec, TASK_CALLS } from './task-calls.ts';
 
 /**

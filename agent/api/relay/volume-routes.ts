@@ -1,8 +1,8 @@
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
-import type { Call, Handler, Reply } from '../engine/http.ts';
-import { HttpError } from '../engine/http.ts';
-import type { Route } from '../engine/router.ts';
 import type { ControlClient } from '../engine/types.ts';
+import type { Call, Handler, Reply } from '../http/http.ts';
+import { HttpError } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
 import { type RelayDeps, relayed } from './relayed-routes.ts';
 
 /** The volume calls that managers can relay to a host, mapped to their audit log action. */

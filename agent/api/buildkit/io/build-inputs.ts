@@ -6,7 +6,7 @@ import type { Log } from '../../../../shared/log.ts';
 import type { Contexts, FetchedContext } from '../../../builder/context/types.ts';
 import type { BuildRequest, ContextFiles, NamedContext } from '../../../builder/types.ts';
 import { sha256 } from '../../../image/io/digest.ts';
-import { notSupported } from '../../engine/http.ts';
+import { notSupported } from '../../http/http.ts';
 import type { InputsRequest } from '../builds.ts';
 import { internalStep, type StepContext } from '../internal-step.ts';
 import type { Session } from '../sessions.ts';

@@ -1,15 +1,23 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
+import type { Clock } from '../../../../shared/clock.ts';
 import { newId } from '../../../../shared/ids.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { Random } from '../../../../shared/random.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
+import type { Builder } from '../../../builder/types.ts';
+import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
+import type { EventBus } from '../../../containers/events/events.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { sha256 } from '../../../image/io/digest.ts';
-import type { EngineDeps } from '../../engine/deps.ts';
-import type { Http2Door } from '../../engine/io/server.ts';
+import type { Images } from '../../../image/types.ts';
+import type { Http2Door } from '../../http/io/http2.ts';
 import { Builds } from '../builds.ts';
 import { BuildHistory } from '../history/build-history.ts';
 import { HistoryFolder } from '../history/io/history-folder.ts';
+import type { SessionInputs } from '../session-inputs.ts';
+import type { Sessions } from '../sessions.ts';
 import { exportCache } from './cache-exports.ts';
 import { contentService } from './content-service.ts';
 import { controlService } from './control-service.ts';
@@ -22,19 +30,18 @@ const SESSION = '/session';
 const CALLS = '/grpc';
 
 export type BuildkitDoorOptions = Readonly<{
-  deps: Pick<
-    EngineDeps,
-    | 'builder'
-    | 'disk'
-    | 'events'
-    | 'sessionInputs'
-    | 'images'
-    | 'sessions'
-    | 'host'
-    | 'clock'
-    | 'random'
-    | 'log'
-  >;
+  deps: Readonly<{
+    builder?: Builder;
+    disk: DiskMonitor;
+    events: EventBus;
+    images: Images;
+    sessions: Sessions;
+    sessionInputs: SessionInputs;
+    host: Readonly<{ architecture: string; hostname: string }>;
+    clock: Clock;
+    random: Random;
+    log: Log;
+  }>;
   tool: FileTool;
   /** Dedicated directory for the build history. */
   historyDir: string;

@@ -4,12 +4,12 @@ import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
 import type { Built } from '../../../builder/types.ts';
+import type { EventBus } from '../../../containers/events/events.ts';
+import { publishBuilt } from '../../../containers/events/image-events.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { Images } from '../../../image/types.ts';
-import { publishBuilt } from '../../engine/build/image-events.ts';
-import type { EngineDeps } from '../../engine/deps.ts';
-import { notSupported } from '../../engine/http.ts';
+import { notSupported } from '../../http/http.ts';
 import type { ClientTarget } from '../builds.ts';
 import type { Output } from '../exporter-options.ts';
 import { internalStep } from '../internal-step.ts';
@@ -23,7 +23,7 @@ const PIECE_BYTES = 1024 * 1024;
 
 export type ExportsDeps = Readonly<{
   images: Images;
-  events: EngineDeps['events'];
+  events: EventBus;
   inputs: SessionInputs;
   tool: FileTool;
   clock: Clock;

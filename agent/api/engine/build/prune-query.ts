@@ -1,6 +1,6 @@
 import type { PruneRequest } from '../../../builder/types.ts';
+import { HttpError, isTrue } from '../../http/http.ts';
 import { parseFilters } from '../filters.ts';
-import { HttpError, isTrue } from '../http.ts';
 import { parseTime } from '../times.ts';
 
 const FILTERS = ['id', 'parent', 'parents', 'type', 'description', 'inuse', 'shared', 'private'];

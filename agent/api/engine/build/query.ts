@@ -1,9 +1,9 @@
 import { isObject } from '../../../../shared/codec.ts';
 import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
+import { buildLimits } from '../../../builder/limits.ts';
 import type { BuildLimits, BuildRequest } from '../../../builder/types.ts';
 import { parsePlatform } from '../../../image/manifest.ts';
-import { HttpError, isTrue } from '../http.ts';
-import { buildLimits } from './limits.ts';
+import { HttpError, isTrue } from '../../http/http.ts';
 
 /** Parsed query parameters of `POST /build`. */
 export type BuildQuery = Readonly<{

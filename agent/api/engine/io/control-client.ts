@@ -19,13 +19,13 @@ import {
 } from '../../../../shared/rpc/io/client.ts';
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
+import type { Reads } from '../../http/http.ts';
 import { type Head, headOf, openChunk } from '../list-chunk.ts';
 import type {
   ControlClient,
   ListFilters,
   ObjectKind,
   ObjectOf,
-  Reads,
   WatchedKind,
   WatchStart,
 } from '../types.ts';

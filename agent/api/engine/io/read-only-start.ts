@@ -3,8 +3,8 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import { remedyFor, usageText } from '../../../containers/disk/pressure.ts';
+import { json, type Reply } from '../../http/http.ts';
 import { type Dispatch, engineDispatch } from '../dispatch.ts';
-import { json, type Reply } from '../http.ts';
 import { EngineServer } from './server.ts';
 
 const POLL_MS = 1_000;

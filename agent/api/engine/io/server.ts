@@ -11,10 +11,11 @@ import { systemClock } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { TcpHost } from '../../../settings/tcp-host.ts';
 import { revalidate } from '../../access/revalidate.ts';
+import { type Duplex, errorAnswer, json, RAW_STREAM, type Reply } from '../../http/http.ts';
+import type { Http2Door } from '../../http/io/http2.ts';
 import type { Client, Identify } from '../clients.ts';
 import type { Dispatch, RawRequest } from '../dispatch.ts';
 import { HeldMemory } from '../held-memory.ts';
-import { type Duplex, errorAnswer, json, RAW_STREAM, type Reply } from '../http.ts';
 import { JSON_PACE, movingBody, STREAM_PACE } from '../moving-body.ts';
 import { usesHosts } from '../rights.ts';
 import { API_VERSION, ENGINE_VERSION } from '../version.ts';
@@ -26,20 +27,6 @@ import { webSocketDuplex, webSocketHeaders } from './websocket.ts';
 
 // An ESM import of node:http evaluates all its exports, which loads fetch and WebSocket and costs 1 MiB.
 const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http');
-
-/** Serves clients that speak HTTP/2 (`buildkit/io/door.ts`). */
-export interface Http2Door {
-  /** Reports whether a request for this path, without its version prefix, can upgrade to HTTP/2. */
-  serves(path: string): boolean;
-  /** Takes over a connection. `path` is undefined if the client started with HTTP/2 instead of upgrading. */
-  accept(
-    path: string | undefined,
-    headers: Readonly<Record<string, readonly string[] | undefined>>,
-    socket: Socket,
-  ): void;
-  /** Resolves when all pending writes are done. */
-  close(): Promise<void>;
-}
 
 export type EngineServerOptions = Readonly<{
   /** Path of the Unix socket, which is created with mode 0660. A stale socket from a dead daemon is replaced. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import type { Duplex } from '../http.ts';
+import type { Duplex } from '../../http/http.ts';
 import { ClientFrames, closeFrame, dataFrame } from '../websocket-frames.ts';
 
 /** The GUID from RFC 6455 with which a server proves that it understood the WebSocket handshake. */

@@ -2,7 +2,7 @@ import { humanDuration } from '../../../../shared/docker/duration.ts';
 import type { HealthView } from '../../../containers/common/health-book.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
-import type { Call } from '../http.ts';
+import type { Call } from '../../http/http.ts';
 import type { HostFacts } from '../types.ts';
 import { MAX_MINOR } from '../version.ts';
 import { mountPointsJson, shownHostConfig } from './container-host-config.ts';

@@ -1,6 +1,6 @@
 import type { Healthcheck } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Image, ImageConfig, ImageIndex } from '../../../image/types.ts';
-import type { Call } from '../http.ts';
+import type { Call } from '../../http/http.ts';
 import { removedIn } from '../version.ts';
 
 /** One row of `GET /images/json`. */

@@ -14,7 +14,7 @@ import type { IpamConfig, Network, NetworkSpec } from '../../../../shared/gen/sh
 import { VXLAN_OPTION } from '../../../../shared/model/network/network-options.ts';
 import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';
-import type { Call } from '../http.ts';
+import type { Call } from '../../http/http.ts';
 import { orNull, rfc3339, ZERO_TIME } from './meta.ts';
 
 const ipamConfig: Codec<IpamConfig> = struct<IpamConfig>({

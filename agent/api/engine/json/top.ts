@@ -1,4 +1,4 @@
-import { HttpError } from '../http.ts';
+import { HttpError } from '../../http/http.ts';
 import type { ProcessRow } from '../types.ts';
 
 /** Reports whether Shoal can produce the output for these arguments without running the host's `ps`. */

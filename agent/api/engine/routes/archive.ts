@@ -3,9 +3,9 @@ import { fileMissing } from '../../../containers/files/container-files.ts';
 import { absolutePath, baseName } from '../../../containers/files/container-path.ts';
 import { type PathStat, pathStatJson } from '../../../containers/files/path-stat.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
+import { type Call, empty, isTrue, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, isTrue, type Reply } from '../http.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
 type FileDeps = Pick<EngineDeps, 'runtime' | 'files' | 'events'>;

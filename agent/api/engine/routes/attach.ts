@@ -6,8 +6,6 @@ import type {
   ContainerConfig,
   StreamChoice,
 } from '../../../containers/runtime/types.ts';
-import type { EngineDeps } from '../deps.ts';
-import { detachKeys, typeInto } from '../detach-keys.ts';
 import {
   type Call,
   type Duplex,
@@ -17,14 +15,18 @@ import {
   MULTIPLEXED_STREAM,
   RAW_STREAM,
   type Reply,
-} from '../http.ts';
-import type { Route } from '../router.ts';
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import type { EngineDeps } from '../deps.ts';
+import { detachKeys, typeInto } from '../detach-keys.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 import { containerChunks } from './logs.ts';
 
+type Deps = Pick<EngineDeps, 'events' | 'log' | 'runtime'>;
+
 /** Routes for attaching to a container's main process and resizing its terminal. */
-export function attachRoutes(deps: EngineDeps): Route[] {
+export function attachRoutes(deps: Deps): Route[] {
   return [
     ['POST /containers/{id}/attach', (call) => attach(deps, call, true)],
     // WebSocket has its own framing, so stdout and stderr are merged into one stream.
@@ -45,7 +47,7 @@ type Session = Readonly<{
   leaving: AbortController;
 }>;
 
-async function attach(deps: EngineDeps, call: Call, mayFrame: boolean): Promise<Reply> {
+async function attach(deps: Deps, call: Call, mayFrame: boolean): Promise<Reply> {
   const { config, state } = await findContainer(deps.runtime, call.params.id ?? '');
   if (state.status === 'paused') {
     throw new HttpError(
@@ -77,7 +79,7 @@ async function attach(deps: EngineDeps, call: Call, mayFrame: boolean): Promise<
 }
 
 async function converse(
-  deps: EngineDeps,
+  deps: Deps,
   session: Session,
   duplex: Duplex,
   signal: AbortSignal,
@@ -100,7 +102,7 @@ async function converse(
 }
 
 async function printLog(
-  deps: EngineDeps,
+  deps: Deps,
   { config, isFramed, choice, streams }: Session,
   duplex: Duplex,
   signal: AbortSignal,
@@ -120,7 +122,7 @@ async function printLog(
  * process's stdin. Otherwise it only ends this client's session.
  */
 async function type(
-  deps: EngineDeps,
+  deps: Deps,
   { config, choice, keys, leaving }: Session,
   streams: AttachedStreams,
   duplex: Duplex,
@@ -135,7 +137,7 @@ async function type(
  * Docker also rejects a resize before the first start. Shoal stores that size and uses it as the terminal's initial
  * size.
  */
-async function resize(deps: EngineDeps, call: Call): Promise<Reply> {
+async function resize(deps: Deps, call: Call): Promise<Reply> {
   const { config, state } = await findContainer(deps.runtime, call.params.id ?? '');
   if (state.status === 'exited') throw new HttpError(409, `container ${config.id} is not running`);
   const { width, height } = terminalSize(call.query);

@@ -1,9 +1,11 @@
 import { struct, text } from '../../../../shared/codec.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { loginDomain } from '../../../image/registry-names.ts';
+import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { withDeadline } from './common.ts';
+
+type Deps = Pick<EngineDeps, 'clock' | 'images'>;
 
 type Credentials = {
   username: string;
@@ -23,7 +25,7 @@ const credentials = struct<Credentials>({
 const LOGIN_MS = 60_000;
 
 /** Implements `docker login` by checking the credentials with the registry. Nothing is stored on this host. */
-export async function authenticate(deps: EngineDeps, call: Call): Promise<Reply> {
+export async function authenticate(deps: Deps, call: Call): Promise<Reply> {
   const given = credentials.decode(await call.json(), '');
   const { address, username, identityToken, registryToken } = given;
   if (username === '' && identityToken === '' && registryToken === '') {

@@ -6,13 +6,15 @@ import { isKnownPrefix } from '../../../../shared/model/autoscale/keys.ts';
 import { parseAutoscaleLabels } from '../../../../shared/model/autoscale/labels.ts';
 import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';
 import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
+import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { changedSettings } from '../autoscale-change.ts';
 import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';
 import { autoscaleSpec } from '../json/autoscale.ts';
 import { autoscalingJson } from '../json/autoscaling.ts';
-import type { Route } from '../router.ts';
+
+type Deps = Pick<EngineDeps, 'access'>;
 
 /**
  * Attempts for an update that loses a version race. Conflicts are rare, because the autoscaler writes at most once a
@@ -21,7 +23,7 @@ import type { Route } from '../router.ts';
 const ATTEMPTS = 5;
 
 /** Routes that show a service's autoscaling state, and change its settings without sending the whole spec. */
-export function autoscaleRoutes(deps: EngineDeps): Route[] {
+export function autoscaleRoutes(deps: Deps): Route[] {
   return [
     ['GET /autoscale', (call) => list(deps, call)],
     ['GET /services/{id}/autoscale', (call) => inspect(deps, call)],
@@ -29,13 +31,13 @@ export function autoscaleRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const request = { services: [], records: isTrue(call.query.get('records')), replay: false };
   const { services } = await deps.access.control(call.caller).autoscaling(request, call.signal);
   return json(services.map(autoscalingJson));
 }
 
-async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const replay = isTrue(call.query.get('replay'));
   const records = replay || call.query.get('records') === null || isTrue(call.query.get('records'));
   const request = { services: [call.params.id ?? ''], records, replay };
@@ -59,7 +61,7 @@ const changeRequest = exact<{
   unset: ['Unset', texts],
 });
 
-async function change(deps: EngineDeps, call: Call): Promise<Reply> {
+async function change(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const { autoscale, set, unset } = changeRequest.decode(body, '');
   const names = isObject(body) ? Object.keys(body).map((name) => name.toLowerCase()) : [];

@@ -4,17 +4,17 @@ import type { FetchedContext } from '../../../builder/context/types.ts';
 import { BuildError } from '../../../builder/errors.ts';
 import { parseErrorAt } from '../../../builder/language/source.ts';
 import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../../builder/types.ts';
+import { publishBuilt } from '../../../containers/events/image-events.ts';
 import { ProgressLog } from '../../buildkit/progress-log.ts';
-import { publishBuilt } from '../build/image-events.ts';
+import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { OutputLines } from '../build/output-lines.ts';
 import { parsePruneQuery } from '../build/prune-query.ts';
 import { type BuildQuery, parseBuildQuery } from '../build/query.ts';
 import { type StepLine, StepLines } from '../build/step-lines.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, HttpError, json, notSupported, type Reply } from '../http.ts';
 import { primed } from '../primed.ts';
 import { registryAuths } from '../registry-auth.ts';
-import type { Route } from '../router.ts';
 import { line, progress } from './progress.ts';
 
 export type BuildDeps = Pick<

@@ -1,7 +1,7 @@
 import type { Change } from '../../../containers/files/changes.ts';
+import { json } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { json } from '../http.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
 const KINDS: Readonly<Record<Change['kind'], number>> = { changed: 0, added: 1, deleted: 2 };

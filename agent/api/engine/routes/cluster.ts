@@ -22,10 +22,12 @@ import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts
 import { outdatedManager } from '../../../../shared/model/cluster/outdated-manager.ts';
 import { S3_OPTIONS, usesS3Options } from '../../../../shared/model/cluster/s3-options.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
+import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../http.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
-import type { Route } from '../router.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 
 const policyJson = struct<ImagePolicy>({
   keysPem: ['Keys', texts],
@@ -62,7 +64,7 @@ const statusJson = struct<BackupStatus>({
 /**
  * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy and the host pool.
  */
-export function clusterRoutes(deps: EngineDeps): Route[] {
+export function clusterRoutes(deps: Deps): Route[] {
   return [
     ['GET /cluster/load', (call) => load(deps, call)],
     ['GET /cluster/backup', (call) => backup(deps, call)],
@@ -78,7 +80,7 @@ export function clusterRoutes(deps: EngineDeps): Route[] {
 }
 
 /** Returns the fraction of CPU and memory that each node uses. */
-async function load(deps: EngineDeps, call: Call): Promise<Reply> {
+async function load(deps: Deps, call: Call): Promise<Reply> {
   const loads = await deps.access.control(call.caller).nodeLoads(call.signal);
   return json(
     Object.entries(loads).map(([NodeID, { cpu, memory }]) => ({
@@ -89,7 +91,7 @@ async function load(deps: EngineDeps, call: Call): Promise<Reply> {
   );
 }
 
-async function backup(deps: EngineDeps, call: Call): Promise<Reply> {
+async function backup(deps: Deps, call: Call): Promise<Reply> {
   deps.access.control(call.caller); // Throws if this host is not a manager.
   const messages = deps.membership.backup(call.signal)[Symbol.asyncIterator]();
   // Read the first message before sending the headers, so that an immediate failure becomes a normal error response.
@@ -100,7 +102,7 @@ async function backup(deps: EngineDeps, call: Call): Promise<Reply> {
   return { kind: 'stream', status: 200, contentType: BACKUP_CONTENT_TYPE, chunks: chunks() };
 }
 
-async function restore(deps: EngineDeps, call: Call): Promise<Reply> {
+async function restore(deps: Deps, call: Call): Promise<Reply> {
   const { query, signal } = call;
   const nodeId = await deps.membership
     .restore(
@@ -116,20 +118,20 @@ async function restore(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ NodeID: nodeId });
 }
 
-async function imagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
+async function imagePolicy(deps: Deps, call: Call): Promise<Reply> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   return json(policyJson.encode(cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({})));
 }
 
 /** Sets the cluster's image policy. An empty key list disables signature checks. */
-async function setImagePolicy(deps: EngineDeps, call: Call): Promise<Reply> {
+async function setImagePolicy(deps: Deps, call: Call): Promise<Reply> {
   const given = policyJson.decode(await call.json(), '');
   for (const key of given.keysPem) publicKey(key);
   await changeCluster(deps, call, () => ({ imagePolicy: given }));
   return empty();
 }
 
-async function backupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
+async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   const schedule = cluster?.spec?.backupSchedule ?? BackupSchedule.fromPartial({});
   const status = cluster?.backupStatus ?? BackupStatus.fromPartial({});
@@ -137,7 +139,7 @@ async function backupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Sets the backup schedule. An empty target disables scheduled backups. */
-async function setBackupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
+async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
   const given = scheduleJson.decode(await call.json(), '');
   if (usesS3Options(given)) await requireS3Options(deps, call);
   await changeCluster(deps, call, ({ backupSchedule: before }) => ({
@@ -147,7 +149,7 @@ async function setBackupSchedule(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** An up-to-date leader checks this too, but a leader of an earlier version would drop the options silently. */
-async function requireS3Options(deps: EngineDeps, call: Call): Promise<void> {
+async function requireS3Options(deps: Deps, call: Call): Promise<void> {
   const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
   const manager = outdatedManager(nodes, S3_OPTIONS_FEATURE);
   if (manager === undefined) return;
@@ -158,7 +160,7 @@ async function requireS3Options(deps: EngineDeps, call: Call): Promise<void> {
  * Requests a backup. Returns the value that the status's `Requests` counter reaches once the backup has succeeded or
  * failed.
  */
-async function runBackup(deps: EngineDeps, call: Call): Promise<Reply> {
+async function runBackup(deps: Deps, call: Call): Promise<Reply> {
   let requests = 0;
   await changeCluster(deps, call, ({ backupSchedule: before }) => {
     requests = (before?.requests ?? 0) + 1;
@@ -168,7 +170,7 @@ async function runBackup(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function changeCluster(
-  deps: EngineDeps,
+  deps: Deps,
   call: Call,
   change: (spec: ClusterSpec) => Partial<ClusterSpec>,
 ): Promise<void> {
@@ -183,7 +185,7 @@ async function changeCluster(
 }
 
 /** Updates the host pool's settings. Omitted fields keep their values. */
-async function setHostPool(deps: EngineDeps, call: Call): Promise<Reply> {
+async function setHostPool(deps: Deps, call: Call): Promise<Reply> {
   const given = await call.json();
   await changeCluster(deps, call, ({ hostPool = DEFAULT_HOST_POOL }) => {
     const before = hostPoolSpec.encode(hostPool) as object;
@@ -192,7 +194,7 @@ async function setHostPool(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty();
 }
 
-async function stored(deps: EngineDeps, call: Call): Promise<Cluster> {
+async function stored(deps: Deps, call: Call): Promise<Cluster> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   if (cluster === undefined) throw new HttpError(503, 'the cluster is not set up yet');
   return cluster;

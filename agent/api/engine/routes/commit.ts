@@ -4,10 +4,10 @@ import { containerEvent } from '../../../containers/events/container-events.ts';
 import type { DockerJson } from '../../../containers/runtime/standalone-record.ts';
 import { config as containerConfig } from '../../../containers/standalone/options/config.ts';
 import { record } from '../../../image/manifest.ts';
+import { type Call, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, isTrue, json, type Reply } from '../http.ts';
 import { containerJson } from '../json/container.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
 type CommitDeps = Pick<EngineDeps, 'runtime' | 'images' | 'events' | 'log'>;

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../shared/clock.ts';
-import { type Call, HttpError } from '../http.ts';
+import { type Call, HttpError } from '../../http/http.ts';
 
 /**
  * Returns the `version` parameter that an update requires. Throws HttpError 400 with Docker's message if it is invalid.

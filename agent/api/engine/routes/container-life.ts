@@ -1,13 +1,15 @@
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
 import { refuseTask } from '../../../containers/standalone/containers.ts';
+import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
 import { orNull } from '../json/meta.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
+type Deps = Pick<EngineDeps, 'lifecycle' | 'runtime' | 'standalone'>;
+
 /** Routes that change local containers. A task's container can also be stopped, and its service then reacts to that. */
-export function containerLifeRoutes(deps: EngineDeps): Route[] {
+export function containerLifeRoutes(deps: Deps): Route[] {
   const find = (call: Call) => findContainer(deps.runtime, call.params.id ?? '');
   return [
     ['POST /containers/create', (call) => create(deps, call)],
@@ -94,13 +96,13 @@ export function containerLifeRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const [name, platform] = ['name', 'platform'].map((each) => call.query.get(each) ?? '');
   const made = await deps.standalone.create(name ?? '', await call.json(), platform);
   return json({ Id: made.id, Warnings: made.warnings }, 201);
 }
 
-async function kill(deps: EngineDeps, call: Call): Promise<Reply> {
+async function kill(deps: Deps, call: Call): Promise<Reply> {
   const signal = signalAsked(call, `cannot kill container: ${call.params.id}: `) ?? SIGKILL;
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
   if (await deps.lifecycle.kill(config.id, signal)) return empty(204);

@@ -2,12 +2,13 @@ import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { isUp } from '../../../containers/standalone/lifecycle.ts';
 import type { Image } from '../../../image/types.ts';
+import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { containerSizes } from '../container-sizes.ts';
 import { checkCondition, untilCondition } from '../container-wait.ts';
 import type { EngineDeps } from '../deps.ts';
 import type { ExecTable } from '../exec-table.ts';
 import { anyOf, booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
-import { type Call, HttpError, isTrue, json, type Reply } from '../http.ts';
 import {
   containerJson,
   containerSummaryJson,
@@ -18,8 +19,20 @@ import { endpointsOf, networkMode } from '../json/container-networks.ts';
 import { portMatcher } from '../json/ports.ts';
 import { checkPsArgs, hasOwnColumns, psJson, topJson } from '../json/top.ts';
 import { filterByName } from '../name-filter.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
+
+type Deps = Pick<
+  EngineDeps,
+  | 'clock'
+  | 'events'
+  | 'health'
+  | 'host'
+  | 'images'
+  | 'lifecycle'
+  | 'processes'
+  | 'runtime'
+  | 'standalone'
+>;
 
 const CONTAINER_FILTERS = [
   'id',
@@ -42,7 +55,7 @@ const CONTAINER_FILTERS = [
 const STATES = ['created', 'running', 'paused', 'restarting', 'removing', 'exited', 'dead'];
 const HEALTH_STATES = ['none', 'starting', 'healthy', 'unhealthy'];
 
-export function containerRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
+export function containerRoutes(deps: Deps, execs: ExecTable): Route[] {
   return [
     ['GET /containers/json', (call) => list(deps, call)],
     ['GET /containers/{id}/json', (call) => inspect(deps, execs, call)],
@@ -51,7 +64,7 @@ export function containerRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
   ];
 }
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, CONTAINER_FILTERS);
   checkValues(filters, 'status', (value) => STATES.includes(value));
   checkValues(filters, 'health', (value) => HEALTH_STATES.includes(value));
@@ -112,7 +125,7 @@ const UP = ['running', 'paused', 'restarting'];
 /**
  * Returns the container as clients see it. An exited container that is waiting to restart has the status `restarting`.
  */
-function shown({ lifecycle }: EngineDeps, { config, state }: Container): ShownContainer {
+function shown({ lifecycle }: Deps, { config, state }: Container): ShownContainer {
   const isRestarting = state.status === 'exited' && lifecycle.isRestarting(config.id);
   return { config, state: isRestarting ? { ...state, status: 'restarting' } : state };
 }
@@ -162,7 +175,7 @@ function matches(
   );
 }
 
-async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   // The image may have been force-removed. The fields that come from it are then omitted.
   const image = await deps.images.get(container.config.imageId).catch(() => undefined);
@@ -180,7 +193,7 @@ async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<
   });
 }
 
-async function running(deps: EngineDeps, call: Call): Promise<Container> {
+async function running(deps: Deps, call: Call): Promise<Container> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   if (!isUp(container)) {
     throw new HttpError(409, `container ${container.config.id} is not running`);
@@ -188,7 +201,7 @@ async function running(deps: EngineDeps, call: Call): Promise<Container> {
   return container;
 }
 
-async function top(deps: EngineDeps, call: Call): Promise<Reply> {
+async function top(deps: Deps, call: Call): Promise<Reply> {
   const { config } = await running(deps, call);
   const psArgs = call.query.get('ps_args') || '-ef';
   checkPsArgs(psArgs);
@@ -200,7 +213,7 @@ async function top(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(topJson(rows, psArgs, deps.clock.now()));
 }
 
-async function wait(deps: EngineDeps, call: Call): Promise<Reply> {
+async function wait(deps: Deps, call: Call): Promise<Reply> {
   const condition = call.query.get('condition') ?? '';
   checkCondition(condition);
   const container = await findContainer(deps.runtime, call.params.id ?? '');

@@ -1,14 +1,16 @@
 import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
 import { findings } from '../../doctor/findings.ts';
+import { json } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { json } from '../http.ts';
-import type { Route } from '../router.ts';
 import { withDeadline } from './common.ts';
+
+type Deps = Pick<EngineDeps, 'clock' | 'disk' | 'examine'>;
 
 const WITHIN_MS = 20_000;
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
-export function doctorRoutes({ clock, examine, disk }: EngineDeps): Route[] {
+export function doctorRoutes({ clock, examine, disk }: Deps): Route[] {
   return [
     [
       'GET /doctor',

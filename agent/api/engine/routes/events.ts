@@ -5,13 +5,15 @@ import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { WatchChunk } from '../../../../shared/gen/shoal/v1/control.ts';
 import { EVENT_KINDS, swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
 import { type EngineEvent, eventLine, stamp } from '../../../containers/events/events.ts';
+import { type Call, HttpError, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
-import { type Call, HttpError, type Reply } from '../http.ts';
 import { usesHosts } from '../rights.ts';
-import type { Route } from '../router.ts';
 import { isInRange, type TimeRange, timeRange } from '../times.ts';
 import type { WatchedKind, WatchStart } from '../types.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'events' | 'log' | 'membership'>;
 
 const EVENT_FILTERS = [
   'type',
@@ -45,11 +47,11 @@ const RETRY_MS = 1000;
 /** How long to wait for past cluster events from this host's manager. */
 const CLUSTER_PAST_MS = 3000;
 
-export function eventRoutes(deps: EngineDeps): Route[] {
+export function eventRoutes(deps: Deps): Route[] {
   return [['GET /events', (call) => events(deps, call)]];
 }
 
-function events(deps: EngineDeps, call: Call): Reply {
+function events(deps: Deps, call: Call): Reply {
   const filters = parseFilters(call.query, EVENT_FILTERS);
   for (const [name, words] of Object.entries(EVENT_WORDS)) {
     const bad = valuesIn(filters, name).find((value) => !words.includes(value));
@@ -81,11 +83,7 @@ type Query = Readonly<{
  * Returns the event stream. It subscribes immediately instead of on the first read, so that no event after the response
  * headers is missed.
  */
-function eventStream(
-  deps: EngineDeps,
-  query: Query,
-  clientSignal: AbortSignal,
-): AsyncIterable<string> {
+function eventStream(deps: Deps, query: Query, clientSignal: AbortSignal): AsyncIterable<string> {
   const { clock, events } = deps;
   const stop = new AbortController();
   const signal = AbortSignal.any([clientSignal, stop.signal]);
@@ -122,7 +120,7 @@ function eventStream(
  * past cluster events if `since` is set.
  */
 function listen(
-  deps: EngineDeps,
+  deps: Deps,
   { caller, sinceMs, untilMs }: Query,
   channel: Channel<EngineEvent>,
   signal: AbortSignal,
@@ -170,7 +168,7 @@ const OLD_KINDS = EVENT_KINDS.filter((kind) => kind !== 'cluster');
 
 /** Reports the cluster's changes while this host is a manager, and keeps retrying while it is not. Never throws. */
 async function watch(
-  { access, clock, log, membership }: EngineDeps,
+  { access, clock, log, membership }: Deps,
   caller: Caller,
   sinceMs: number,
   told: Told,

@@ -18,9 +18,6 @@ import { checkExecUser } from '../../../containers/common/io/exec-user.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import { startFailureCode } from '../../../containers/runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../../containers/runtime/types.ts';
-import type { EngineDeps } from '../deps.ts';
-import { detachKeys as detachKeysOf, typeInto } from '../detach-keys.ts';
-import type { Exec, ExecTable } from '../exec-table.ts';
 import {
   type Call,
   type Duplex,
@@ -31,10 +28,15 @@ import {
   MULTIPLEXED_STREAM,
   RAW_STREAM,
   type Reply,
-} from '../http.ts';
-import type { Route } from '../router.ts';
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import type { EngineDeps } from '../deps.ts';
+import { detachKeys as detachKeysOf, typeInto } from '../detach-keys.ts';
+import type { Exec, ExecTable } from '../exec-table.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
+
+type Deps = Pick<EngineDeps, 'clock' | 'events' | 'log' | 'runtime'>;
 
 /** Docker's default exit code for a process that could not be started. */
 const NOT_EXECUTABLE = 126;
@@ -76,7 +78,7 @@ const execStart = struct<StartOptions>({
   hangsUp: ['HangUp', flag],
 });
 
-export function execRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
+export function execRoutes(deps: Deps, execs: ExecTable): Route[] {
   return [
     ['POST /containers/{id}/exec', (call) => create(deps, execs, call)],
     ['POST /exec/{id}/start', async (call) => start(deps, execs, call, await startOptions(call))],
@@ -92,7 +94,7 @@ export function execRoutes(deps: EngineDeps, execs: ExecTable): Route[] {
   ];
 }
 
-async function create(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
+async function create(deps: Deps, execs: ExecTable, call: Call): Promise<Reply> {
   const { detachKeys, size, ...config } = execCreate.decode(await call.json(), '');
   if (config.cmd.length === 0) throw new HttpError(400, 'No exec command specified');
   const container = await findContainer(deps.runtime, call.params.id ?? '');
@@ -141,7 +143,7 @@ const startOptions = async (call: Call): Promise<StartOptions> =>
   execStart.decode(await call.optionalJson(), '');
 
 async function start(
-  deps: EngineDeps,
+  deps: Deps,
   execs: ExecTable,
   call: Call,
   options: StartOptions,
@@ -195,7 +197,7 @@ async function start(
 }
 
 /** Starts the process. On failure, marks the exec as ended with the exit code that a shell would use. */
-async function begin(deps: EngineDeps, exec: Exec): Promise<ExecProcess> {
+async function begin(deps: Deps, exec: Exec): Promise<ExecProcess> {
   const { containerId, config } = exec;
   let process: ExecProcess;
   try {
@@ -234,7 +236,7 @@ async function finish(exec: Exec, process: ExecProcess): Promise<void> {
  * connection closes. If `gone` is set, it aborts when the client disconnects, and the process is then hung up.
  */
 async function converse(
-  deps: EngineDeps,
+  deps: Deps,
   exec: Exec,
   duplex: Duplex,
   { isFramed, gone }: Readonly<{ isFramed: boolean; gone: AbortSignal | undefined }>,
@@ -306,7 +308,7 @@ async function feed(exec: Exec, process: ExecProcess, duplex: Duplex): Promise<b
 }
 
 /** Sends SIGHUP as a closed terminal does, and kills the process if it ignores the signal. */
-async function hangUp({ clock }: EngineDeps, process: ExecProcess): Promise<void> {
+async function hangUp({ clock }: Deps, process: ExecProcess): Promise<void> {
   const over = new AbortController();
   const end = process.wait().finally(() => over.abort());
   await process.kill(SIGHUP);
@@ -334,7 +336,7 @@ async function resize(execs: ExecTable, call: Call): Promise<Reply> {
   return empty(200);
 }
 
-async function inspect(deps: EngineDeps, execs: ExecTable, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
   if ((await deps.runtime.get(exec.containerId)) !== undefined) return json(execJson(exec));
   throw new HttpError(404, `No such exec instance: ${exec.id}`);

@@ -1,15 +1,17 @@
 import type { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Config, Secret } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Reads } from '../../http/http.ts';
+import { type Call, empty, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { parseFilters, valuesIn } from '../filters.ts';
-import { type Call, empty, json, type Reply } from '../http.ts';
 import { configJson, configSpec, secretJson, secretSpec } from '../json/files.ts';
-import type { Route } from '../router.ts';
-import type { Reads } from '../types.ts';
 import { versionOf } from './common.ts';
 
+type Deps = Pick<EngineDeps, 'access'>;
+
 /** Routes for secrets and configs, which support the same operations. */
-export function fileRoutes(deps: EngineDeps): Route[] {
+export function fileRoutes(deps: Deps): Route[] {
   return [
     ...routesOf(deps, {
       kind: 'secret',
@@ -36,7 +38,7 @@ type Kind = Readonly<{
   fromBody(body: unknown, id: string): NonNullable<StoreObject['kind']>;
 }>;
 
-function routesOf(deps: EngineDeps, type: Kind): Route[] {
+function routesOf(deps: Deps, type: Kind): Route[] {
   const { kind } = type;
   const find = (call: Call, reads?: Reads) =>
     deps.access.control(call.caller, reads).get(kind, call.params.id ?? '');

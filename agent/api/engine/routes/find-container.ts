@@ -1,5 +1,5 @@
 import type { Container, Runtime } from '../../../containers/runtime/types.ts';
-import { HttpError } from '../http.ts';
+import { HttpError } from '../../http/http.ts';
 
 /**
  * Finds a container by full id, exact name (with or without the leading slash) or unique id prefix. Throws HttpError

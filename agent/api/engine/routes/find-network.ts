@@ -1,10 +1,12 @@
 import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ambiguousError, findNetwork as findAmong } from '../../../network/bridge/definitions.ts';
 import type { HostNetwork } from '../../../network/bridge/types.ts';
+import { type Call, HttpError } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError } from '../http.ts';
 import { usesHosts } from '../rights.ts';
 import type { ControlClient } from '../types.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'membership' | 'networks'>;
 
 export type FoundNetwork =
   | Readonly<{ kind: 'host'; network: HostNetwork }>
@@ -13,7 +15,7 @@ export type FoundNetwork =
 
 /** Returns all cluster networks on a manager. On a worker, returns the networks that its tasks and containers use. */
 export async function clusterNetworks(
-  deps: EngineDeps,
+  deps: Deps,
   call: Pick<Call, 'caller' | 'reads' | 'signal'>,
 ): Promise<readonly Network[]> {
   const control = deps.access.controlIfManager(call.caller, call.reads);
@@ -25,13 +27,13 @@ export async function clusterNetworks(
  * Returns the cluster networks that this host uses. No manager authorizes this read, so it requires permission to use
  * hosts.
  */
-function knownHere({ membership }: EngineDeps, { caller }: Pick<Call, 'caller'>) {
+function knownHere({ membership }: Deps, { caller }: Pick<Call, 'caller'>) {
   return usesHosts(caller) ? membership.networks() : [];
 }
 
 /** Finds a host-local or cluster network by full id or name, or else by unique id prefix. */
 export async function findNetwork(
-  deps: EngineDeps,
+  deps: Deps,
   wanted: string,
   scope: string,
   call: Pick<Call, 'caller' | 'reads' | 'signal'>,

@@ -7,24 +7,37 @@ import type { Platform } from '../../../image/manifest.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image, ImageProgress, RegistryAuth } from '../../../image/types.ts';
 import { matchesPlatform } from '../../../image/variants.ts';
+import {
+  type Call,
+  empty,
+  HttpError,
+  isTrue,
+  json,
+  notSupported,
+  type Reply,
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { resolveImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
 import { parseFilters } from '../filters.ts';
-import { type Call, empty, HttpError, isTrue, json, notSupported, type Reply } from '../http.ts';
 import { filterImages, IMAGE_FILTERS } from '../image-filters.ts';
 import { availableImages, imageFor, parsePlatformQuery } from '../image-platforms.ts';
 import { filterFound, SEARCH_FILTERS, searchLimit } from '../image-search.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
 import { primed } from '../primed.ts';
 import { registryAuth } from '../registry-auth.ts';
-import type { Route } from '../router.ts';
 import { withDeadline } from './common.ts';
 import { line, progress, progressLines, QUEUED_LINES } from './progress.ts';
 import { push } from './push.ts';
 
+type Deps = Pick<
+  EngineDeps,
+  'clock' | 'disk' | 'events' | 'images' | 'log' | 'membership' | 'packages' | 'runtime' | 'trust'
+>;
+
 const SBOM_MS = 120_000;
 
-export function imageRoutes(deps: EngineDeps): Route[] {
+export function imageRoutes(deps: Deps): Route[] {
   return [
     ['GET /images/json', (call) => list(deps, call)],
     ['POST /images/create', (call) => create(deps, call)],
@@ -54,13 +67,13 @@ function platformOf({ api, query }: Call, since: number): Platform | undefined {
 }
 
 /** Returns a function that lists the ids of the containers that use an image. */
-async function containersByImage(deps: EngineDeps): Promise<(imageId: string) => string[]> {
+async function containersByImage(deps: Deps): Promise<(imageId: string) => string[]> {
   const groups = Map.groupBy(await deps.runtime.list(), ({ config }) => config.imageId);
   return (imageId) => (groups.get(imageId) ?? []).map(({ config }) => config.id);
 }
 
 /** Returns `Descriptor` and `Manifests` if the request asks for manifests and the image is an index. */
-async function indexFields(deps: EngineDeps, call: Call, name: string): Promise<object> {
+async function indexFields(deps: Deps, call: Call, name: string): Promise<object> {
   if (call.api < 47 || !isTrue(call.query.get('manifests'))) return {};
   const index = await deps.images.index(name).catch((error: unknown) => {
     // The image was removed after it was listed.
@@ -74,7 +87,7 @@ async function indexFields(deps: EngineDeps, call: Call, name: string): Promise<
   };
 }
 
-async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const platform = platformOf(call, 49);
   if (platform !== undefined && isTrue(call.query.get('manifests'))) {
@@ -90,7 +103,7 @@ async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
   });
 }
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, IMAGE_FILTERS);
   const images = await deps.images.list();
   const find = (name: string) => deps.images.get(name);
@@ -116,7 +129,7 @@ function withNoneNames(image: ReturnType<typeof imageSummaryJson>) {
   };
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const source = call.query.get('fromSrc') ?? '';
   if (source !== '') return importImage(deps, call, source);
   // Old clients leave a trailing colon for `docker pull -a`.
@@ -142,7 +155,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function pull(
-  deps: EngineDeps,
+  deps: Deps,
   call: Call,
   auth: RegistryAuth | undefined,
   references: readonly string[],
@@ -188,7 +201,7 @@ function pullError(error: unknown): unknown {
   return error;
 }
 
-async function importImage(deps: EngineDeps, call: Call, source: string): Promise<Reply> {
+async function importImage(deps: Deps, call: Call, source: string): Promise<Reply> {
   // The CLI uploads local files in the body. Any other source is a URL that this host downloads.
   const url = source.includes('://') ? source : `http://${source}`;
   const body = source === '-' ? call.body() : deps.images.download(url, call.signal);
@@ -212,7 +225,7 @@ async function importImage(deps: EngineDeps, call: Call, source: string): Promis
   return progress(one(line({ status: image.id })));
 }
 
-async function load(deps: EngineDeps, call: Call): Promise<Reply> {
+async function load(deps: Deps, call: Call): Promise<Reply> {
   const loaded = await deps.images.load(call.body(), call.signal, platformOf(call, 48));
   for (const name of loaded) {
     publishImageEvent(deps, 'load', await deps.images.get(name), name);
@@ -227,7 +240,7 @@ async function* one(text: string): AsyncGenerator<string> {
   if (text !== '') yield text;
 }
 
-async function save(deps: EngineDeps, call: Call, names: readonly string[]): Promise<Reply> {
+async function save(deps: Deps, call: Call, names: readonly string[]): Promise<Reply> {
   const wanted = names.flatMap((name) => name.split(',')).filter((name) => name !== '');
   if (wanted.length === 0) throw new HttpError(400, 'no image names given');
   const chunks = await primed(
@@ -237,7 +250,7 @@ async function save(deps: EngineDeps, call: Call, names: readonly string[]): Pro
 }
 
 /** Returns an SPDX document of the packages in an image. Docker has no equivalent. */
-async function sbom(deps: EngineDeps, { params, signal }: Call): Promise<Reply> {
+async function sbom(deps: Deps, { params, signal }: Call): Promise<Reply> {
   const name = params.name ?? '';
   const image = await deps.images.get(name);
   return json(
@@ -247,7 +260,7 @@ async function sbom(deps: EngineDeps, { params, signal }: Call): Promise<Reply> 
   );
 }
 
-async function tag(deps: EngineDeps, call: Call): Promise<Reply> {
+async function tag(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const repository = familiar(call.query.get('repo') ?? '');
   if (repository === '') throw new HttpError(400, 'repo is required');
@@ -257,7 +270,7 @@ async function tag(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty(201);
 }
 
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   if (call.api >= 50) await checkRemovedPlatforms(deps, call);
   const image = await deps.images.get(call.params.name ?? '');
   const removed = await deps.images.remove(call.params.name ?? '', {
@@ -269,7 +282,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** An image is removed as a whole, so `platforms` must include every platform of it that this host has. */
-async function checkRemovedPlatforms(deps: EngineDeps, { params, query }: Call): Promise<void> {
+async function checkRemovedPlatforms(deps: Deps, { params, query }: Call): Promise<void> {
   const name = params.name ?? '';
   const platforms = query.getAll('platforms').flatMap((raw) => parsePlatformQuery(raw) ?? []);
   if (platforms.length === 0) return;
@@ -289,7 +302,11 @@ export function removedJson(removed: Removed) {
 }
 
 /** Publishes `untag` for each removed name, and `delete` if the image itself was removed. */
-export function publishRemoved(deps: EngineDeps, image: Image, removed: Removed): void {
+export function publishRemoved(
+  deps: Pick<EngineDeps, 'events'>,
+  image: Image,
+  removed: Removed,
+): void {
   for (const { untagged, deleted } of removed) {
     if (untagged !== undefined) publishImageEvent(deps, 'untag', image, untagged);
     if (deleted !== image.id) continue;
@@ -298,12 +315,17 @@ export function publishRemoved(deps: EngineDeps, image: Image, removed: Removed)
   }
 }
 
-function publishImageEvent(deps: EngineDeps, action: string, image: Image, name: string): void {
+function publishImageEvent(
+  deps: Pick<EngineDeps, 'events'>,
+  action: string,
+  image: Image,
+  name: string,
+): void {
   const attributes = { ...image.config.labels, name };
   deps.events.publish({ type: 'image', action, actorId: image.id, attributes });
 }
 
-async function distribution(deps: EngineDeps, call: Call): Promise<Reply> {
+async function distribution(deps: Deps, call: Call): Promise<Reply> {
   const found = await resolveImage(deps, call.params.name ?? '', call).catch((error: unknown) => {
     throw pullError(error);
   });
@@ -313,7 +335,7 @@ async function distribution(deps: EngineDeps, call: Call): Promise<Reply> {
   });
 }
 
-async function search(deps: EngineDeps, call: Call): Promise<Reply> {
+async function search(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, SEARCH_FILTERS);
   const limit = searchLimit(call.query.get('limit'));
   const term = call.query.get('term') ?? '';

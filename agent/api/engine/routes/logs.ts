@@ -4,7 +4,6 @@ import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shar
 import { frame } from '../../../../shared/stream-frames.ts';
 import { detailsOf } from '../../../containers/log-drivers/origin.ts';
 import type { LogLine, LogQuery } from '../../../containers/runtime/types.ts';
-import type { EngineDeps } from '../deps.ts';
 import {
   type Call,
   HttpError,
@@ -13,13 +12,16 @@ import {
   RAW_STREAM,
   type Reply,
   rpcError,
-} from '../http.ts';
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import type { EngineDeps } from '../deps.ts';
 import { LineJoiner } from '../log-lines.ts';
-import type { Route } from '../router.ts';
 import { isInRange, nanoseconds, type TimeRange, timeRange } from '../times.ts';
 import { findContainer } from './find-container.ts';
 
-export function logRoutes(deps: EngineDeps): Route[] {
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'host' | 'runtime'>;
+
+export function logRoutes(deps: Deps): Route[] {
   return [
     ['GET /containers/{id}/logs', (call) => containerLogs(deps, call)],
     ['GET /services/{id}/logs', (call) => clusterLogs(deps, call, 'service')],
@@ -70,7 +72,7 @@ function answer(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Re
   return { kind: 'stream', status: 200, contentType, chunks };
 }
 
-async function containerLogs(deps: EngineDeps, call: Call): Promise<Reply> {
+async function containerLogs(deps: Deps, call: Call): Promise<Reply> {
   const options = optionsOf(call, deps.clock.now());
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
   const details = options.details ? `${detailsOf(config, deps.host.hostname)} ` : '';
@@ -111,7 +113,7 @@ function failure(error: unknown, tty: boolean): Uint8Array {
   return tty ? text : frame(3, text);
 }
 
-async function clusterLogs(deps: EngineDeps, call: Call, kind: 'service' | 'task'): Promise<Reply> {
+async function clusterLogs(deps: Deps, call: Call, kind: 'service' | 'task'): Promise<Reply> {
   const options = optionsOf(call, deps.clock.now());
   const control = deps.access.control(call.caller);
   const found = await control.get(kind, call.params.id ?? '', call.signal);

@@ -2,18 +2,23 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Metric } from '../../../../shared/gen/shoal/v1/control.ts';
 import { metricsText } from '../../../../shared/metrics.ts';
 import { diskMetrics } from '../../../containers/disk/metrics.ts';
+import type { Call, Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostMetrics } from '../host-metrics.ts';
-import type { Call, Reply } from '../http.ts';
-import type { Route } from '../router.ts';
 import { withDeadline } from './common.ts';
+
+type Deps = Pick<
+  EngineDeps,
+  'access' | 'clock' | 'disk' | 'host' | 'images' | 'log' | 'membership' | 'ownMetrics' | 'runtime'
+>;
 
 /** Must be shorter than Prometheus's default scrape timeout of 10 s. */
 const MANAGER_WITHIN_MS = 5_000;
 const READY_WITHIN_MS = 3_000;
 
 /** Monitoring routes. They are also served at `metrics-addr`. */
-export function metricsRoutes(deps: EngineDeps): Route[] {
+export function metricsRoutes(deps: Deps): Route[] {
   return [
     ['GET /metrics', (call) => metrics(deps, call)],
     ['GET /healthz', () => text(200, 'ok')],
@@ -21,7 +26,7 @@ export function metricsRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function metrics(deps: EngineDeps, call: Call): Promise<Reply> {
+async function metrics(deps: Deps, call: Call): Promise<Reply> {
   const [containers, ofManager] = await Promise.all([
     deps.runtime.list(),
     managerMetrics(deps, call),
@@ -48,7 +53,7 @@ async function metrics(deps: EngineDeps, call: Call): Promise<Reply> {
  * Returns the manager's metrics. Returns none if this host is not a manager or the manager does not respond, which
  * monitoring can detect by their absence.
  */
-async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Metric[]> {
+async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]> {
   const control = deps.access.controlIfManager(call.caller);
   if (control === undefined) return [];
   try {
@@ -62,7 +67,7 @@ async function managerMetrics(deps: EngineDeps, call: Call): Promise<readonly Me
 }
 
 /** Readiness check for load balancers and for scripts that wait for this host. */
-async function ready(deps: EngineDeps, call: Call): Promise<Reply> {
+async function ready(deps: Deps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.standing();
   if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');
   const [pressure] = deps.disk.warnings();

@@ -12,12 +12,14 @@ import {
 import { requestJson, requestOf } from '../../../containers/standalone/options/request.ts';
 import { BRIDGE_ID } from '../../../network/bridge/definitions.ts';
 import { isOnParent } from '../../../network/bridge/options.ts';
+import { type Call, empty, HttpError, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, HttpError, type Reply } from '../http.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 import { findNetwork } from './find-network.ts';
 import { connectTask, disconnectTask } from './task-networks.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'lifecycle' | 'membership' | 'networks' | 'runtime'>;
 
 const connectBody = struct<{ container: string; settings: EndpointConfig }>({
   container: ['Container', text],
@@ -33,14 +35,14 @@ const disconnectBody = struct<{ container: string; force: boolean }>({
  * Routes that connect and disconnect local containers. For a stopped container, the change takes effect at its next
  * start.
  */
-export function networkMemberRoutes(deps: EngineDeps): Route[] {
+export function networkMemberRoutes(deps: Deps): Route[] {
   return [
     ['POST /networks/{id}/connect', (call) => connect(deps, call)],
     ['POST /networks/{id}/disconnect', (call) => disconnect(deps, call)],
   ];
 }
 
-async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function connect(deps: Deps, call: Call): Promise<Reply> {
   const { container, settings } = connectBody.decode(await call.json(), '');
   const network = await joinable(deps, call);
   const found = await findContainer(deps.runtime, container);
@@ -73,7 +75,7 @@ async function connect(deps: EngineDeps, call: Call): Promise<Reply> {
  * Containers that share its network namespace have copies of the file.
  */
 async function useEmbeddedDns(
-  { runtime }: EngineDeps,
+  { runtime }: Deps,
   { config, state }: Container,
   network: Joinable,
 ): Promise<void> {
@@ -87,7 +89,7 @@ async function useEmbeddedDns(
   for (const { id } of [config, ...sharers]) await runtime.configure(id, { resolvConf });
 }
 
-async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function disconnect(deps: Deps, call: Call): Promise<Reply> {
   const { container } = disconnectBody.decode(await call.json(), '');
   const network = await joinable(deps, call);
   const found = await findContainer(deps.runtime, container);
@@ -115,7 +117,7 @@ async function disconnect(deps: EngineDeps, call: Call): Promise<Reply> {
 /** The id and name by which a container's configuration and its host identify a network. */
 type Joinable = Readonly<{ id: string; name: string }>;
 
-async function joinable(deps: EngineDeps, call: Call): Promise<Joinable> {
+async function joinable(deps: Deps, call: Call): Promise<Joinable> {
   const wanted = call.params.id ?? '';
   const found = await findNetwork(deps, wanted, '', call).catch((error: unknown) => {
     // A worker cannot list the cluster's networks, so the managers resolve the name when the container is attached.
@@ -166,7 +168,7 @@ function isOn(config: ContainerConfig, record: StandaloneRecord, { id, name }: J
  * concurrent requests may have connected or disconnected other networks.
  */
 async function keep(
-  deps: EngineDeps,
+  deps: Deps,
   { id, network: namespace }: ContainerConfig,
   network: Joinable,
   endpoint: EndpointConfig | undefined,

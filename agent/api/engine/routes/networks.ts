@@ -7,9 +7,10 @@ import type { Container } from '../../../containers/runtime/types.ts';
 import { isPredefined, nameTakenError } from '../../../network/bridge/definitions.ts';
 import { bridgeOptions, optionsWarning, parentOptions } from '../../../network/bridge/options.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';
+import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
-import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http.ts';
 import { endpointsOf } from '../json/container-networks.ts';
 import {
   clusterNetworkSpec,
@@ -24,14 +25,18 @@ import {
 import { type NetworkUsers, networkServicesJson } from '../json/network-services.ts';
 import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../rights.ts';
-import type { Route } from '../router.ts';
 import type { ControlClient } from '../types.ts';
 import { clusterNetworks, findNetwork } from './find-network.ts';
 import { subnetWarnings } from './subnet-warnings.ts';
 
+type Deps = Pick<
+  EngineDeps,
+  'access' | 'clock' | 'hostRoutes' | 'log' | 'membership' | 'networks' | 'runtime'
+>;
+
 const NETWORK_FILTERS = ['id', 'name', 'label', 'driver', 'scope', 'type', 'dangling'];
 
-export function networkRoutes(deps: EngineDeps): Route[] {
+export function networkRoutes(deps: Deps): Route[] {
   return [
     ['GET /networks', (call) => list(deps, call)],
     ['POST /networks/create', (call) => create(deps, call)],
@@ -42,7 +47,7 @@ export function networkRoutes(deps: EngineDeps): Route[] {
 
 type NetworkView = ReturnType<typeof networkJson> | ReturnType<typeof hostNetworkJson>;
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, NETWORK_FILTERS);
   const dangling = danglingIn(filters);
   const badType = valuesIn(filters, 'type').find((type) => type !== 'builtin' && type !== 'custom');
@@ -82,7 +87,7 @@ function danglingIn(filters: Filters): boolean | undefined {
  * Returns the ids of the networks that a service or a local container uses. The ingress network always counts as used.
  */
 async function usedNetworks(
-  deps: EngineDeps,
+  deps: Deps,
   control: ControlClient | undefined,
   signal: AbortSignal,
 ): Promise<ReadonlySet<string>> {
@@ -112,7 +117,7 @@ function matches(filters: Filters, network: NetworkView): boolean {
   );
 }
 
-async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.id ?? '';
   const scope = call.query.get('scope') ?? '';
   const found = await findNetwork(deps, name, scope, call);
@@ -155,7 +160,7 @@ async function usersOf(
   return { services, tasks: running, nodes: nodes.objects };
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const request = networkRequest.decode(await call.json(), '');
   if (request.configOnly) return createHere(deps, configOnlySpec(request), call);
   const driver = request.driver || 'bridge';
@@ -179,7 +184,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   }
 }
 
-async function createHere(deps: EngineDeps, spec: HostNetworkSpec, call: Call): Promise<Reply> {
+async function createHere(deps: Deps, spec: HostNetworkSpec, call: Call): Promise<Reply> {
   checkHostUse(call.caller);
   const warning = spec.configOnly ? '' : optionsWarning(spec);
   const overlays = await clusterNetworks(deps, call);
@@ -208,7 +213,7 @@ function nodeLocalWarning(request: NetworkRequest, driver: LocalDriver): string 
 }
 
 async function createInCluster(
-  deps: EngineDeps,
+  deps: Deps,
   request: NetworkRequest,
   warning: string,
   call: Call,
@@ -238,14 +243,14 @@ async function createInCluster(
   return created(deps, id, spec.name, [warning, ...(await subnetWarnings(deps, id, spec, call))]);
 }
 
-function created(deps: EngineDeps, id: string, name: string, warnings: readonly string[]): Reply {
+function created(deps: Deps, id: string, name: string, warnings: readonly string[]): Reply {
   const warning = warnings.filter(Boolean).join('; ');
   // Log the warning, because the docker CLI does not display it.
   if (warning !== '') deps.log.warn('network created', { network: name, warning });
   return json({ Id: id, Warning: warning }, 201);
 }
 
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   const found = await findNetwork(deps, call.params.id ?? '', '', call);
   if (found.kind === 'host') {
     checkHostUse(call.caller);
@@ -279,7 +284,7 @@ function membersOn(containers: readonly Container[], networkId: string): Network
 }
 
 /** Returns the containers on a host-local network. */
-async function membersOf(deps: EngineDeps, network: HostNetwork): Promise<NetworkMember[]> {
+async function membersOf(deps: Deps, network: HostNetwork): Promise<NetworkMember[]> {
   if (network.driver !== 'host' && network.driver !== 'null') {
     return deps.networks.members(network.id).map(({ containerId, name, endpoint }) => ({
       containerId,

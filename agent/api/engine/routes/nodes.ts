@@ -1,12 +1,14 @@
 import type { ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Call, empty, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
-import { type Call, empty, isTrue, json, type Reply } from '../http.ts';
 import { clusterTls } from '../json/cluster.ts';
 import { type ClusterTls, nodeJson, nodeSpec, role } from '../json/node.ts';
-import type { Route } from '../router.ts';
 import { versionOf } from './common.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock'>;
 
 const NODE_FILTERS = ['id', 'label', 'node.label', 'membership', 'name', 'role'];
 /**
@@ -15,7 +17,7 @@ const NODE_FILTERS = ['id', 'label', 'node.label', 'membership', 'name', 'role']
  */
 const TLS_INFO_MS = 1000;
 
-export function nodeRoutes(deps: EngineDeps): Route[] {
+export function nodeRoutes(deps: Deps): Route[] {
   const tls = rememberedTls(deps);
   return [
     ['GET /nodes', (call) => list(deps, call, tls)],
@@ -32,7 +34,7 @@ export function nodeRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function list(deps: EngineDeps, call: Call, tls: TlsReader): Promise<Reply> {
+async function list(deps: Deps, call: Call, tls: TlsReader): Promise<Reply> {
   const filters = parseFilters(call.query, NODE_FILTERS);
   const control = deps.access.control(call.caller, call.reads);
   // No node is ever pending, because a join without a token is rejected.
@@ -55,7 +57,7 @@ export function nodeListRequest(filters: Filters): Partial<ListRequest> {
   };
 }
 
-async function update(deps: EngineDeps, call: Call): Promise<Reply> {
+async function update(deps: Deps, call: Call): Promise<Reply> {
   const spec = nodeSpec.decode(await call.json(), '');
   const version = versionOf(call, 'node');
   const control = deps.access.control(call.caller);
@@ -70,7 +72,7 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty();
 }
 
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller);
   const { id } = await control.get('node', call.params.id ?? '');
   await control.remove('node', id, isTrue(call.query.get('force')));
@@ -80,7 +82,7 @@ async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
 type TlsReader = (call: Pick<Call, 'caller' | 'reads' | 'signal'>) => Promise<ClusterTls>;
 
 /** Returns a reader for the cluster's TLS information that caches it for `TLS_INFO_MS`. */
-function rememberedTls(deps: EngineDeps): TlsReader {
+function rememberedTls(deps: Deps): TlsReader {
   let known: { tls: ClusterTls; atMs: number } | undefined;
   return async ({ caller, reads, signal }) => {
     const nowMs = deps.clock.monotonicMs();

@@ -1,15 +1,17 @@
 import { aborted } from '../../../../shared/abort.ts';
+import { type Call, HttpError, RAW_STREAM, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, RAW_STREAM, type Reply } from '../http.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
 
+type Deps = Pick<EngineDeps, 'linkToPort' | 'runtime'>;
+
 /** Route that connects to a port in a container, whether or not it is published. Docker has no equivalent. */
-export function portRoutes(deps: EngineDeps): Route[] {
+export function portRoutes(deps: Deps): Route[] {
   return [['GET /containers/{id}/ports/{port}', (call) => link(deps, call)]];
 }
 
-async function link(deps: EngineDeps, { params, signal }: Call): Promise<Reply> {
+async function link(deps: Deps, { params, signal }: Call): Promise<Reply> {
   const port = Number(params.port);
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
     throw new HttpError(400, `invalid port "${params.port}": use a number from 1 to 65535`);

@@ -3,7 +3,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { BuildError } from '../../../builder/errors.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import type { ImageProgress } from '../../../image/types.ts';
-import type { Reply } from '../http.ts';
+import type { Reply } from '../../http/http.ts';
 import { progressBar } from '../json/progress-bar.ts';
 
 /** Maximum number of lines queued for a slow reader. Further progress lines are dropped, but results never are. */

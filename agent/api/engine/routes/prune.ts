@@ -2,20 +2,35 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import { isPredefined } from '../../../network/bridge/definitions.ts';
+import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
-import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { orNull } from '../json/meta.ts';
-import type { Route } from '../router.ts';
 import { parseTime } from '../times.ts';
 import { publishRemoved, type Removed, removedJson } from './images.ts';
 import { volumeUsers } from './volumes.ts';
+
+type Deps = Pick<
+  EngineDeps,
+  | 'access'
+  | 'clock'
+  | 'events'
+  | 'images'
+  | 'lifecycle'
+  | 'log'
+  | 'networks'
+  | 'runtime'
+  | 'standalone'
+  | 'volumeClaims'
+  | 'volumes'
+>;
 
 /**
  * Routes that remove unused objects. Each object is removed independently, and one that has come into use meanwhile is
  * skipped.
  */
-export function pruneRoutes(deps: EngineDeps): Route[] {
+export function pruneRoutes(deps: Deps): Route[] {
   return [
     ['POST /containers/prune', (call) => pruneContainers(deps, call)],
     ['POST /images/prune', (call) => pruneImages(deps, call)],
@@ -45,7 +60,7 @@ function wantedBy(filters: Filters, nowMs: number): Wanted {
 }
 
 /** Removes stopped containers. A task's container in the `created` state is kept, because it is about to start. */
-async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
+async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, clock } = deps;
   const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), clock.now());
   const removed: string[] = [];
@@ -66,7 +81,7 @@ async function pruneContainers(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Removes dangling images. With `dangling=false`, removes all images that no container uses. */
-async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
+async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   const { images, clock } = deps;
   const filters = parseFilters(call.query, [...COMMON_FILTERS, 'dangling']);
   const isWanted = wantedBy(filters, clock.now());
@@ -92,7 +107,7 @@ async function pruneImages(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Removes unused volumes. Since API 1.42, only anonymous volumes are removed unless the `all` filter is set. */
-async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
+async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, volumes, clock } = deps;
   const filters = parseFilters(call.query, ['label', 'label!', 'all']);
   const isWanted = wantedBy(filters, clock.now());
@@ -123,7 +138,7 @@ async function pruneVolumes(deps: EngineDeps, call: Call): Promise<Reply> {
  * Removes host-local networks without containers, and cluster networks without services or tasks. Workers remove only
  * the former.
  */
-async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
+async function pruneNetworks(deps: Deps, call: Call): Promise<Reply> {
   const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), deps.clock.now());
   const control = deps.access.controlIfManager(call.caller);
   const networks = (await control?.list('network', {}, call.signal))?.objects ?? [];
@@ -156,7 +171,7 @@ async function pruneNetworks(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Runs a removal, and ignores the error if the object is in use or was already removed. */
-async function unlessUsed(deps: EngineDeps, id: string, remove: () => Promise<void>) {
+async function unlessUsed(deps: Deps, id: string, remove: () => Promise<void>) {
   try {
     await remove();
   } catch (error) {
@@ -170,7 +185,7 @@ async function unlessUsed(deps: EngineDeps, id: string, remove: () => Promise<vo
 }
 
 function answer(
-  { events }: EngineDeps,
+  { events }: Deps,
   type: string,
   field: string,
   removed: readonly unknown[] | null,

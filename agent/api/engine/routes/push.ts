@@ -3,8 +3,8 @@ import { familiarRepository, parseReference } from '../../../../shared/docker/re
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { PushedImage, RegistryAuth } from '../../../image/types.ts';
 import { platformText } from '../../../image/variants.ts';
+import { type Call, HttpError, type Reply } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, type Reply } from '../http.ts';
 import { parsePlatformQuery } from '../image-platforms.ts';
 import { registryAuth } from '../registry-auth.ts';
 import {
@@ -14,6 +14,8 @@ import {
   progressLines,
   QUEUED_LINES,
 } from './progress.ts';
+
+type Deps = Pick<EngineDeps, 'disk' | 'events' | 'images'>;
 
 type Push = Readonly<{
   /** The full and the short repository name, such as `docker.io/library/web` and `web`. */
@@ -25,7 +27,7 @@ type Push = Readonly<{
   platform: string | undefined;
 }>;
 
-export async function push(deps: EngineDeps, call: Call): Promise<Reply> {
+export async function push(deps: Deps, call: Call): Promise<Reply> {
   const reference = parseReference(call.params.name ?? '');
   if (reference.digest !== undefined) throw new HttpError(400, 'cannot push a digest reference');
   const repository = familiarRepository(reference);
@@ -49,7 +51,7 @@ export async function push(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function pushTags(
-  deps: EngineDeps,
+  deps: Deps,
   { fullName, repository, tag, auth, platform }: Push,
   lines: ProgressLines,
   signal: AbortSignal,

@@ -15,10 +15,6 @@ import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts
 import { endpointWarnings } from '../../../../shared/model/network/endpoint-options.ts';
 import { labelWarnings } from '../../../../shared/model/service/service-labels.ts';
 import { checkTemplates } from '../../../containers/common/task-template.ts';
-import { autoscaleWarnings } from '../autoscale-warnings.ts';
-import { withPinnedImage } from '../cluster-image.ts';
-import type { EngineDeps } from '../deps.ts';
-import { type Filters, parseFilters, valuesIn } from '../filters.ts';
 import {
   type Call,
   empty,
@@ -28,7 +24,12 @@ import {
   jsonText,
   jsonTexts,
   type Reply,
-} from '../http.ts';
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import { autoscaleWarnings } from '../autoscale-warnings.ts';
+import { withPinnedImage } from '../cluster-image.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type Filters, parseFilters, valuesIn } from '../filters.ts';
 import { ignoredSettingWarnings, withoutIgnoredSettings } from '../ignored-settings.ts';
 import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
@@ -36,14 +37,15 @@ import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { Rendered } from '../rendered.ts';
 import { asRequested, comparesImages } from '../requested-image.ts';
-import type { Route } from '../router.ts';
 import { versionOf, withDeadline } from './common.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
 
 /** Short timeout for the autoscaling status, which is an optional part of the response. */
 const STATUS_WITHIN_MS = 1_000;
 const SERVICE_FILTERS = ['id', 'name', 'label', 'mode', 'runtime'];
 
-export function serviceRoutes(deps: EngineDeps): Route[] {
+export function serviceRoutes(deps: Deps): Route[] {
   const rendered = new Rendered((service: Service) => serviceJson(service));
   return [
     ['GET /services', (call) => list(deps, rendered, call)],
@@ -61,7 +63,7 @@ export function serviceRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function list(deps: EngineDeps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+async function list(deps: Deps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, SERVICE_FILTERS);
   const withStatus = isTrue(call.query.get('status'));
   const control = deps.access.control(call.caller, call.reads);
@@ -108,7 +110,7 @@ export function serviceListRequest(filters: Filters): Partial<ListRequest> {
   };
 }
 
-async function inspect(deps: EngineDeps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller, call.reads);
   const service = await control.get('service', call.params.id ?? '', call.signal);
   const status = await autoscaleStatus(deps, service, call);
@@ -139,7 +141,7 @@ function withEndpointSpec(service: Service): Service {
 }
 
 /** Fetches an autoscaled service's status from the leader. Returns undefined if the leader does not respond in time. */
-async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Call) {
+async function autoscaleStatus(deps: Deps, { id, spec }: Service, call: Call) {
   if (spec === undefined || effectiveAutoscale(spec) === undefined) return undefined;
   const request = { services: [id], records: true, replay: false };
   try {
@@ -154,7 +156,7 @@ async function autoscaleStatus(deps: EngineDeps, { id, spec }: Service, call: Ca
   }
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const { given, object, warnings } = await createdBy(deps, call);
   const created = await deps.access.control(call.caller).create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
@@ -162,7 +164,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
 }
 
-async function createdBy(deps: EngineDeps, call: Call) {
+async function createdBy(deps: Deps, call: Call) {
   const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
   checkTemplates(given);
   const { spec, warnings } = await withPinnedImage(deps, withoutIgnoredSettings(given), call);
@@ -170,7 +172,7 @@ async function createdBy(deps: EngineDeps, call: Call) {
   return { given, object, warnings };
 }
 
-async function update(deps: EngineDeps, call: Call): Promise<Reply> {
+async function update(deps: Deps, call: Call): Promise<Reply> {
   const { given, before, request, warnings } = await updateBy(deps, call);
   const updated = await deps.access.control(call.caller).update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
@@ -194,7 +196,7 @@ function warningsOf(
   return all.length > 0 ? all : null;
 }
 
-async function updateBy(deps: EngineDeps, call: Call) {
+async function updateBy(deps: Deps, call: Call) {
   const body = await call.json();
   const given = withCredentials(serviceSpec.decode(body, ''), call);
   const version = versionOf(call, 'service');
@@ -223,25 +225,25 @@ async function updateBy(deps: EngineDeps, call: Call) {
   return { given, before, request, warnings };
 }
 
-async function explain(deps: EngineDeps, call: Call): Promise<Reply> {
+async function explain(deps: Deps, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller);
   return json(explanationJson(await control.explainService(call.params.id ?? '', call.signal)));
 }
 
 /** Dry run of `/services/create`, which takes the same request. */
-async function planCreate(deps: EngineDeps, call: Call): Promise<Reply> {
+async function planCreate(deps: Deps, call: Call): Promise<Reply> {
   const { object } = await createdBy(deps, call);
   return plan(deps, call, { $case: 'create', value: { object } });
 }
 
 /** Dry run of `/services/{id}/update`, which takes the same request. */
-async function planUpdate(deps: EngineDeps, call: Call): Promise<Reply> {
+async function planUpdate(deps: Deps, call: Call): Promise<Reply> {
   const { request } = await updateBy(deps, call);
   return plan(deps, call, { $case: 'update', value: request });
 }
 
 async function plan(
-  deps: EngineDeps,
+  deps: Deps,
   call: Call,
   change: NonNullable<PlanServiceRequest['change']>,
 ): Promise<Reply> {
@@ -250,13 +252,13 @@ async function plan(
 }
 
 /** Applies `?action=pause|resume|promote` to the update in progress. */
-async function changeRollout(deps: EngineDeps, call: Call): Promise<Reply> {
+async function changeRollout(deps: Deps, call: Call): Promise<Reply> {
   await actOn(deps, call, { serviceAction: call.query.get('action') ?? '' });
   return empty();
 }
 
 /** Rebalances at most `?budget=N` tasks, and returns the ids of the tasks that move. */
-async function rebalance(deps: EngineDeps, call: Call): Promise<Reply> {
+async function rebalance(deps: Deps, call: Call): Promise<Reply> {
   const budget = Number(call.query.get('budget') ?? Number.NaN);
   if (!Number.isSafeInteger(budget)) throw new HttpError(400, 'budget: expected a number of tasks');
   const { moves } = await actOn(deps, call, { serviceAction: 'rebalance', budget });
@@ -267,7 +269,7 @@ async function rebalance(deps: EngineDeps, call: Call): Promise<Reply> {
  * Runs one step of `shoal volume move`. The query is `?step=hold|renew|place|release&volume=NAME&from=NODE&to=NODE`,
  * with node ids.
  */
-async function moveVolume(deps: EngineDeps, call: Call): Promise<Reply> {
+async function moveVolume(deps: Deps, call: Call): Promise<Reply> {
   const [step, volume, fromNodeId, toNodeId] = ['step', 'volume', 'from', 'to'].map(
     (name) => call.query.get(name) ?? '',
   ) as [string, string, string, string];
@@ -279,7 +281,7 @@ async function moveVolume(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 async function actOn(
-  deps: EngineDeps,
+  deps: Deps,
   call: Call,
   action: Pick<UpdateRequest, 'serviceAction' | 'budget' | 'volumeMove'>,
   version = versionOf(call, 'service'),
@@ -292,7 +294,7 @@ async function actOn(
   return kind?.$case === 'service' ? kind.value : Service.fromPartial({ id });
 }
 
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller);
   const { id } = await control.get('service', call.params.id ?? '');
   await control.remove('service', id, false);

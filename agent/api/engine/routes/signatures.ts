@@ -1,8 +1,10 @@
 import { struct, text, texts } from '../../../../shared/codec.ts';
+import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { registryAuth } from '../registry-auth.ts';
-import type { Route } from '../router.ts';
+
+type Deps = Pick<EngineDeps, 'images' | 'trust'>;
 
 const added = struct<{ payload: string; signature: string }>({
   payload: ['Payload', text],
@@ -11,7 +13,7 @@ const added = struct<{ payload: string; signature: string }>({
 const wanted = struct<{ keys: string[] }>({ keys: ['Keys', texts] });
 
 /** Routes for image signatures, which Docker's API does not have. Signing keys never leave the client. */
-export function signatureRoutes(deps: EngineDeps): Route[] {
+export function signatureRoutes(deps: Deps): Route[] {
   return [
     ['GET /images/{name*}/signatures', (call) => list(deps, call)],
     ['POST /images/{name*}/signatures', (call) => add(deps, call)],
@@ -20,7 +22,7 @@ export function signatureRoutes(deps: EngineDeps): Route[] {
 }
 
 /** Lists an image's signatures. The client uses `Repository` and `Digest` to create a new signature. */
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const candidate = await candidateOf(deps, call);
   const { repository, signatures } = await deps.trust.list(candidate, call.signal);
   return json({
@@ -37,7 +39,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
  * Adds a signature with a base64 `Payload`. `StoredAs` is its location in the registry, and is empty if the image has
  * no registry.
  */
-async function add(deps: EngineDeps, call: Call): Promise<Reply> {
+async function add(deps: Deps, call: Call): Promise<Reply> {
   const { payload, signature } = added.decode(await call.json(), '');
   const bytes = Buffer.from(payload, 'base64');
   const candidate = await candidateOf(deps, call);
@@ -45,7 +47,7 @@ async function add(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ Digest: candidate.image.targetDigest, StoredAs: storedAs ?? '' });
 }
 
-async function verify(deps: EngineDeps, call: Call): Promise<Reply> {
+async function verify(deps: Deps, call: Call): Promise<Reply> {
   const { keys } = wanted.decode(await call.json(), '');
   if (keys.length === 0) throw new HttpError(400, 'Keys: at least one public key is needed');
   const candidate = await candidateOf(deps, call);
@@ -53,7 +55,7 @@ async function verify(deps: EngineDeps, call: Call): Promise<Reply> {
   return json({ Digest: candidate.image.targetDigest });
 }
 
-async function candidateOf({ images }: EngineDeps, { params, headers }: Call) {
+async function candidateOf({ images }: Deps, { params, headers }: Call) {
   const name = params.name ?? '';
   const image = await images.get(name);
   return { image, name, auth: registryAuth(headers['x-registry-auth']) };

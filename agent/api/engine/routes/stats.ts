@@ -1,18 +1,20 @@
 import { sleep } from '../../../../shared/clock.ts';
 import type { Container, ContainerStats } from '../../../containers/runtime/types.ts';
+import { type Call, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, isTrue, json, type Reply } from '../http.ts';
 import { statsJson } from '../json/stats.ts';
-import type { Route } from '../router.ts';
 import { findContainer } from './find-container.ts';
+
+type Deps = Pick<EngineDeps, 'clock' | 'runtime'>;
 
 const SAMPLE_MS = 1000;
 
-export function statsRoutes(deps: EngineDeps): Route[] {
+export function statsRoutes(deps: Deps): Route[] {
   return [['GET /containers/{id}/stats', (call) => stats(deps, call)]];
 }
 
-async function stats(deps: EngineDeps, call: Call): Promise<Reply> {
+async function stats(deps: Deps, call: Call): Promise<Reply> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   const stream = call.query.get('stream');
   if (stream === null || isTrue(stream)) {
@@ -33,12 +35,12 @@ async function stats(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(statsJson(config, (await sample(deps, config.id)) ?? first, first));
 }
 
-function sample(deps: EngineDeps, id: string): Promise<ContainerStats | undefined> {
+function sample(deps: Deps, id: string): Promise<ContainerStats | undefined> {
   return deps.runtime.stats(id);
 }
 
 async function* samples(
-  deps: EngineDeps,
+  deps: Deps,
   { config }: Container,
   signal: AbortSignal,
 ): AsyncGenerator<string> {

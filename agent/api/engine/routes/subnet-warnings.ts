@@ -3,8 +3,10 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { overlapWarnings } from '../../../../shared/model/network/host-routes.ts';
 import { isNodeLocal } from '../../../../shared/model/network/node-local.ts';
+import type { Call } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import type { Call } from '../http.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'hostRoutes' | 'log'>;
 
 /** The leader allocates subnets right after the network is created. */
 const ALLOCATION_POLLS = 40;
@@ -15,7 +17,7 @@ const POLL_MS = 25;
  * It never throws, because the network has been created.
  */
 export async function subnetWarnings(
-  deps: EngineDeps,
+  deps: Deps,
   id: string,
   spec: NetworkSpec,
   { caller, signal }: Call,

@@ -2,13 +2,23 @@ import { type Codec, flag, struct, text, texts, uint32 } from '../../../../share
 import type { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
 import { asciiText } from '../../../../shared/text.ts';
+import {
+  type Call,
+  empty,
+  errorAnswer,
+  HttpError,
+  isTrue,
+  json,
+  type Reply,
+} from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, errorAnswer, HttpError, isTrue, json, type Reply } from '../http.ts';
 import { clusterSpec, givenRootOf, givenRootOfInit, swarmJson } from '../json/cluster.ts';
 import { availability } from '../json/node.ts';
-import type { Route } from '../router.ts';
 import type { InitRequest, JoinRequest } from '../types.ts';
 import { versionOf } from './common.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 
 const DEFAULT_LISTEN_ADDRESS = '0.0.0.0:2377';
 
@@ -36,7 +46,7 @@ const joinRequest = struct<JoinRequest>({
 
 const unlockRequest = struct<{ key: string }>({ key: ['UnlockKey', text] });
 
-export function swarmRoutes(deps: EngineDeps): Route[] {
+export function swarmRoutes(deps: Deps): Route[] {
   return [
     ['GET /swarm', (call) => inspect(deps, call)],
     ['POST /swarm/init', (call) => init(deps, call)],
@@ -48,12 +58,12 @@ export function swarmRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function inspect(deps: EngineDeps, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const info = await deps.access.control(call.caller).getCluster(call.signal);
   return json(swarmJson(info));
 }
 
-async function init(deps: EngineDeps, call: Call): Promise<Reply> {
+async function init(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const request = initRequest.decode(body, '');
   if (givenRootOfInit(body).certificatePem !== '') {
@@ -68,7 +78,7 @@ async function init(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(nodeId);
 }
 
-async function join(deps: EngineDeps, call: Call): Promise<Reply> {
+async function join(deps: Deps, call: Call): Promise<Reply> {
   const given = joinRequest.decode(await call.json(), '');
   // The token may come from a file with a Windows encoding or line ending.
   const request = { ...given, joinToken: asciiText(given.joinToken).trim() };
@@ -88,14 +98,14 @@ async function join(deps: EngineDeps, call: Call): Promise<Reply> {
   return warning === undefined ? empty() : json({ Warnings: [warning] });
 }
 
-async function leave(deps: EngineDeps, call: Call): Promise<Reply> {
+async function leave(deps: Deps, call: Call): Promise<Reply> {
   // Continue even if the client disconnects, so that the node is not left partially in the cluster.
   const never = new AbortController().signal;
   await asSwarm(() => deps.membership.leave(isTrue(call.query.get('force')), never));
   return empty();
 }
 
-async function update(deps: EngineDeps, call: Call): Promise<Reply> {
+async function update(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const spec = clusterSpec.decode(body, '');
   const root = givenRootOf(body);
@@ -116,12 +126,12 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Returns the unlock key. As in Docker, an empty key means that autolock is disabled. */
-async function unlockKey(deps: EngineDeps, call: Call): Promise<Reply> {
+async function unlockKey(deps: Deps, call: Call): Promise<Reply> {
   const key = await deps.access.control(call.caller).unlockKey(call.signal);
   return json({ UnlockKey: key.length === 0 ? '' : formatUnlockKey(key) });
 }
 
-async function unlock(deps: EngineDeps, call: Call): Promise<Reply> {
+async function unlock(deps: Deps, call: Call): Promise<Reply> {
   const { key } = unlockRequest.decode(await call.json(), '');
   const { localState } = deps.membership.standing();
   if (localState === 'inactive') throw new HttpError(503, 'This node is not part of a swarm');

@@ -8,26 +8,41 @@ import type { Container } from '../../../containers/runtime/types.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { withoutCredentials } from '../../../host/http/proxy.ts';
 import { imageSizes } from '../../../image/sizes.ts';
+import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { containerSizes } from '../container-sizes.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, HttpError, json, type Reply } from '../http.ts';
 import { cacheJson } from '../json/build-cache.ts';
 import { clusterJson } from '../json/cluster.ts';
 import { containerSummaryJson } from '../json/container.ts';
 import { imageSummaryJson } from '../json/image.ts';
 import { genericResource } from '../json/task-spec.ts';
 import { volumeJson } from '../json/volume.ts';
-import type { Route } from '../router.ts';
 import type { HostFacts, NodeStanding } from '../types.ts';
 import { API_VERSION, ENGINE_VERSION, MIN_API_VERSION, removedIn } from '../version.ts';
 import { authenticate } from './auth.ts';
 import { withDeadline } from './common.ts';
 import { volumeUsers } from './volumes.ts';
 
+type Deps = Pick<
+  EngineDeps,
+  | 'builder'
+  | 'cdiDevices'
+  | 'clock'
+  | 'disk'
+  | 'host'
+  | 'images'
+  | 'membership'
+  | 'networks'
+  | 'runtime'
+  | 'volumeClaims'
+  | 'volumes'
+>;
+
 /** How long `docker info` waits for a manager that may have lost its quorum. */
 const CLUSTER_INFO_MS = 3000;
 
-export function systemRoutes(deps: EngineDeps): Route[] {
+export function systemRoutes(deps: Deps): Route[] {
   return [
     ['GET /_ping', () => ping(deps.membership.standing(), 'OK')],
     ['HEAD /_ping', () => ping(deps.membership.standing(), '')],
@@ -60,7 +75,7 @@ function ping(standing: NodeStanding, body: string): Reply {
   };
 }
 
-function versionJson({ host }: EngineDeps) {
+function versionJson({ host }: Deps) {
   return {
     Platform: { Name: `Shoal ${host.shoalVersion}` },
     Components: [
@@ -94,7 +109,7 @@ function versionJson({ host }: EngineDeps) {
   };
 }
 
-async function infoJson(deps: EngineDeps, call: Call) {
+async function infoJson(deps: Deps, call: Call) {
   const { host, runtime, images, membership, clock, networks } = deps;
   const warnings = limitWarnings(host.cgroupVersion, host.limits);
   const tolerate = (error: unknown): readonly never[] => {
@@ -218,7 +233,7 @@ function registryConfigJson({ insecure, mirrors }: HostFacts['registries'], call
   };
 }
 
-async function swarmInfoJson(deps: EngineDeps, standing: NodeStanding, signal: AbortSignal) {
+async function swarmInfoJson(deps: Deps, standing: NodeStanding, signal: AbortSignal) {
   let error = '';
   let info: ClusterInfo | undefined;
   if (standing.localState === 'active' && standing.isManager) {
@@ -254,7 +269,7 @@ const isHere = ({ driver, options }: Volume) =>
 
 const USAGE_TYPES = ['container', 'image', 'volume', 'build-cache'];
 
-async function diskUsageJson(deps: EngineDeps, call: Call) {
+async function diskUsageJson(deps: Deps, call: Call) {
   const types = call.query.getAll('type');
   const unknown = types.find((type) => !USAGE_TYPES.includes(type));
   if (unknown !== undefined) throw new HttpError(400, `unknown object type: ${unknown}`);

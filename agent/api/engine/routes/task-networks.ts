@@ -15,8 +15,8 @@ import type {
   HostNetworkStatus,
 } from '../../../network/bridge/types.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
+import { HttpError } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { HttpError } from '../http.ts';
 
 type Deps = Pick<EngineDeps, 'networks' | 'runtime'>;
 type Namespace = Extract<ContainerNetwork, { mode: 'netns' }>;

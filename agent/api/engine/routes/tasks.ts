@@ -1,12 +1,14 @@
 import type { ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Call, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import { idForFilter } from '../control-access.ts';
 import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
-import { type Call, json, type Reply } from '../http.ts';
 import { taskJson, taskState } from '../json/task.ts';
-import type { Route } from '../router.ts';
 import type { ControlClient } from '../types.ts';
+
+type Deps = Pick<EngineDeps, 'access'>;
 
 /** `_up-to-date` is undocumented. The CLI uses it to poll while a service converges. */
 const TASK_FILTERS = [
@@ -26,7 +28,7 @@ const STATES = [
   ...['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'],
 ];
 
-export function taskRoutes(deps: EngineDeps): Route[] {
+export function taskRoutes(deps: Deps): Route[] {
   return [
     ['GET /tasks', (call) => list(deps, call)],
     [
@@ -41,7 +43,7 @@ export function taskRoutes(deps: EngineDeps): Route[] {
   ];
 }
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, TASK_FILTERS);
   const control = deps.access.control(call.caller, call.reads);
   const runtimes = valuesIn(filters, 'runtime');
@@ -73,7 +75,7 @@ export async function taskListRequest(
 }
 
 async function tasksJson(
-  deps: EngineDeps,
+  deps: Deps,
   tasks: readonly Task[],
   { caller, reads }: Pick<Call, 'caller' | 'reads'>,
 ) {

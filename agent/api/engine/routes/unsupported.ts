@@ -1,5 +1,5 @@
-import { HttpError, json, notSupported } from '../http.ts';
-import type { Route } from '../router.ts';
+import { HttpError, json, notSupported } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 
 /** Docker endpoints that Shoal does not support yet. Each returns 501 with the name of the missing feature. */
 const UNSUPPORTED: readonly (readonly [pattern: string, what: string])[] = [

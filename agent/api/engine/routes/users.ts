@@ -10,13 +10,15 @@ import {
   type User,
   UserSpec,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Call, empty, HttpError, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Call, empty, HttpError, json, type Reply } from '../http.ts';
-import type { Route } from '../router.ts';
 import { parseTime } from '../times.ts';
 
+type Deps = Pick<EngineDeps, 'clock' | 'people'>;
+
 /** Routes for the cluster's users, their tokens and the audit log. Docker has no equivalent. */
-export function userRoutes(deps: EngineDeps): Route[] {
+export function userRoutes(deps: Deps): Route[] {
   return [
     ['GET /users', (call) => list(deps, call)],
     ['POST /users/create', (call) => create(deps, call)],
@@ -52,13 +54,13 @@ const tokenRequest = exact<Rights & { user: string; name: string; lifeMs: number
   lifeMs: ['LifeMs', uint64],
 });
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const { users, tokens } = await deps.people(call.caller).list(call.signal);
   const count = (id: string) => tokens.filter(({ userId }) => userId === id).length;
   return json(users.map((user) => ({ ...userJson(user), Tokens: count(user.id) })));
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const { password, ...given } = userRequest.decode(await call.json(), '');
   const people = deps.people(call.caller);
   const user = await people.createUser({ spec: specOf(given), password }, call.signal);
@@ -67,7 +69,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
 }
 
 /** Updates a user. The permissions and the password are each either replaced as a whole or left unchanged. */
-async function update(deps: EngineDeps, call: Call): Promise<Reply> {
+async function update(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const { password, ...given } = userRequest.decode(body, '');
   const user = call.params.name ?? '';
@@ -88,36 +90,36 @@ async function update(deps: EngineDeps, call: Call): Promise<Reply> {
   return json(userJson(updated));
 }
 
-async function unbind(deps: EngineDeps, call: Call): Promise<Reply> {
+async function unbind(deps: Deps, call: Call): Promise<Reply> {
   const request = { user: call.params.name ?? '', unbind: true };
   return json(userJson(await deps.people(call.caller).updateUser(request, call.signal)));
 }
 
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   await deps.people(call.caller).removeUser(call.params.name ?? '', call.signal);
   return empty(204);
 }
 
-async function link(deps: EngineDeps, call: Call): Promise<Reply> {
+async function link(deps: Deps, call: Call): Promise<Reply> {
   const user = call.params.name ?? '';
   return await newCredential(deps, call, { ...NO_RIGHTS, kind: 'link', user, name: '', lifeMs: 0 });
 }
 
 const NO_RIGHTS = { role: '', limit: undefined };
 
-async function listTokens(deps: EngineDeps, call: Call): Promise<Reply> {
+async function listTokens(deps: Deps, call: Call): Promise<Reply> {
   const { users, tokens } = await deps.people(call.caller).list(call.signal);
   const names = new Map(users.map(({ id, spec }) => [id, spec?.name ?? '']));
   return json(tokens.map((token) => tokenJson(token, names.get(token.userId) ?? '')));
 }
 
-async function createToken(deps: EngineDeps, call: Call): Promise<Reply> {
+async function createToken(deps: Deps, call: Call): Promise<Reply> {
   const { user, name, lifeMs, role, ...limit } = tokenRequest.decode(await call.json(), '');
   return await newCredential(deps, call, { kind: 'token', user, name, lifeMs, role, limit });
 }
 
 async function newCredential(
-  deps: EngineDeps,
+  deps: Deps,
   call: Call,
   request: CreateCredentialRequest,
 ): Promise<Reply> {
@@ -125,12 +127,12 @@ async function newCredential(
   return json(credentialJson(made), 201);
 }
 
-async function removeToken(deps: EngineDeps, call: Call): Promise<Reply> {
+async function removeToken(deps: Deps, call: Call): Promise<Reply> {
   await deps.people(call.caller).removeCredential(call.params.id ?? '', call.signal);
   return empty(204);
 }
 
-async function audit(deps: EngineDeps, call: Call): Promise<Reply> {
+async function audit(deps: Deps, call: Call): Promise<Reply> {
   const { query, caller, signal } = call;
   const limit = query.get('limit') ?? '0';
   if (!/^\d{1,5}$/.test(limit)) {

@@ -2,12 +2,17 @@ import { struct, text, textMap } from '../../../../shared/codec.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
+import { type Call, empty, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, booleanIn, labelsMatch, parseFilters } from '../filters.ts';
-import { type Call, empty, isTrue, json, type Reply } from '../http.ts';
 import { volumeJson, volumeLabels } from '../json/volume.ts';
 import { filterByName } from '../name-filter.ts';
-import type { Route } from '../router.ts';
+
+type Deps = Pick<
+  EngineDeps,
+  'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims' | 'volumes'
+>;
 
 const volumeCreate = struct<{
   name: string;
@@ -24,7 +29,7 @@ const volumeCreate = struct<{
   ['ClusterVolumeSpec'],
 );
 
-export function volumeRoutes(deps: EngineDeps): Route[] {
+export function volumeRoutes(deps: Deps): Route[] {
   return [
     ['GET /volumes', (call) => list(deps, call)],
     ['POST /volumes/create', (call) => create(deps, call)],
@@ -70,7 +75,7 @@ function isEnded({ state }: Container): boolean {
 }
 
 /** Returns a volume's state for a move to or from this host. It also succeeds if this host does not have the volume. */
-async function state(deps: EngineDeps, { params }: Call): Promise<Reply> {
+async function state(deps: Deps, { params }: Call): Promise<Reply> {
   const name = params.name ?? '';
   const found = await deps.volumeArchives.state(name);
   const containers = await deps.runtime.list();
@@ -97,7 +102,7 @@ async function state(deps: EngineDeps, { params }: Call): Promise<Reply> {
  * Streams a volume's files as a tar archive. With `pause`, running containers that use the volume are paused meanwhile.
  * The `X-Shoal-Volume-Users` header lists those containers.
  */
-async function pack(deps: EngineDeps, call: Call): Promise<Reply> {
+async function pack(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, volumeArchives, log } = deps;
   const name = call.params.name ?? '';
   const holding = new Set(volumeUsers(await runtime.list(), deps, name));
@@ -144,7 +149,7 @@ async function pack(deps: EngineDeps, call: Call): Promise<Reply> {
   }
 }
 
-async function restore(deps: EngineDeps, call: Call): Promise<Reply> {
+async function restore(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const users = async () => futureUsers(await deps.runtime.list(), deps, name);
   const labels = Object.fromEntries(
@@ -163,7 +168,7 @@ async function restore(deps: EngineDeps, call: Call): Promise<Reply> {
   return empty();
 }
 
-async function list(deps: EngineDeps, call: Call): Promise<Reply> {
+async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, ['name', 'label', 'driver', 'dangling']);
   const dangling = booleanIn(filters, 'dangling');
   const containers = dangling === undefined ? [] : await deps.runtime.list();
@@ -182,7 +187,7 @@ async function list(deps: EngineDeps, call: Call): Promise<Reply> {
   });
 }
 
-async function create(deps: EngineDeps, call: Call): Promise<Reply> {
+async function create(deps: Deps, call: Call): Promise<Reply> {
   const wanted = volumeCreate.decode(await call.json(), '');
   const volume = await deps.volumes.ensure(wanted.name, wanted);
   return json(volumeJson(volume), 201);
@@ -192,7 +197,7 @@ async function create(deps: EngineDeps, call: Call): Promise<Reply> {
  * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
  * block the removal.
  */
-async function remove(deps: EngineDeps, call: Call): Promise<Reply> {
+async function remove(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const usersOf = isTrue(call.query.get('moved')) ? futureUsers : volumeUsers;
   const users = usersOf(await deps.runtime.list(), deps, name);

@@ -9,7 +9,7 @@ import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
 import { parseTarget } from '../../../../shared/rpc/io/cluster-listener.ts';
 import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
-import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../engine/http.ts';
+import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../http/http.ts';
 import { TASKS_PROTOCOL } from '../protocol.ts';
 import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { parseOutputs } from '../../../../agent/api/buildkit/exporter-options.ts';
-import { HttpError } from '../../../../agent/api/engine/http.ts';
+import { HttpError } from '../../../../agent/api/http/http.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
 const parse = (attrs: Record<string, string>, type = 'moby') => parseOutputs([{ type, attrs }])[0];

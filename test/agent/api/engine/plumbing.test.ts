@@ -1,21 +1,15 @@
 import test from 'ava';
 import { ExecTable } from '../../../../agent/api/engine/exec-table.ts';
 import { labelsMatch, parseFilters, valuesIn } from '../../../../agent/api/engine/filters.ts';
-import {
-  errorAnswer,
-  HttpError,
-  isTrue,
-  json,
-  rpcError,
-} from '../../../../agent/api/engine/http.ts';
 import { primed } from '../../../../agent/api/engine/primed.ts';
 import { registryAuth } from '../../../../agent/api/engine/registry-auth.ts';
 import { Rendered } from '../../../../agent/api/engine/rendered.ts';
-import { Router } from '../../../../agent/api/engine/router.ts';
 import { matches } from '../../../../agent/api/engine/routes/events.ts';
 import { messageDetails } from '../../../../agent/api/engine/routes/logs.ts';
 import { parseTime } from '../../../../agent/api/engine/times.ts';
 import { splitVersion } from '../../../../agent/api/engine/version.ts';
+import { errorAnswer, HttpError, isTrue, json, rpcError } from '../../../../agent/api/http/http.ts';
+import { Router } from '../../../../agent/api/http/router.ts';
 import { eventLine, LocalEventBus, stamp } from '../../../../agent/containers/events/events.ts';
 import { parseDuration } from '../../../../shared/docker/duration.ts';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';

@@ -22,7 +22,7 @@ async function joined(signal: AbortSignal) {
     end: () => undefined,
     close: closed.resolve,
   });
-  const { reply } = await engineDispatch(portRoutes({ runtime, linkToPort } as never))({
+  const { reply } = await engineDispatch(portRoutes({ runtime, linkToPort }))({
     caller: SOCKET_CALLER,
     method: 'GET',
     target: `/containers/${ID}/ports/80`,

@@ -1,9 +1,9 @@
 import test from 'ava';
 import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
 import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/dispatch.ts';
-import { empty } from '../../../../agent/api/engine/http.ts';
 import { checkRoute, OPEN_ROUTES } from '../../../../agent/api/engine/rights.ts';
 import { engineRoutes } from '../../../../agent/api/engine/routes/all.ts';
+import { empty } from '../../../../agent/api/http/http.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 

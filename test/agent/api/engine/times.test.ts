@@ -1,6 +1,6 @@
 import test from 'ava';
-import { HttpError } from '../../../../agent/api/engine/http.ts';
 import { isInRange, parseTimeNs } from '../../../../agent/api/engine/times.ts';
+import { HttpError } from '../../../../agent/api/http/http.ts';
 import fc from '../../../support/properties.ts';
 
 const NOW_MS = 1_800_000_000_000;

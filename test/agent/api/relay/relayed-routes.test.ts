@@ -1,7 +1,7 @@
 import test from 'ava';
 import { engineDispatch } from '../../../../agent/api/engine/dispatch.ts';
-import { json } from '../../../../agent/api/engine/http.ts';
-import type { Route } from '../../../../agent/api/engine/router.ts';
+import { json } from '../../../../agent/api/http/http.ts';
+import type { Route } from '../../../../agent/api/http/router.ts';
 import { type RelayDeps, relayedRoutes } from '../../../../agent/api/relay/relayed-routes.ts';
 import { TASK_CALLS } from '../../../../agent/api/relay/task-calls.ts';
 import { taskRoutes } from '../../../../agent/api/relay/task-routes.ts';

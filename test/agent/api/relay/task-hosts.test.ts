@@ -3,8 +3,8 @@
 import { randomBytes } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { engineDispatch } from '../../../../agent/api/engine/dispatch.ts';
-import { type Duplex, HttpError, json, type Reply } from '../../../../agent/api/engine/http.ts';
-import type { Route } from '../../../../agent/api/engine/router.ts';
+import { type Duplex, HttpError, json, type Reply } from '../../../../agent/api/http/http.ts';
+import type { Route } from '../../../../agent/api/http/router.ts';
 import { RemoteTaskHosts } from '../../../../agent/api/relay/io/task-hosts.ts';
 import { TaskServer } from '../../../../agent/api/relay/io/task-server.ts';
 import { TASKS_PROTOCOL } from '../../../../agent/api/relay/protocol.ts';

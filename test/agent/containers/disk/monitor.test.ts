@@ -1,6 +1,6 @@
 import test from 'ava';
 import { withDiskGuard } from '../../../../agent/api/engine/disk-guard.ts';
-import type { Call } from '../../../../agent/api/engine/http.ts';
+import type { Call } from '../../../../agent/api/http/http.ts';
 import { DiskMonitor } from '../../../../agent/containers/disk/monitor.ts';
 import type { DiskUsage } from '../../../../agent/containers/disk/pressure.ts';
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';

@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import type { Dispatch } from '../../../../../agent/api/engine/dispatch.ts';
-import type { Duplex } from '../../../../../agent/api/engine/http.ts';
 import {
   EngineServer,
   type EngineServerOptions,
 } from '../../../../../agent/api/engine/io/server.ts';
 import { checkTcpHosts } from '../../../../../agent/api/engine/io/tcp-listeners.ts';
+import type { Duplex } from '../../../../../agent/api/http/http.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import { silentLog } from '../../../../../shared/log.ts';

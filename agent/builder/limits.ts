@@ -1,4 +1,4 @@
-import type { BuildLimits } from '../../../builder/types.ts';
+import type { BuildLimits } from './types.ts';
 
 const NUMBERS = [
   'memoryBytes',

@@ -1,9 +1,9 @@
-import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
-import type { EngineDeps } from '../deps.ts';
+import { familiarName, parseReference } from '../../../shared/docker/reference.ts';
+import type { EventBus } from './events.ts';
 
 /** Publishes the events of a finished build: `create` for the image, and `tag` for each name. */
 export function publishBuilt(
-  events: EngineDeps['events'],
+  events: Pick<EventBus, 'publish'>,
   imageId: string,
   names: readonly string[],
 ): void {

@@ -1,6 +1,13 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { type ErrorCode, isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Reads } from './types.ts';
+
+/** Sets the consistency of one request's reads and records the index of each. */
+export interface Reads {
+  /** If true, reads use this manager's replica however old it is, and work without a leader. */
+  readonly stale: boolean;
+  /** Called with the replica's index for each read. */
+  note(index: number): void;
+}
 
 /** The request that a route handler receives. It exposes values and lazy body readers, but no socket. */
 export type Call = Readonly<{
