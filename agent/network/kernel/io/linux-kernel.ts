@@ -26,7 +26,7 @@ import { ruleCount, type TableShape } from '../tables.ts';
 import { allowInFirewalls, removeFromFirewalls } from './firewalls.ts';
 import type { HostForwarding } from './forwarding.ts';
 import { removeOldHistory } from './nft-history.ts';
-import { pinFlows } from './pin-flows.ts';
+import { exemptNarrowerRoutes, pinFlows } from './pin-flows.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
 
@@ -221,9 +221,12 @@ export class LinuxKernel implements Kernel {
     const { bridge, nft } = this.#shellsOf(namespace);
     await this.#runIp(namespace, changes.before, /File exists/);
     check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
+    const { pinned = [] } = changes;
+    // The new table marks connections at once, so the routes for marked packets must be complete before it is applied.
+    for (const subnet of pinned) await exemptNarrowerRoutes(subnet);
     for (const transaction of transactions) await nft.apply(transaction);
     await this.#deleteFlows(namespace, changes.cut);
-    await this.#pin(changes.pinned ?? []);
+    await this.#pin(pinned);
     await this.#runIp(namespace, changes.after, NOT_FOUND_PATTERN);
   }
 

@@ -16,7 +16,6 @@ const writeAsync = promisify(write);
 
 /** Marks the host's current connections with these subnets, so that they outlive the routes in the main table. */
 export async function pinFlows(subnets: readonly string[]): Promise<void> {
-  for (const subnet of subnets) await exemptNarrowerRoutes(subnet);
   const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? []);
   // Nothing reads the errors of `updates`: they report connections that have closed since the dump.
   const [dump, updates] = openSockets('/proc/self/ns/net', ['netfilter', 'netfilter']);
@@ -40,7 +39,7 @@ export async function pinFlows(subnets: readonly string[]): Promise<void> {
 }
 
 /** A narrower route of the host took precedence over the subnet, and must do so for marked connections as well. */
-async function exemptNarrowerRoutes(subnet: string): Promise<void> {
+export async function exemptNarrowerRoutes(subnet: string): Promise<void> {
   const family = subnet.includes(':') ? '6' : '4';
   const listed = await ip(family, ['-j', 'route', 'show', 'root', subnet]);
   const lines = (JSON.parse(listed || '[]') as { dst: string; dev?: string }[])

@@ -33,36 +33,42 @@ function askUdp(socket) {
   return next(socket, 'message');
 }
 
-async function client(target) {
+/** Opens the sockets for one target, and returns its kinds of request. */
+async function requestsTo(target) {
   const [, host, portText] = /^(.*):(\d+)$/.exec(target);
   const port = Number(portText);
   const [busy, idle] = [await openTcp(host, port), await openTcp(host, port)];
   const udp = await openUdp(host, port);
-  const requests = {
-    'open tcp': () => askTcp(busy),
-    'open udp': () => askUdp(udp),
-    'new tcp': async () => (await openTcp(host, port)).end(),
-    'new udp': async () => (await openUdp(host, port)).close(),
-  };
-  return async (isCheck) => {
-    const all = { ...requests, ...(isCheck && { 'idle tcp': () => askTcp(idle) }) };
-    for (const [name, request] of Object.entries(all)) {
-      if (failures.size > 0) return;
-      await request().catch((error) => failures.add(`${name} ${target}: ${error.code}`));
-    }
-  };
+  return [
+    { name: 'open tcp', send: () => askTcp(busy) },
+    { name: 'open udp', send: () => askUdp(udp) },
+    { name: 'new tcp', send: async () => (await openTcp(host, port)).end() },
+    { name: 'new udp', send: async () => (await openUdp(host, port)).close() },
+    { name: 'idle tcp', send: () => askTcp(idle), isIdle: true },
+  ].map((request) => ({ ...request, target, last: Promise.resolve() }));
 }
 
-const clients = await Promise.all(process.argv.slice(2).map(client));
-let checks = 0;
-createInterface({ input: process.stdin }).on('line', () => checks++);
-console.log('ready');
-for (;;) {
-  const isCheck = checks > 0;
-  await Promise.all(clients.map((ask) => ask(isCheck)));
-  if (isCheck) {
-    checks -= 1;
-    console.log(JSON.stringify([...failures]));
+/** Sends a request after the previous one of its kind has finished. */
+function sendNext(request) {
+  const { name, target, send } = request;
+  request.last = request.last
+    .then(() => (failures.size > 0 ? undefined : send()))
+    .catch((error) => failures.add(`${name} ${target}: ${error.code}`));
+  return request.last;
+}
+
+async function repeat(request) {
+  for (;;) {
+    await sendNext(request);
+    await sleep(50);
   }
-  await sleep(50);
+}
+
+const requests = (await Promise.all(process.argv.slice(2).map(requestsTo))).flat();
+// Each kind has its own loop. Otherwise a TCP retransmission would delay the UDP requests until an outage is over, and hide it.
+for (const request of requests) if (!request.isIdle) void repeat(request);
+console.log('ready');
+for await (const _ of createInterface({ input: process.stdin })) {
+  await Promise.all(requests.map(sendNext));
+  console.log(JSON.stringify([...failures]));
 }
