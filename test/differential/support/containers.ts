@@ -1,8 +1,9 @@
 import { IMAGE, until } from '../../e2e/support/cluster.ts';
 import type { Engine, RequestOptions } from './engine.ts';
 
-/** Docker builds these lists from Go maps. */
+/** dockerd or the docker CLI builds these lists from Go maps. */
 const UNORDERED = {
+  '*.Binds': '',
   '*.Mounts': 'Destination',
   '*[].Ports': '',
   '*.Names': '',
@@ -58,17 +59,21 @@ export async function observeEvents(
   label: string,
   work: () => Promise<void>,
 ): Promise<void> {
+  // Two volumes mark the start and the end, because a timestamp cannot separate events of the same millisecond.
+  const [first, last] = ['first', 'last'].map((end) => `${end}-${label.replace(/\W/g, '')}`);
   const since = Date.now() / 1000;
+  await engine.request('POST /volumes/create', { body: { Name: first } });
   await work();
-  // Events arrive in order, so the list is complete once it has this one.
-  const mark = `mark-${label.replace(/\W/g, '')}`;
-  await engine.request('POST /volumes/create', { body: { Name: mark } });
+  await engine.request('POST /volumes/create', { body: { Name: last } });
   const events = await until('the last event', async () => {
     const { body } = await engine.request(`GET /events?since=${since}&until=${Date.now() / 1000}`);
     const all = [body].flat();
-    return all.some((event) => event.Actor?.ID === mark) && all;
+    const [start = -1, end = -1] = [first, last].map((name) =>
+      all.findLastIndex(({ Action, Actor }) => Action === 'create' && Actor?.ID === name),
+    );
+    return start >= 0 && end > start && all.slice(start + 1, end + 1);
   });
-  await engine.request(`DELETE /volumes/${mark}`);
+  for (const name of [first, last]) await engine.request(`DELETE /volumes/${name}`);
   for (const [type, ofType] of Map.groupBy(events, ({ Type }) => Type)) {
     const actions = ofType.map(({ Action }) => Action);
     // In dockerd, the order of `stop` and `die` is a race.
