@@ -5,7 +5,7 @@ import { decodeText } from '../../shared/text.ts';
 /** Returns the current content of a cluster secret, or undefined if it does not exist. */
 export type SecretLookup = (name: string) => Uint8Array | undefined;
 
-/** The credentials for a source. Unset fields are empty strings. */
+/** The credentials for an external system. Unset fields are empty strings. */
 export type Credentials = Readonly<{
   username: string;
   password: string;
@@ -27,7 +27,10 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
     if (name === '') return '';
     const data = secret(name);
     if (data === undefined) {
-      throw new ShoalError('not-found', `there is no secret ${name}: create it, or correct auth`);
+      throw new ShoalError(
+        'not-found',
+        `secret ${name} not found: create it, or correct the name in auth`,
+      );
     }
     return textOf(data).replace(/\r?\n$/, '');
   };
@@ -52,7 +55,7 @@ function textOf(data: Uint8Array): string {
 }
 
 /** Returns the strings to redact from messages. */
-export function hiddenOf({ password, token, credentials }: Credentials): string[] {
+export function secretsToRedact({ password, token, credentials }: Credentials): string[] {
   const seeds = credentials.match(NKEY_SEED) ?? [];
   return [password, token, ...seeds].filter((text) => text !== '');
 }

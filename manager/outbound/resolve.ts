@@ -19,7 +19,7 @@ export type Resolution =
   | Readonly<{ kind: 'host'; hint?: string }>;
 
 /**
- * Resolves an address from a metric of the service `askedBy`. A name can be the short name of a service in the same
+ * Resolves an address that the service `referrerId` refers to. A name can be the short name of a service in the same
  * stack, the full name of any service, or a short name that exists in only one stack. Managers are not attached to
  * overlay networks, so the target service must publish the port in ingress mode.
  *
@@ -27,17 +27,17 @@ export type Resolution =
  */
 export function resolveAddress(
   services: ServiceLookup,
-  askedBy: string,
+  referrerId: string,
   { host, port }: Address,
 ): Resolution {
   // Service names contain no dots or colons, so this is an IP address or a qualified host name.
   if (/[.:]/.test(host)) return { kind: 'host' };
-  const stack = services.byId(askedBy)?.spec?.labels[STACK_LABEL] ?? '';
+  const stack = services.byId(referrerId)?.spec?.labels[STACK_LABEL] ?? '';
   const own = stack === '' ? undefined : services.byName(`${stack}_${host}`);
   const named = own ?? services.byName(host);
-  const candidates = named === undefined ? inSomeStack(services, host) : [named];
+  const candidates = named === undefined ? findInAllStacks(services, host) : [named];
   const found = candidates.flatMap((service) => {
-    const publishedPort = publishedBy(service, port);
+    const publishedPort = ingressPort(service, port);
     return publishedPort === undefined ? [] : [{ service, publishedPort }];
   });
   const [first, second] = found;
@@ -51,12 +51,12 @@ export function resolveAddress(
   }
   if (second !== undefined) {
     const names = `${nameOf(first.service)} and ${nameOf(second.service)}`;
-    return { kind: 'host', hint: `both ${names} publish port ${port}: name one in full` };
+    return { kind: 'host', hint: `both ${names} publish port ${port}: use the full service name` };
   }
   return { kind: 'published', port: first.publishedPort, service: nameOf(first.service) };
 }
 
-function inSomeStack(services: ServiceLookup, host: string): Service[] {
+function findInAllStacks(services: ServiceLookup, host: string): Service[] {
   const found: Service[] = [];
   for (const service of services.all()) {
     const stack = service.spec?.labels[STACK_LABEL] ?? '';
@@ -66,7 +66,7 @@ function inSomeStack(services: ServiceLookup, host: string): Service[] {
 }
 
 /** Returns the allocated ingress port. It is read from the endpoint because the spec's port can be 0. */
-function publishedBy(service: Service, targetPort: number): number | undefined {
+function ingressPort(service: Service, targetPort: number): number | undefined {
   return service.endpoint?.ports.find(
     (port) =>
       port.targetPort === targetPort &&

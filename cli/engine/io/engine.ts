@@ -1,8 +1,14 @@
 import { once } from 'node:events';
-import { type IncomingMessage, request } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
+import {
+  type HttpRequest,
+  type HttpResponse,
+  readLimited,
+  sendRequest,
+} from '../../../shared/io/http-request.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json-integers.ts';
 import { imageOfCall } from '../registry-login.ts';
 
@@ -138,7 +144,7 @@ export class Engine {
    * Sends a request and upgrades its connection to a bidirectional byte stream. Throws an EngineError if the daemon
    * rejects the request.
    */
-  join(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Joined> {
+  async join(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Joined> {
     const text = body === undefined ? '' : JSON.stringify(body);
     const headers = {
       connection: 'Upgrade',
@@ -146,29 +152,23 @@ export class Engine {
       'content-length': String(Buffer.byteLength(text)),
       ...(text !== '' && { 'content-type': 'application/json' }),
     };
-    return new Promise((resolve, reject) => {
-      const refused = async (response: IncomingMessage) =>
-        new EngineError(response.statusCode ?? 500, messageIn(await readAll(response)));
-      const joined = (response: IncomingMessage, socket: Socket, head: Buffer) => {
-        if (head.length > 0) socket.unshift(head);
-        const isFramed = response.headers['content-type'] === MULTIPLEXED_STREAM;
-        resolve({ socket, isFramed });
-      };
-      this.#request(method, path, headers, text, undefined, joined)
-        .then(refused)
-        .then(reject, reject);
-    });
+    const response = await this.#request(method, path, { headers, body: text, allowUpgrade: true });
+    if (response.upgraded === undefined) {
+      throw new EngineError(response.status, messageIn(await readAll(response.body)));
+    }
+    const isFramed = response.headers['content-type'] === MULTIPLEXED_STREAM;
+    return { socket: response.upgraded, isFramed };
   }
 
   /** Forwards a request and returns the response unchanged, even if it has an error status. */
-  forward(
+  async forward(
     method: string,
     path: string,
     body: Readable | undefined,
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
     const headers = body === undefined ? {} : { 'content-type': 'application/json' };
-    return this.#request(method, path, headers, body, signal);
+    return (await this.#request(method, path, { headers, body, signal })).body;
   }
 
   async #json(method: string, path: string, body?: unknown): Promise<unknown> {
@@ -190,59 +190,37 @@ export class Engine {
     headers: Readonly<Record<string, string>>,
     body?: string | Readable,
   ): Promise<IncomingMessage> {
-    const response = await this.#request(method, path, headers, body);
-    if ((response.statusCode ?? 500) < 400) return response;
+    const { status, body: response } = await this.#request(method, path, { headers, body });
+    if (status < 400) return response;
     const message = messageIn(await readAll(response));
     if (typeof body === 'object' && !body.readableEnded) {
       // Abort the upload. The daemon will not read the rest, and sending it would keep the process alive.
       body.destroy();
       response.socket.destroy();
     }
-    throw new EngineError(response.statusCode ?? 500, message);
+    throw new EngineError(status, message);
   }
 
-  #request(
-    method: string,
-    path: string,
-    headers: Readonly<Record<string, string>>,
-    body?: string | Readable,
-    signal?: AbortSignal,
-    joined?: (response: IncomingMessage, socket: Socket, head: Buffer) => void,
-  ): Promise<IncomingMessage> {
-    return new Promise<IncomingMessage>((resolve, reject) => {
-      const sent = request(
-        {
-          ...this.#target,
-          method,
-          path: `${this.#api}${path}`,
-          headers: { ...headers },
-          ...(signal && { signal }),
-        },
-        resolve,
+  async #request(method: string, path: string, request: HttpRequest): Promise<HttpResponse> {
+    try {
+      return await sendRequest({
+        ...this.#target,
+        method,
+        path: `${this.#api}${path}`,
+        ...request,
+      });
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error;
+      throw new NoDaemonError(
+        `no daemon answers at ${this.#url}: is shoald running? Name another one by --host or DOCKER_HOST`,
       );
-      if (joined !== undefined) sent.once('upgrade', joined);
-      sent.on('error', (error: NodeJS.ErrnoException) =>
-        reject(
-          error.code === 'ENOENT' || error.code === 'ECONNREFUSED'
-            ? new NoDaemonError(
-                `no daemon answers at ${this.#url}: is shoald running? Name another one by --host or DOCKER_HOST`,
-              )
-            : error,
-        ),
-      );
-      if (body === undefined || typeof body === 'string') sent.end(body);
-      else {
-        body.on('error', (error) => sent.destroy(error));
-        body.pipe(sent);
-      }
-    });
+    }
   }
 }
 
 async function readAll(response: IncomingMessage): Promise<string> {
-  const parts: Buffer[] = [];
-  for await (const part of response) parts.push(part as Buffer);
-  return Buffer.concat(parts).toString().trim();
+  return (await readLimited(response, Number.POSITIVE_INFINITY)).toString().trim();
 }
 
 function messageIn(text: string): string {

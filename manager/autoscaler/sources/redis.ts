@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import type { RedisCall } from '../../outbound/io/redis.ts';
 
 /** The location of a key or master. An empty host means the host that was queried. */
 export type Elsewhere = Readonly<{ host: string; port: number }>;
@@ -20,9 +21,6 @@ export async function masterOf(call: RedisCall, name: string): Promise<Elsewhere
   }
   return { host, port: Number(port) };
 }
-
-/** Runs a command and returns its RESP2 reply, which is a string, number, null or an array of those. */
-export type RedisCall = (command: string, ...args: (string | number)[]) => Promise<unknown>;
 
 /** The command that counts a key's elements, by key type. */
 const COUNTERS: Readonly<Record<string, string>> = {

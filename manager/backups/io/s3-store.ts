@@ -1,23 +1,22 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import type { IncomingMessage, RequestOptions } from 'node:http';
-import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
+import { fetchText } from '../../../shared/io/http-request.ts';
 import { addressOf } from '../../model/address.ts';
 import type { BackupTarget } from '../../model/backup-target.ts';
 import { s3Keys } from '../../model/s3-keys.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
-import { type Access, sourceError } from '../../outbound/io/dialer.ts';
-import { tlsOptions } from '../../outbound/io/tls.ts';
+import type { Dialer } from '../../outbound/io/dialer.ts';
+import { httpRoute, statusError } from '../../outbound/io/http.ts';
 import type { BackupStore, StoreSecrets } from '../backup-store.ts';
 import { errorText, isLocked, listKeys, type S3Query, type S3Response } from '../s3-responses.ts';
 
 export type S3Deps = Readonly<{
-  access: Access;
+  dialer: Dialer;
   /** Returns the content of a cluster secret, or undefined if it does not exist. */
   secret(name: string): Uint8Array | undefined;
   clock: Clock;
@@ -36,9 +35,8 @@ type S3Request = Readonly<{
   tolerates?(response: S3Response): boolean;
 }>;
 
-/** Idle timeout of a request. */
-const SILENT_MOST_MS = 60_000;
-const MAX_ANSWER_BYTES = 4 << 20;
+const TIMEOUTS = { responseMs: 60_000, idleMs: 60_000 };
+const MAX_RESPONSE_BYTES = 4 << 20;
 
 /** A bucket of an S3-compatible store. */
 export class S3Store implements BackupStore {
@@ -101,7 +99,7 @@ export class S3Store implements BackupStore {
     { method, key, query = {}, body, tolerates }: S3Request,
     signal: AbortSignal,
   ): Promise<S3Response> {
-    const { access, clock } = this.#deps;
+    const { dialer, clock } = this.#deps;
     const { endpoint, region, bucket, virtualHosted } = this.#target;
     const url = new URL(endpoint);
     if (virtualHosted && !url.hostname.startsWith(`${bucket}.`)) {
@@ -115,7 +113,7 @@ export class S3Store implements BackupStore {
       const keys = s3Keys(this.#secret(credentialsSecret), credentialsProfile);
       // Register the key and token for redaction, in case the server echoes them in an error.
       known = {
-        ...access.credentials(SourceAuth.fromPartial({ caSecret })),
+        ...dialer.credentials(SourceAuth.fromPartial({ caSecret })),
         password: keys.secret,
         token: keys.sessionToken,
       };
@@ -131,69 +129,35 @@ export class S3Store implements BackupStore {
         atMs: clock.now(),
       };
       const { target, headers } = signed(request, region, keys);
-      const dial = await access.dial(address);
-      const isTls = endpoint.protocol === 'https:';
-      const answer = await send(
-        isTls,
+      const dial = { ...(await dialer.resolve(address)), serverName: addressOf(url).host };
+      const response = await fetchText(
         {
-          host: dial.host,
-          port: dial.port,
-          path: target,
+          ...httpRoute(endpoint.protocol === 'https:', dial, known),
           method,
-          signal,
-          agent: false,
+          path: target,
           headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
-          ...(isTls ? tlsOptions(addressOf(url).host, known) : {}),
+          body: body && (() => createReadStream(body.path)),
+          signal,
+          timeouts: TIMEOUTS,
         },
-        body,
+        MAX_RESPONSE_BYTES,
       );
-      if ((answer.status >= 200 && answer.status <= 299) || tolerates?.(answer)) return answer;
-      throw refusal(answer);
+      const isOk = response.status >= 200 && response.status <= 299;
+      if (isOk || tolerates?.(response)) return response;
+      throw responseError(response);
     } catch (error) {
-      throw sourceError(error, address, known, access.hintFor(address));
+      throw dialer.errorFor(error, address, known);
     }
   }
 
   #secret(name: string): Uint8Array {
     const data = this.#deps.secret(name);
-    if (data === undefined) throw new ShoalError('not-found', `there is no secret ${name}`);
+    if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
     return data;
   }
 }
 
-async function send(
-  isTls: boolean,
-  options: RequestOptions,
-  body: Body | undefined,
-): Promise<S3Response> {
-  const { request } = isTls ? await import('node:https') : await import('node:http');
-  const { promise, resolve, reject } = Promise.withResolvers<S3Response>();
-  const sent = request(options);
-  sent.setTimeout(SILENT_MOST_MS, () => sent.destroy(new Error('it does not go on')));
-  sent.once('error', reject);
-  sent.once('response', (answer) => {
-    textOf(answer).then((text) => resolve({ status: answer.statusCode ?? 0, text }), reject);
-  });
-  if (body === undefined) sent.end();
-  // The server can reject the upload and close the connection early. Prefer its response to the broken pipe error.
-  else pipeline(createReadStream(body.path), sent).catch((error) => setImmediate(reject, error));
-  return await promise;
-}
-
-async function textOf(answer: IncomingMessage): Promise<string> {
-  const parts: Buffer[] = [];
-  let length = 0;
-  for await (const part of answer) {
-    const chunk: Buffer = part;
-    length += chunk.length;
-    if (length > MAX_ANSWER_BYTES) throw new Error('its answer is too long');
-    parts.push(chunk);
-  }
-  return Buffer.concat(parts).toString();
-}
-
-function refusal(response: S3Response): ShoalError {
-  const why = errorText(response);
-  const more = why === '' ? '' : ` (${why.slice(0, 300)})`;
-  return new ShoalError('failed-precondition', `it answers with status ${response.status}${more}`);
+function responseError(response: S3Response): ShoalError {
+  const reason = errorText(response);
+  return statusError(response.status, reason === '' ? '' : ` (${reason.slice(0, 300)})`);
 }

@@ -1,13 +1,12 @@
 import { createPublicKey, X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
-import { Agent, request } from 'node:https';
+import type { Agent } from 'node:http';
 import { isIP } from 'node:net';
 import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Clock } from '../../../shared/clock.ts';
 import { isObject } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ExternalCa } from '../../../shared/gen/shoal/v1/objects.ts';
+import { createAgent, fetchText, withDeadline } from '../../../shared/io/http-request.ts';
 import { jsonFields, textOf } from '../../../shared/json-fields.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import {
@@ -23,20 +22,20 @@ import type { ExternalSigner } from '../../model/external-signer.ts';
 import { precondition } from '../../model/refuse.ts';
 import type { SigningRoot } from '../../model/trust.ts';
 
-type Order = Readonly<{
+type SigningRequest = Readonly<{
   csrPem: string;
   /** Additional fields of the signing request. */
   fields: object;
   /** Returns why the signed certificate is unsuitable, or undefined if it is acceptable. */
-  fault: (certificate: X509Certificate) => string | undefined;
+  validate: (certificate: X509Certificate) => string | undefined;
 }>;
 type Subject = Readonly<{ CN: string; O: string; OU?: string }>;
 
 /** Timeout per server, as in Swarm. It leaves a joining node enough time to try the next server. */
-const ANSWER_MS = 5_000;
-const ANSWER_MAX_CHARS = 1 << 20;
+const TIMEOUT_MS = 5_000;
+const MAX_RESPONSE_BYTES = 1 << 20;
 /** Minimum remaining validity. The dashboard renews its certificate only once a day. */
-const LEAST_LIFE_MS = 47 * 3_600_000;
+const MIN_VALIDITY_MS = 47 * 3_600_000;
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
@@ -61,7 +60,12 @@ export class CfsslSigner implements ExternalSigner {
     const OU = organizationalUnit(role);
     return this.#sign(
       servers,
-      leaf(csrPem, { CN: nodeId, O: clusterId, OU }, [OU, nodeId], [SERVER_AUTH, CLIENT_AUTH]),
+      leafRequest(
+        csrPem,
+        { CN: nodeId, O: clusterId, OU },
+        [OU, nodeId],
+        [SERVER_AUTH, CLIENT_AUTH],
+      ),
     );
   }
 
@@ -73,7 +77,12 @@ export class CfsslSigner implements ExternalSigner {
   ): Promise<string> {
     return this.#sign(
       servers,
-      leaf(csrPem, { CN: names[0] ?? 'shoal', O: clusterId }, [...new Set(names)], [SERVER_AUTH]),
+      leafRequest(
+        csrPem,
+        { CN: names[0] ?? 'shoal', O: clusterId },
+        [...new Set(names)],
+        [SERVER_AUTH],
+      ),
     );
   }
 
@@ -89,10 +98,10 @@ export class CfsslSigner implements ExternalSigner {
     return this.#sign(servers, {
       csrPem: csrOfRoot(next),
       fields: { profile: 'CA' },
-      fault: (certificate) =>
+      validate: (certificate) =>
         certificate.ca && isIssuedByAny(sample, certificate.toString())
           ? undefined
-          : 'cannot stand for the next root: the server needs a profile "CA" that signs authorities',
+          : 'is not a valid cross-signed certificate for the new root: the server needs a profile "CA" that signs CA certificates',
     });
   }
 
@@ -108,7 +117,10 @@ export class CfsslSigner implements ExternalSigner {
     return { ...this.#identity.current().holder, nodeId: 'trial', role: 'worker' };
   }
 
-  async #sign(servers: readonly ExternalCa[], { csrPem, fields, fault }: Order): Promise<string> {
+  async #sign(
+    servers: readonly ExternalCa[],
+    { csrPem, fields, validate }: SigningRequest,
+  ): Promise<string> {
     const key = createPublicKey({
       key: Buffer.from(verifiedKeyOf(csrPem)),
       format: 'der',
@@ -125,10 +137,10 @@ export class CfsslSigner implements ExternalSigner {
           label,
           ...fields,
         });
-        const wrong = certificate.publicKey.equals(key)
-          ? (this.#fault(certificate, server) ?? fault(certificate))
-          : 'is for another key';
-        if (wrong !== undefined) throw precondition(`the certificate that it signed ${wrong}`);
+        const problem = certificate.publicKey.equals(key)
+          ? (this.#validate(certificate, server) ?? validate(certificate))
+          : 'has a different public key';
+        if (problem !== undefined) throw precondition(`the signed certificate ${problem}`);
         this.#lastGoodUrl = server.url;
         return certificate.toString();
       } catch (error) {
@@ -138,11 +150,12 @@ export class CfsslSigner implements ExternalSigner {
     throw precondition(reasons.join('; '));
   }
 
-  #fault(certificate: X509Certificate, { certificatePem }: ExternalCa): string | undefined {
+  #validate(certificate: X509Certificate, { certificatePem }: ExternalCa): string | undefined {
     const nowMs = this.#clock.now();
-    if (!isIssuedByAny(certificate.toString(), certificatePem)) return 'was issued by another root';
+    if (!isIssuedByAny(certificate.toString(), certificatePem))
+      return 'was issued by a different root CA';
     if (Date.parse(certificate.validFrom) > nowMs) return 'is not valid yet: check the clocks';
-    return Date.parse(certificate.validTo) < nowMs + LEAST_LIFE_MS
+    return Date.parse(certificate.validTo) < nowMs + MIN_VALIDITY_MS
       ? 'expires too soon: set an expiry of 48h or more'
       : undefined;
   }
@@ -155,71 +168,55 @@ export class CfsslSigner implements ExternalSigner {
       this.#tls = {
         cert,
         rootPem,
-        agent: new Agent({ secureContext: createSecureContext({ cert, key, ca }) }),
+        agent: createAgent(true, { secureContext: createSecureContext({ cert, key, ca }) }),
       };
     }
     return this.#tls.agent;
   }
 
   async #post({ url, certificatePem }: ExternalCa, body: object): Promise<X509Certificate> {
-    const late = new AbortController();
-    const { signal } = late;
-    const sent = request(url, {
-      method: 'POST',
+    const request = {
+      url: new URL(url),
+      secure: true,
       agent: this.#agentFor(certificatePem),
-      signal,
+      method: 'POST',
       headers: { 'content-type': 'application/json' },
-    });
-    const timer = this.#clock.after(ANSWER_MS, () => late.abort());
-    sent.on('error', () => undefined); // the awaits below report the error
-    try {
-      const [answer] = await once(sent.end(JSON.stringify(body)), 'response');
-      return await certificateIn(answer);
-    } catch (error) {
-      throw signal.aborted ? precondition(`no answer within ${ANSWER_MS / 1_000} s`) : error;
-    } finally {
-      timer.cancel();
-    }
+      body: JSON.stringify(body),
+    };
+    const { status, text } = await withDeadline(this.#clock, TIMEOUT_MS, (signal) =>
+      fetchText({ ...request, signal }, MAX_RESPONSE_BYTES),
+    );
+    const { result } = jsonFields(text);
+    const pem = isObject(result) ? textOf(result.certificate) : '';
+    if (status !== 200 || pem === '') throw precondition(`status ${status}: ${text}`);
+    return new X509Certificate(pem);
   }
-}
-
-async function certificateIn(answer: IncomingMessage): Promise<X509Certificate> {
-  let text = '';
-  for await (const part of answer.setEncoding('utf8')) {
-    text += part;
-    if (text.length > ANSWER_MAX_CHARS) throw precondition('its answer is too long');
-  }
-  const { result } = jsonFields(text);
-  const pem = isObject(result) ? textOf(result.certificate) : '';
-  if (answer.statusCode !== 200 || pem === '')
-    throw precondition(`status ${answer.statusCode}: ${text}`);
-  return new X509Certificate(pem);
 }
 
 /**
- * Builds an order for a leaf certificate. Nodes write their own CSRs and a server may copy fields from them, so the
+ * Builds a signing request for a leaf certificate. Nodes write their own CSRs and a server may copy fields from them, so the
  * result must not contain additional names or privileges.
  */
-function leaf(
+function leafRequest(
   csrPem: string,
   subject: Subject,
   hosts: readonly string[],
   usages: readonly string[],
-): Order {
+): SigningRequest {
   const { CN, ...name } = subject;
   return {
     csrPem,
     fields: { hosts, subject: { CN, names: [name] } },
-    fault(certificate) {
-      if (certificate.ca) return 'is that of an authority: use a profile without is_ca';
+    validate(certificate) {
+      if (certificate.ca) return 'is a CA certificate: use a profile without is_ca';
       const found = certificate.toLegacyObject().subject;
       if ((['CN', 'O', 'OU'] as const).some((part) => found[part] !== subject[part]))
-        return 'has another subject than was asked for';
+        return 'does not have the requested subject';
       const names = certificate.subjectAltName?.split(', ') ?? [];
       const has = (host: string) =>
         isIP(host) ? certificate.checkIP(host) : names.includes(`DNS:${host}`);
       if (names.length !== hosts.length || !hosts.every(has))
-        return 'has other host names than were asked for';
+        return 'does not have the requested host names';
       const isUsable = usages.every((usage) => certificate.keyUsage?.includes(usage));
       return isUsable ? undefined : 'needs the usages "server auth" and "client auth"';
     },

@@ -1,4 +1,4 @@
-import { connectNats } from '../../autoscaler/sources/io/nats.ts';
+import { connectNats } from '../../outbound/io/nats.ts';
 import type { OpenPublisher } from './server-sink.ts';
 
 const CONNECT_WITHIN_MS = 5_000;

@@ -1,4 +1,4 @@
-import { openRedis } from '../../autoscaler/sources/io/redis.ts';
+import { openRedis } from '../../outbound/io/redis.ts';
 import type { SinkTarget } from '../settings.ts';
 import type { OpenPublisher } from './server-sink.ts';
 

@@ -1,7 +1,7 @@
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Dial, Server } from '../../model/address.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
-import { type Access, sourceError } from '../../outbound/io/dialer.ts';
+import type { Dialer } from '../../outbound/io/dialer.ts';
 import type { CloudEvent } from '../cloud-event.ts';
 import type { Sink } from '../sink.ts';
 
@@ -22,7 +22,7 @@ export type OpenPublisher = (
 export class ServerSink implements Sink {
   readonly #servers: readonly Server[];
   readonly #auth: SourceAuth;
-  readonly #access: Access;
+  readonly #dialer: Dialer;
   readonly #openPublisher: OpenPublisher;
   #publisher: Publisher | undefined;
   #attempt = 0;
@@ -30,32 +30,32 @@ export class ServerSink implements Sink {
   constructor(
     servers: readonly Server[],
     auth: SourceAuth,
-    access: Access,
+    dialer: Dialer,
     openPublisher: OpenPublisher,
   ) {
     this.#servers = servers;
     this.#auth = auth;
-    this.#access = access;
+    this.#dialer = dialer;
     this.#openPublisher = openPublisher;
   }
 
   async send(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const server = this.#servers[this.#attempt % this.#servers.length];
-    if (server === undefined) throw new TypeError('a sink has one server at least');
+    if (server === undefined) throw new TypeError('a sink must have at least one server');
     let credentials: Credentials | undefined;
     const onAbort = () => this.close(); // otherwise an unanswered call would hang forever
     signal.addEventListener('abort', onAbort, { once: true });
     try {
-      credentials = this.#access.credentials(this.#auth);
+      credentials = this.#dialer.credentials(this.#auth);
       if (this.#publisher === undefined || this.#publisher.closed) {
-        const dial = await this.#access.dial(server);
+        const dial = await this.#dialer.resolve(server);
         this.#publisher = await this.#openPublisher(server, dial, credentials);
       }
       await this.#publisher.publish(events, signal);
     } catch (error) {
       this.#attempt += 1;
       this.close();
-      throw sourceError(error, server, credentials, this.#access.hintFor(server));
+      throw this.#dialer.errorFor(error, server, credentials);
     } finally {
       signal.removeEventListener('abort', onAbort);
     }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
-import { Access, accessDeps } from '../../outbound/io/dialer.ts';
+import { Dialer, dialerDeps } from '../../outbound/io/dialer.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenSink } from '../sink.ts';
 import { natsPublisher } from './nats.ts';
@@ -8,28 +8,28 @@ import { redisPublisher } from './redis.ts';
 import { ServerSink } from './server-sink.ts';
 import { WebhookSink } from './webhook.ts';
 
-/** Returns a factory for sinks. Addresses and secrets are resolved as for the autoscaler's external metrics. */
+/** Returns a factory for sinks. */
 export function sinkOpener(
   store: Pick<ReadView, 'get' | 'all' | 'byName'>,
   clock: Clock,
 ): OpenSink {
-  const access = new Access(accessDeps(store, clock), '');
+  const dialer = new Dialer(dialerDeps(store, clock));
   return ({ target, auth }) => {
     switch (target.kind) {
       case 'webhook':
-        return new WebhookSink(target, auth, access);
+        return new WebhookSink(target, auth, dialer);
       case 'nats':
         return new ServerSink(
           parseNatsUrls(target.url),
           auth,
-          access,
+          dialer,
           natsPublisher(target.subject),
         );
       default:
         return new ServerSink(
           parseRedisAddresses(target.url),
           auth,
-          access,
+          dialer,
           redisPublisher(target),
         );
     }

@@ -1,4 +1,3 @@
-import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -7,21 +6,26 @@ import { redact } from '../../../shared/redact.ts';
 import type { Address, Dial } from '../../model/address.ts';
 import { secretData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Credentials, credentialsOf, hiddenOf, type SecretLookup } from '../credentials.ts';
+import {
+  type Credentials,
+  credentialsOf,
+  type SecretLookup,
+  secretsToRedact,
+} from '../credentials.ts';
 import { resolveAddress, type ServiceLookup } from '../resolve.ts';
-import { Names } from './dns-cache.ts';
+import { DnsCache } from './dns-cache.ts';
 
-export type AccessDeps = Readonly<{
+export type DialerDeps = Readonly<{
   services: ServiceLookup;
   secret: SecretLookup;
-  names: Names;
+  dns: DnsCache;
 }>;
 
 /** Returns lookups that read the current services and secrets from the store on each use. */
-export function accessDeps(
+export function dialerDeps(
   store: Pick<ReadView, 'get' | 'all' | 'byName'>,
   clock: Clock,
-): AccessDeps {
+): DialerDeps {
   return {
     services: {
       byId: (id) => store.get('service', id),
@@ -29,19 +33,17 @@ export function accessDeps(
       all: () => store.all('service'),
     },
     secret: (name) => secretData(store, name),
-    names: new Names(clock),
+    dns: new DnsCache(clock),
   };
 }
 
-/** A per-process salt, so that fingerprints reveal nothing outside this process. */
-const salt = randomBytes(16);
-
-/** Provides credentials and address resolution for the metrics of one service. */
-export class Access {
-  readonly #deps: AccessDeps;
+/** Looks up the credentials and the address of an external system, and describes failures without their secrets. */
+export class Dialer {
+  readonly #deps: DialerDeps;
   readonly #serviceId: string;
 
-  constructor(deps: AccessDeps, serviceId: string) {
+  /** Short service names are looked up first in the stack of the service `serviceId`, if one is given. */
+  constructor(deps: DialerDeps, serviceId = '') {
     this.#deps = deps;
     this.#serviceId = serviceId;
   }
@@ -52,41 +54,29 @@ export class Access {
   }
 
   /** Resolves an address to the host and port to dial. Rejects with ShoalError `unavailable`. */
-  async dial(address: Address): Promise<Dial> {
+  async resolve(address: Address): Promise<Dial> {
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
     if (resolution.kind === 'published') {
       return { host: '127.0.0.1', port: resolution.port, serverName: address.host };
     }
-    const host = await this.#deps.names.addressOf(address.host);
+    const host = await this.#deps.dns.addressOf(address.host);
     return { host, port: address.port, serverName: address.host };
   }
 
-  /** Returns a hint on why an address may be unreachable, or an empty string. */
-  hintFor(address: Address): string {
+  /**
+   * Returns a user-facing error with the address, the redacted message and, for a service that managers cannot reach, a
+   * hint. The cause is omitted because it may hold secrets.
+   */
+  errorFor(error: unknown, address: Address, credentials: Credentials | undefined): ShoalError {
+    const message = redact(
+      textOf(error),
+      credentials === undefined ? [] : secretsToRedact(credentials),
+    );
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
-    return resolution.kind === 'host' ? (resolution.hint ?? '') : '';
+    const hint = resolution.kind === 'host' && resolution.hint ? ` (${resolution.hint})` : '';
+    const server = joinHostPort(address.host, address.port);
+    return new ShoalError('unavailable', `${server}: ${message}${hint}`);
   }
-}
-
-/** Hashes connection parameters into a pool key, so that the pool does not have to keep credentials. */
-export function fingerprint(...parts: readonly (string | number | boolean)[]): string {
-  return createHmac('sha256', salt).update(JSON.stringify(parts)).digest('base64');
-}
-
-/**
- * Builds a user-facing error with the address and the redacted message. The cause is omitted because it may hold
- * secrets.
- */
-export function sourceError(
-  error: unknown,
-  where: Address,
-  credentials: Credentials | undefined,
-  hint: string,
-): ShoalError {
-  const hidden = credentials === undefined ? [] : hiddenOf(credentials);
-  const said = redact(textOf(error), hidden);
-  const more = hint === '' ? '' : ` (${hint})`;
-  return new ShoalError('unavailable', `${joinHostPort(where.host, where.port)}: ${said}${more}`);
 }
 
 /** OpenSSL's error codes for a certificate from an unknown certificate authority. */
@@ -102,11 +92,11 @@ const UNTRUSTED = new Set([
 function textOf(error: unknown): string {
   const message = messageOf(error);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  if (message.includes('wrong version number')) return 'the server speaks no TLS on this port';
+  if (message.includes('wrong version number')) return 'the server does not use TLS on this port';
   // Node.js's own message would suggest a Node.js command-line flag.
   if (UNTRUSTED.has(code)) {
-    return 'nobody trusted here vouches for its certificate: name a secret with that of its CA (ca-secret)';
+    return "the server's certificate is signed by an unknown authority: set ca-secret to a secret with the CA certificate";
   }
   if (message !== '') return message;
-  return code === '' ? 'it failed' : code;
+  return code === '' ? 'unknown error' : code;
 }

@@ -8,16 +8,18 @@ const MAX_GREETING_BYTES = 256 * 1024;
 export type Greeting = Readonly<{ tlsRequired: boolean }>;
 
 /**
- * Reads the INFO line that a NATS server sends first, and rejects after `withinMs`. This probe uses its own connection
+ * Reads the INFO line that a NATS server sends first, and rejects after `timeoutMs`. This probe uses its own connection
  * to work around the NATS client (3.4.0), which leaks a socket on every attempt if a server accepts but stays silent,
  * and has no clear error for a server that requires TLS.
  */
-export function greetingOf(address: Address, withinMs: number): Promise<Greeting> {
+export function readGreeting(address: Address, timeoutMs: number): Promise<Greeting> {
   const { promise, resolve, reject } = Promise.withResolvers<Greeting>();
   const socket = connect(address.port, address.host);
   const timer = setTimeout(() => {
-    socket.destroy(new ShoalError('deadline-exceeded', 'it does not say what it is'));
-  }, withinMs);
+    socket.destroy(
+      new ShoalError('deadline-exceeded', 'the server did not send a NATS INFO line in time'),
+    );
+  }, timeoutMs);
   let text = '';
   socket.setEncoding('utf8');
   socket.on('data', (part: string) => {
@@ -25,14 +27,14 @@ export function greetingOf(address: Address, withinMs: number): Promise<Greeting
     const end = text.indexOf('\r\n');
     if (end < 0 && text.length <= MAX_GREETING_BYTES) return;
     const greeting = end < 0 ? undefined : parseGreeting(text.slice(0, end));
-    if (greeting === undefined) reject(noNats());
+    if (greeting === undefined) reject(notNatsError());
     else resolve(greeting);
     socket.destroy();
   });
   socket.once('error', reject);
   socket.once('close', () => {
     clearTimeout(timer);
-    reject(noNats());
+    reject(notNatsError());
   });
   return promise;
 }
@@ -49,6 +51,6 @@ function parseGreeting(line: string): Greeting | undefined {
   }
 }
 
-function noNats(): ShoalError {
-  return new ShoalError('failed-precondition', 'this is no server of NATS');
+function notNatsError(): ShoalError {
+  return new ShoalError('failed-precondition', 'the server is not a NATS server');
 }

@@ -221,7 +221,7 @@ test.serial('a download that stalls goes on over another connection', async (t) 
     response.write(blob.subarray(0, 1 << 20));
     return true;
   };
-  const impatient = daemon.images({ limits: { silenceMs: 1_500 } });
+  const impatient = daemon.images({ limits: { idleMs: 1_500 } });
   await impatient.pull(`${registry.host}/stalled:1`, quiet());
   t.regex(ranges[1] ?? '', /^bytes=[1-9]\d+-$/);
 });

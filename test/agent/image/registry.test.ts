@@ -64,7 +64,10 @@ test('a registry with TLS is asked through a proxy that wants a password', async
   t.regex(descriptor.digest, /^sha256:/);
   t.deepEqual(proxy.log, [`CONNECT ${HOST}:443 joe:p@ss`]);
   const refused = await messageFrom(t, ask(`${HOST}/web:1`, through('joe:wrong@')));
-  t.regex(refused, /^Get "https:\/\/registry.test\/v2\/web\/manifests\/1": the proxy refused: 407/);
+  t.regex(
+    refused,
+    /^Get "https:\/\/registry.test\/v2\/web\/manifests\/1": the proxy rejected the request: 407/,
+  );
   t.false(refused.includes('wrong'));
   proxy.log.length = 0;
   t.regex(await messageFrom(t, ask(`${HOST}/web:1`, through('joe:p%40ss@', HOST))), /ENOTFOUND/);
@@ -95,7 +98,7 @@ test('a registry is asked through a SOCKS proxy, with and without TLS', async (t
     await through('joe:p%40ss@');
     await through('');
     t.deepEqual(proxy.log, [`${HOST}:5000 joe:p@ss`, `${HOST}:5000 `]);
-    t.regex(await messageFrom(t, through('joe:wrong@')), /the proxy refused the user/);
+    t.regex(await messageFrom(t, through('joe:wrong@')), /the proxy rejected the user/);
   }
 });
 
@@ -126,7 +129,7 @@ test('a registry gets the certificate that certs.d has for it, and is trusted by
   };
   t.regex((await withFiles(files)).descriptor.digest, /^sha256:/);
   const unknown = await messageFrom(t, withFiles({ [`${at}/README`]: '' }));
-  t.regex(unknown, /unknown authority: put .* into \/etc\/docker\/certs.d\/registry.test:5000\/ca/);
+  t.regex(unknown, /unknown authority: add .* as \/etc\/docker\/certs.d\/registry.test:5000\/ca/);
   const { [`${at}/client.key`]: _, ...half } = files;
   t.regex(
     await messageFrom(t, withFiles(half)),
@@ -166,7 +169,7 @@ test('a slow answer is waited for, a slow connection is not', async (t) => {
   const through = (https: string) =>
     messageFrom(t, ask(`${HOST}/web:1`, { limits, proxies: { http: '', https, except: '' } }));
   t.regex(await through(`https://${proxy}`), /: TLS handshake timeout$/);
-  t.regex(await through(`http://${proxy}`), /: the proxy did not answer in time$/);
+  t.regex(await through(`http://${proxy}`), /: the proxy did not respond in time$/);
 });
 
 test('a mirror that is down, lacks it, lies or has another page is passed over, once', async (t) => {

@@ -166,7 +166,9 @@ test('an S3 store takes, lists and removes backups, and says why it does not', a
   await t.throwsAsync(open('s3://elsewhere').list('', never), {
     message: /NoSuchBucket: The bucket "x"/,
   });
-  await t.throwsAsync(open('s3://shoal', 'gone').list('', never), { message: /no secret gone/ });
+  await t.throwsAsync(open('s3://shoal', 'gone').list('', never), {
+    message: /secret gone not found/,
+  });
   async function* broken(): AsyncGenerator<Uint8Array> {
     yield Buffer.from('half');
     throw new Error('the state went away');

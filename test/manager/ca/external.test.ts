@@ -184,9 +184,9 @@ test('a wrong server or setting changes nothing', async (t) => {
   const { goExternal, update, faults, servers, store } = await setUp(t);
   const { index } = store;
   for (const [fault, message] of [
-    [{ role: 'manager' }, /another subject/],
-    [{ csrPem: createKeyAndCsr().csrPem }, /another key/],
-    [by(NEXT), /another root/],
+    [{ role: 'manager' }, /requested subject/],
+    [{ csrPem: createKeyAndCsr().csrPem }, /different public key/],
+    [by(NEXT), /different root CA/],
     [{ validityMs: 3_600_000 }, /expires too soon/],
   ] as const) {
     faults.set('/b', fault);

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { credentialsOf, hiddenOf } from '../../../manager/outbound/credentials.ts';
+import { credentialsOf, secretsToRedact } from '../../../manager/outbound/credentials.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { redact } from '../../../shared/redact.ts';
 
@@ -45,7 +45,7 @@ test('secrets are read by name, without the line break that an editor leaves', (
     credentials: `-----BEGIN USER NKEY SEED-----\n${SEED}`,
     certificate: 'CERTIFICATE',
   });
-  t.deepEqual(hiddenOf(credentials), ['hunter2', 'abc', SEED]);
+  t.deepEqual(secretsToRedact(credentials), ['hunter2', 'abc', SEED]);
 });
 
 test('a secret that does not exist is an error with its name, and not an empty password', (t) => {

@@ -5,6 +5,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import { CLAIM_KEY, claimOf } from '../../../../shared/access/claim.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { TaskContainer } from '../../../../shared/gen/shoal/v1/control.ts';
+import { sendRequest } from '../../../../shared/io/http-request.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
 import { parseTarget } from '../../../../shared/rpc/io/cluster-listener.ts';
@@ -12,9 +13,6 @@ import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
 import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../http/http.ts';
 import { TASKS_PROTOCOL } from '../protocol.ts';
 import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
-
-// Importing node:http evaluates all of its exports, which loads fetch and WebSocket and costs 1 MiB.
-const { request } = process.getBuiltinModule('node:http');
 
 /** The timeout is short because latency within a cluster is low. */
 const CONNECT_WITHIN_MS = 10_000;
@@ -111,35 +109,29 @@ function connected(socket: TLSSocket, signal: AbortSignal): Promise<void> {
   });
 }
 
-function answerOf(socket: TLSSocket, call: RelayedCall): Promise<Reply> {
+async function answerOf(socket: TLSSocket, call: RelayedCall): Promise<Reply> {
   const { caller, method, target, body, isStream } = call;
   const claim = claimOf(caller)?.[CLAIM_KEY];
-  return new Promise((resolve, reject) => {
-    const sent = request({
-      createConnection: () => socket,
-      method,
-      path: target,
-      headers: {
-        host: 'shoal',
-        ...(claim !== undefined && { authorization: claim }),
-        ...(isStream && { connection: 'Upgrade', upgrade: 'tcp' }),
-        ...(typeof body === 'string' && {
-          'content-type': 'application/json',
-          'content-length': Buffer.byteLength(body),
-        }),
-        ...(typeof body === 'function' && { 'content-type': 'application/x-tar' }),
-      },
-    });
-    sent.on('error', reject);
-    sent.once('response', (response) => resolve(replyOf(method, response)));
-    sent.once('upgrade', (response, _socket, head: Buffer) => {
-      if (head.length > 0) socket.unshift(head);
-      const contentType = response.headers['content-type'] ?? RAW_STREAM;
-      resolve({ kind: 'hijack', contentType, run: (duplex) => join(socket, duplex, call.signal) });
-    });
-    if (typeof body === 'function') pipeline(Readable.from(body()), sent).catch(reject);
-    else sent.end(body);
+  const response = await sendRequest({
+    createConnection: () => socket,
+    method,
+    path: target,
+    headers: {
+      host: 'shoal',
+      ...(claim !== undefined && { authorization: claim }),
+      ...(isStream && { connection: 'Upgrade', upgrade: 'tcp' }),
+      ...(typeof body === 'string' && {
+        'content-type': 'application/json',
+        'content-length': Buffer.byteLength(body),
+      }),
+      ...(typeof body === 'function' && { 'content-type': 'application/x-tar' }),
+    },
+    body,
+    allowUpgrade: true,
   });
+  if (response.upgraded === undefined) return replyOf(method, response.body);
+  const contentType = response.headers['content-type'] ?? RAW_STREAM;
+  return { kind: 'hijack', contentType, run: (duplex) => join(socket, duplex, call.signal) };
 }
 
 function replyOf(method: string, response: IncomingMessage): Reply {

@@ -1,9 +1,14 @@
 import { access, readdir, readFile } from 'node:fs/promises';
-import { request as plainRequest, type RequestOptions } from 'node:http';
-import { request as tlsRequest } from 'node:https';
 import { join } from 'node:path';
 import { isObject } from '../../../../shared/codec.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import {
+  type BufferedResponse,
+  fetchText,
+  type HttpRoute,
+  withDeadline,
+} from '../../../../shared/io/http-request.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
 import { textOf } from '../../../../shared/json-fields.ts';
 import {
   PLUGIN_NAME,
@@ -12,7 +17,7 @@ import {
 } from '../../../../shared/plugins/plugin-file.ts';
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
-const ANSWER_MAX_BYTES = 8 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
 
 export type PluginFolders = Readonly<{
   /** The directory that contains `NAME.sock` or `NAME/NAME.sock`. */
@@ -46,7 +51,7 @@ export class PluginClient {
     const found = new Set<string>();
     for (const entry of await entriesOf(sockets)) {
       if (entry.endsWith('.sock')) found.add(entry.slice(0, -'.sock'.length));
-      else if (await isThere(join(sockets, entry, `${entry}.sock`))) found.add(entry);
+      else if (await exists(join(sockets, entry, `${entry}.sock`))) found.add(entry);
     }
     for (const folder of files) {
       for (const entry of await entriesOf(folder)) {
@@ -65,22 +70,22 @@ export class PluginClient {
     name: string,
     method: string,
     body: Readonly<Record<string, unknown>>,
-    withinMs: number,
+    timeoutMs: number,
   ): Promise<Record<string, unknown>> {
     const address = await this.#addressOf(name);
-    let answer: { status: number; text: string };
+    let response: BufferedResponse;
     try {
-      answer = await post(address, method, JSON.stringify(body), withinMs);
+      response = await post(address, method, JSON.stringify(body), timeoutMs);
     } catch (error) {
-      const why = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
-      throw new ShoalError('unavailable', why, { cause: error });
+      const message = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
+      throw new ShoalError('unavailable', message, { cause: error });
     }
-    const fields = fieldsOf(answer.text);
-    const refusal = textOf(fields?.Err);
-    if (refusal !== '' || answer.status !== 200 || fields === undefined) {
-      const quoted = this.#isSecret ? 'invalid response' : answer.text.slice(0, 200).trim();
-      const words = refusal || `status ${answer.status}: ${quoted}`;
-      throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${words}`);
+    const fields = fieldsOf(response.text);
+    const pluginError = textOf(fields?.Err);
+    if (pluginError !== '' || response.status !== 200 || fields === undefined) {
+      const quoted = this.#isSecret ? 'invalid response' : response.text.slice(0, 200).trim();
+      const reason = pluginError || `status ${response.status}: ${quoted}`;
+      throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${reason}`);
     }
     return fields;
   }
@@ -89,11 +94,11 @@ export class PluginClient {
     const { sockets, files } = this.#folders;
     if (PLUGIN_NAME.test(name)) {
       for (const path of [join(sockets, `${name}.sock`), join(sockets, name, `${name}.sock`)]) {
-        if (await isThere(path)) return { kind: 'unix', path };
+        if (await exists(path)) return { kind: 'unix', path };
       }
       for (const folder of files) {
         for (const path of [join(folder, `${name}.spec`), join(folder, `${name}.json`)]) {
-          if (await isThere(path)) return readPluginFile(path, await readFile(path, 'utf8'));
+          if (await exists(path)) return readPluginFile(path, await readFile(path, 'utf8'));
         }
       }
     }
@@ -105,47 +110,27 @@ async function post(
   address: PluginAddress,
   method: string,
   body: string,
-  withinMs: number,
-): Promise<{ status: number; text: string }> {
-  const options = await requestOptions(address);
-  const isSecure = address.kind === 'tcp' && address.tls !== undefined;
-  return new Promise((resolve, reject) => {
-    const sent = (isSecure ? tlsRequest : plainRequest)({
-      ...options,
-      method: 'POST',
-      path: `/${method}`,
-      agent: false,
-      headers: {
-        host: 'plugin',
-        accept: MEDIA_TYPE,
-        'content-type': MEDIA_TYPE,
-        'content-length': Buffer.byteLength(body),
-      },
-      // This timeout covers the whole call. It is not an idle timeout.
-      signal: AbortSignal.timeout(withinMs),
-    });
-    const late = `no response within ${withinMs / 1000} s`;
-    const failed = (error: Error) =>
-      reject(error.name === 'AbortError' ? new Error(late, { cause: error }) : error);
-    sent.on('error', failed);
-    sent.on('response', (response) => {
-      const parts: Buffer[] = [];
-      let size = 0;
-      response.on('error', failed);
-      response.on('data', (part: Buffer) => {
-        size += part.length;
-        parts.push(part);
-        if (size > ANSWER_MAX_BYTES) sent.destroy(new Error('the response is too large'));
-      });
-      response.on('end', () => {
-        resolve({ status: response.statusCode ?? 0, text: Buffer.concat(parts).toString() });
-      });
-    });
-    sent.end(body);
-  });
+  timeoutMs: number,
+): Promise<BufferedResponse> {
+  const request = {
+    ...(await routeOf(address)),
+    agent: false as const,
+    method: 'POST',
+    path: `/${method}`,
+    headers: {
+      host: 'plugin',
+      accept: MEDIA_TYPE,
+      'content-type': MEDIA_TYPE,
+      'content-length': Buffer.byteLength(body),
+    },
+    body,
+  };
+  return withDeadline(systemClock, timeoutMs, (signal) =>
+    fetchText({ ...request, signal }, MAX_RESPONSE_BYTES),
+  );
 }
 
-async function requestOptions(address: PluginAddress): Promise<RequestOptions & { ca?: Buffer }> {
+async function routeOf(address: PluginAddress): Promise<HttpRoute> {
   if (address.kind === 'unix') return { socketPath: address.path };
   const { host, port, tls } = address;
   if (tls === undefined) return { host, port };
@@ -154,10 +139,13 @@ async function requestOptions(address: PluginAddress): Promise<RequestOptions & 
   return {
     host,
     port,
-    ...(ca && { ca }),
-    ...(cert && { cert }),
-    ...(key && { key }),
-    ...(tls.insecureSkipVerify && { rejectUnauthorized: false }),
+    secure: true,
+    tls: {
+      ...(ca && { ca }),
+      ...(cert && { cert }),
+      ...(key && { key }),
+      ...(tls.insecureSkipVerify && { rejectUnauthorized: false }),
+    },
   };
 }
 
@@ -178,7 +166,7 @@ async function entriesOf(folder: string): Promise<string[]> {
   });
 }
 
-function isThere(path: string): Promise<boolean> {
+function exists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
     () => false,

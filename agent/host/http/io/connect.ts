@@ -16,7 +16,7 @@ export type Target = Readonly<{ host: string; port: number; secure: boolean }>;
  */
 const NEXT_ADDRESS_MS = 3_000;
 const KEEP_ALIVE_MS = 30_000;
-const MAX_PROXY_ANSWER_BYTES = 16_384;
+const MAX_PROXY_RESPONSE_BYTES = 16_384;
 
 /** Opens a connection that is ready for HTTP, through `proxy` if one is given. */
 export async function openConnection(
@@ -66,14 +66,14 @@ function addressOf(proxy: URL): Target {
   const secure = proxy.protocol === 'https:';
   if (!secure && proxy.protocol !== 'http:' && !isSocks(proxy)) {
     const scheme = proxy.protocol.slice(0, -1);
-    throw finalError(`the proxy's scheme is "${scheme}": use http, https or socks5`);
+    throw finalError(`unsupported proxy scheme "${scheme}": use http, https or socks5`);
   }
   const host = proxy.hostname.replace(/^\[|\]$/g, '');
   const port = isSocks(proxy) ? 1080 : secure ? 443 : 80;
   return { host, port: Number(proxy.port || port), secure };
 }
 
-function dial({ host, port }: Target, limitMs: number): Promise<Socket> {
+function dial({ host, port }: Target, timeoutMs: number): Promise<Socket> {
   const socket = connectTcp({
     host,
     port,
@@ -82,7 +82,7 @@ function dial({ host, port }: Target, limitMs: number): Promise<Socket> {
     noDelay: true,
     autoSelectFamilyAttemptTimeout: NEXT_ADDRESS_MS,
   });
-  return ready(socket, 'connect', limitMs, `dial tcp ${host}:${port}: i/o timeout`);
+  return waitForEvent(socket, 'connect', timeoutMs, `dial tcp ${host}:${port}: i/o timeout`);
 }
 
 function handshake(
@@ -93,17 +93,17 @@ function handshake(
 ): Promise<Socket> {
   const servername = isIP(host) === 0 ? host : '';
   const secure = connectTls({ ...options, socket, host, servername, ALPNProtocols: ['http/1.1'] });
-  return ready(secure, 'secureConnect', handshakeMs, 'TLS handshake timeout');
+  return waitForEvent(secure, 'secureConnect', handshakeMs, 'TLS handshake timeout');
 }
 
-function ready<S extends Socket>(
+function waitForEvent<S extends Socket>(
   socket: S,
   event: string,
-  limitMs: number,
-  late: string,
+  timeoutMs: number,
+  timeoutMessage: string,
 ): Promise<S> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => socket.destroy(new Error(late)), limitMs);
+    const timer = setTimeout(() => socket.destroy(new Error(timeoutMessage)), timeoutMs);
     const fail = (error: Error) => {
       clearTimeout(timer);
       reject(error);
@@ -118,7 +118,12 @@ function ready<S extends Socket>(
 }
 
 /** Opens a tunnel to `target` through an HTTP proxy with CONNECT. */
-async function tunnel(socket: Socket, target: Target, proxy: URL, limitMs: number): Promise<void> {
+async function tunnel(
+  socket: Socket,
+  target: Target,
+  proxy: URL,
+  timeoutMs: number,
+): Promise<void> {
   const host = target.host.includes(':') ? `[${target.host}]` : target.host;
   const authorization = proxyAuthorization(proxy);
   const lines = [
@@ -128,16 +133,16 @@ async function tunnel(socket: Socket, target: Target, proxy: URL, limitMs: numbe
     ...(authorization === undefined ? [] : [`Proxy-Authorization: ${authorization}`]),
   ];
   socket.write(`${lines.join('\r\n')}\r\n\r\n`);
-  const answer = await answerOf(socket, limitMs, (bytes) => {
+  const response = await readProxyResponse(socket, timeoutMs, (bytes) => {
     const end = bytes.indexOf('\r\n\r\n');
     return end < 0 ? undefined : end + 4;
   });
   const [, status = '', reason = ''] =
-    /^HTTP\/1\.\d (\d{3}) ?([^\r]*)/.exec(answer.toString('latin1')) ?? [];
+    /^HTTP\/1\.\d (\d{3}) ?([^\r]*)/.exec(response.toString('latin1')) ?? [];
   if (status.startsWith('2')) return;
-  const said = `${status} ${reason}`.trim();
-  if (status.startsWith('4')) throw finalError(`the proxy refused: ${said}`);
-  throw new Error(`the proxy could not connect: ${said}`);
+  const statusLine = `${status} ${reason}`.trim();
+  if (status.startsWith('4')) throw finalError(`the proxy rejected the request: ${statusLine}`);
+  throw new Error(`the proxy could not connect: ${statusLine}`);
 }
 
 /** Opens a tunnel to `target` through a SOCKS 5 proxy (RFC 1928), with optional password authentication (RFC 1929). */
@@ -145,50 +150,51 @@ async function socksTunnel(
   socket: Socket,
   target: Target,
   proxy: URL,
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<void> {
   const [user, password] = userOf(proxy).map((text) => Buffer.from(text).subarray(0, 255));
   const field = (bytes = Buffer.alloc(0)) => Buffer.concat([Buffer.of(bytes.length), bytes]);
   const method = user?.length ? 2 : 0;
   const two = () => 2;
   socket.write(Buffer.of(5, 1, method));
-  const chosen = await answerOf(socket, limitMs, two);
-  if (chosen[0] !== 5) throw finalError('the proxy does not speak SOCKS 5');
-  if (chosen[1] !== method) throw finalError('the proxy refused: it wants another authentication');
+  const chosen = await readProxyResponse(socket, timeoutMs, two);
+  if (chosen[0] !== 5) throw finalError('the proxy does not support SOCKS 5');
+  if (chosen[1] !== method)
+    throw finalError('the proxy requires a different authentication method');
   if (method === 2) {
     socket.write(Buffer.concat([Buffer.of(1), field(user), field(password)]));
-    const [, refusal] = await answerOf(socket, limitMs, two);
-    if (refusal !== 0) throw finalError('the proxy refused the user or the password');
+    const [, authStatus] = await readProxyResponse(socket, timeoutMs, two);
+    if (authStatus !== 0) throw finalError('the proxy rejected the user name or password');
   }
   const port = Buffer.of(target.port >> 8, target.port & 255);
   // Always use the domain name address type. Proxies also accept IP addresses in it.
   socket.write(Buffer.concat([Buffer.of(5, 1, 0, 3), field(Buffer.from(target.host)), port]));
-  const answer = await answerOf(socket, limitMs, (bytes) => {
+  const response = await readProxyResponse(socket, timeoutMs, (bytes) => {
     const [, , , kind, length] = bytes;
     if (length === undefined) return undefined;
     return kind === 3 ? 7 + length : kind === 4 ? 22 : 10;
   });
-  if (answer[1] !== 0) throw new Error(`the proxy could not connect: SOCKS error ${answer[1]}`);
+  if (response[1] !== 0) throw new Error(`the proxy could not connect: SOCKS error ${response[1]}`);
 }
 
 /**
  * Reads one handshake response from a proxy. `lengthOf` returns the response's length once enough bytes have arrived to
  * determine it.
  */
-function answerOf(
+function readProxyResponse(
   socket: Socket,
-  limitMs: number,
+  timeoutMs: number,
   lengthOf: (bytes: Buffer) => number | undefined,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     let bytes: Buffer = Buffer.alloc(0);
     const end = (settle: () => void) => {
       clearTimeout(timer);
-      socket.off('readable', read).off('error', fail).off('end', cut);
+      socket.off('readable', read).off('error', fail).off('end', onEnd);
       settle();
     };
     const fail = (error: Error) => end(() => reject(error));
-    const cut = () => fail(new Error('the proxy closed the connection'));
+    const onEnd = () => fail(new Error('the proxy closed the connection'));
     const read = () => {
       for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) {
         bytes = Buffer.concat([bytes, chunk as Buffer]);
@@ -197,12 +203,12 @@ function answerOf(
       if (length !== undefined && length <= bytes.length) {
         if (length < bytes.length) socket.unshift(bytes.subarray(length));
         end(() => resolve(bytes.subarray(0, length)));
-      } else if (bytes.length > MAX_PROXY_ANSWER_BYTES) {
-        fail(finalError('the proxy does not speak its protocol'));
+      } else if (bytes.length > MAX_PROXY_RESPONSE_BYTES) {
+        fail(finalError('the proxy sent an invalid handshake response'));
       }
     };
-    const timer = setTimeout(() => fail(new Error('the proxy did not answer in time')), limitMs);
-    socket.on('readable', read).once('error', fail).once('end', cut);
+    const timer = setTimeout(() => fail(new Error('the proxy did not respond in time')), timeoutMs);
+    socket.on('readable', read).once('error', fail).once('end', onEnd);
     read();
   });
 }

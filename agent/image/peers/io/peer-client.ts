@@ -3,7 +3,13 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { IdentitySource, TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
 import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
-import { bodyOf, HttpClient, type HttpResponse, readBody } from '../../../host/http/io/http.ts';
+import {
+  bodyOf,
+  HttpClient,
+  type HttpLimits,
+  type HttpResponse,
+  readBody,
+} from '../../../host/http/io/http.ts';
 import type { FoundImage } from '../../found-image.ts';
 import {
   BLOBS,
@@ -26,7 +32,12 @@ import {
 import type { PeerAnswer, PeerQuestion, PeerSignature, Peers } from '../types.ts';
 
 /** The timeouts are short because cluster latency is low and a host that is down must not delay a task's start. */
-const LIMITS = { dialMs: 3_000, handshakeMs: 10_000, answerMs: 30_000, silenceMs: 10_000 };
+const LIMITS: HttpLimits = {
+  dialMs: 3_000,
+  handshakeMs: 10_000,
+  responseMs: 30_000,
+  idleMs: 10_000,
+};
 
 /** Requests images from other hosts, authenticated as this node. */
 export class PeerClient implements Peers {

@@ -1,16 +1,14 @@
 // Tests the HTTP and Prometheus sources against a local HTTP server. The server returns the documented JSON of
 // Prometheus instant queries. A real Prometheus is not used, so that the test controls the responses.
+
 import { readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import test from 'ava';
 import { Connections } from '../../../../manager/autoscaler/sources/connections.ts';
-import {
-  type HttpConnection,
-  httpSource,
-  prometheusSource,
-} from '../../../../manager/autoscaler/sources/io/http.ts';
+import { httpSource, prometheusSource } from '../../../../manager/autoscaler/sources/io/http.ts';
+import type { HttpConnection } from '../../../../manager/outbound/io/http.ts';
 import { HttpMetric, PrometheusMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { freePort } from '../../../support/ports.ts';
 import { soon, testCertificate } from './support/servers.ts';
@@ -57,7 +55,7 @@ class Page {
 
   http(fields: Parameters<typeof HttpMetric.fromPartial>[0] = {}) {
     const metric = { url: `http://127.0.0.1:${this.port}/load?a=1`, path: 'depth', ...fields };
-    return httpSource(HttpMetric.fromPartial(metric), this.store.access(), this.connections);
+    return httpSource(HttpMetric.fromPartial(metric), this.store.dialer(), this.connections);
   }
 
   prometheus(query: string) {
@@ -65,7 +63,7 @@ class Page {
       url: `http://127.0.0.1:${this.port}/prom`,
       query,
     });
-    return prometheusSource(metric, this.store.access(), this.connections);
+    return prometheusSource(metric, this.store.dialer(), this.connections);
   }
 }
 
@@ -83,7 +81,7 @@ test('a number is read out of a page of JSON', async (t) => {
   t.regex(await failure(page.http({ path: 'items[1].count' })), /items is an array of 1/);
   t.regex(await failure(page.http({ path: 'items[' })), /place 7/);
   const url = `https://127.0.0.1:${page.port}/load`;
-  t.regex(await failure(page.http({ url })), /speaks no TLS on this port/);
+  t.regex(await failure(page.http({ url })), /does not use TLS on this port/);
 });
 
 test('path, query, host and credentials of a request are those of the metric', async (t) => {
@@ -111,14 +109,14 @@ test('path, query, host and credentials of a request are those of the metric', a
 
 for (const [title, handler, message] of [
   ['another status', answer('{"depth":1}', 500), /status 500/],
-  ['a refusal', answer('no', 401), /status 401: name a secret/],
+  ['a refusal', answer('no', 401), /status 401: set a secret/],
   [
     'a redirect',
     (_, response) => response.writeHead(302, { location: '/x' }).end(),
-    /status 302: give the URL that/,
+    /status 302: redirects are not followed/,
   ],
-  ['no JSON', answer('<html>'), /no JSON/],
-  ['an empty page', answer(''), /no JSON/],
+  ['no JSON', answer('<html>'), /not valid JSON/],
+  ['an empty page', answer(''), /not valid JSON/],
   ['a page without end', (_, response) => endless(response), /larger than 1 MiB/],
   ['a hang-up', (request) => request.socket.destroy(), /socket hang up|reset/],
 ] as const satisfies readonly (readonly [string, Handler, RegExp])[]) {
@@ -199,7 +197,7 @@ test('what Prometheus says about a wrong query is told', async (t) => {
   page.handler = answer('Bad Gateway', 502);
   t.regex(await failure(page.prometheus('up')), /status 502/);
   page.handler = answer('Service Unavailable', 503);
-  t.regex(await failure(page.prometheus('up')), /no JSON \(status 503\)/);
+  t.regex(await failure(page.prometheus('up')), /not valid JSON \(status 503\)/);
 });
 
 test('with https the name in the certificate counts, whichever address is dialled', async (t) => {
@@ -214,7 +212,10 @@ test('with https the name in the certificate counts, whichever address is dialle
   for (const name of ['api', 'other']) page.store.publish(name, 443, page.port);
   const auth = { caSecret: 'ca' };
   t.is(await read(page.http({ url: 'https://api/load', auth })), 5);
-  t.regex(await failure(page.http({ url: 'https://api/load' })), /certificate: name a secret/);
+  t.regex(
+    await failure(page.http({ url: 'https://api/load' })),
+    /unknown authority: set ca-secret/,
+  );
   t.regex(await failure(page.http({ url: 'https://other/load', auth })), /altnames/);
   t.regex(await failure(page.http({ url: 'http://me:hunter2@api/load' })), /put it into a secret/);
 });

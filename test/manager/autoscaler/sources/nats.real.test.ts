@@ -67,7 +67,7 @@ class Bench {
 
   source(fields: Fields = {}, withinMs = PATIENCE_MS) {
     const named = { url: this.url, stream: 'JOBS', consumer: 'workers', ...fields };
-    const access = this.store.access();
+    const access = this.store.dialer();
     return natsSource(NatsMetric.fromPartial(named), access, this.connections, withinMs);
   }
 
@@ -157,7 +157,7 @@ test('a server without JetStream is an error', async (t) => {
   const metric = { url: `nats://127.0.0.1:${server.port}`, stream: 'S', consumer: 'C' };
   const source = natsSource(
     NatsMetric.fromPartial(metric),
-    store.access(),
+    store.dialer(),
     new Connections(),
     PATIENCE_MS,
   );
@@ -201,10 +201,10 @@ test('a server that hangs fails the question in time; the connection is used aga
 });
 
 for (const [title, greet, message] of [
-  ['says nothing', () => undefined, /does not say what it is/],
-  ['hangs up', (socket) => socket.destroy(), /no server of NATS/],
-  ['speaks another protocol', (socket) => socket.write('220 smtp\r\n'), /no server of NATS/],
-  ['says no end', (socket) => socket.write('x'.repeat(300_000)), /no server of NATS/],
+  ['says nothing', () => undefined, /did not send a NATS INFO line/],
+  ['hangs up', (socket) => socket.destroy(), /not a NATS server/],
+  ['speaks another protocol', (socket) => socket.write('220 smtp\r\n'), /not a NATS server/],
+  ['says no end', (socket) => socket.write('x'.repeat(300_000)), /not a NATS server/],
 ] as const satisfies readonly (readonly [string, (socket: Socket) => unknown, RegExp])[]) {
   test(`a server that ${title} is an error, and keeps no socket`, async (t) => {
     const sockets = new Set<Socket>();
@@ -221,7 +221,7 @@ for (const [title, greet, message] of [
     await listening.promise;
     t.teardown(() => server.close());
     const metric = { url: `nats://127.0.0.1:${port}`, stream: 'S', consumer: 'C' };
-    const access = new FakeStore().access();
+    const access = new FakeStore().dialer();
     const source = natsSource(NatsMetric.fromPartial(metric), access, new Connections());
     t.regex(await failure(source), message);
     t.regex(await failure(source), message);
@@ -254,7 +254,7 @@ test('with tls:// the name in the certificate counts; a server that has no TLS i
   t.regex(await at('tls://nats:4222', 'ca'), /stream not found/);
   t.regex(await at('tls://nats:4222', ''), /certificate/);
   t.regex(await at('nats://nats:4222', 'ca'), /stream not found/);
-  t.regex(await at('nats://nats:4222', ''), /the server wants TLS: write tls:/);
+  t.regex(await at('nats://nats:4222', ''), /the server requires TLS: use tls:/);
   t.regex(await at('tls://other:4222', 'ca'), /altnames/);
   t.regex(await at(bench.url.replace('nats://', 'tls://'), 'ca'), /does not support 'tls'/);
 });
@@ -271,7 +271,7 @@ test('a credentials file, or the seed of an nkey alone, is signed with', async (
   const refused = await failure(source('other'));
   t.regex(refused, /authorization violation/i);
   t.notRegex(refused, /SU[A-Z2-7]{20}/);
-  t.regex(await failure(source('no')), /is no credentials file of NATS and no seed of a user/);
+  t.regex(await failure(source('no')), /a NATS credentials file or a user NKey seed/);
   t.regex(await failure(bench.source()), /authorization violation/i);
 });
 
@@ -350,12 +350,12 @@ test('a certificate of this side is shown where the server asks for one', async 
           consumer: 'workers',
           auth: { caSecret: 'ca', certificateSecret },
         }),
-        store.access(),
+        store.dialer(),
         new Connections(),
         PATIENCE_MS,
       ),
     );
   t.regex(await at('both'), /stream not found/);
   t.notRegex(await at(''), /stream not found|it answered/);
-  t.regex(await at('no-key'), /no PEM certificate with its private key/);
+  t.regex(await at('no-key'), /a PEM certificate and its unencrypted private key/);
 });

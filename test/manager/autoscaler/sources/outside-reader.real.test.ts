@@ -80,7 +80,7 @@ test('sources of a store: one dies and comes back, a secret is rotated, and the 
   await soon(() => readingOf(reader, list) === 2);
   await soon(() => /stream not found/.test(errorOf(reader, stream)));
   await soon(() => /refused/i.test(errorOf(reader, lost)));
-  await soon(() => /cpu is no metric/.test(errorOf(reader, `${worker.id}/cpu`)));
+  await soon(() => /cpu is not an external metric/.test(errorOf(reader, `${worker.id}/cpu`)));
 
   await redis.kill();
   await soon(() => errorOf(reader, list) !== '');

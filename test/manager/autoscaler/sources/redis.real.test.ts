@@ -1,13 +1,12 @@
 // Tests the Redis sources against Debian's redis-server.
+
 import { readFileSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { Connections } from '../../../../manager/autoscaler/sources/connections.ts';
-import {
-  type RedisConnection,
-  redisSource,
-} from '../../../../manager/autoscaler/sources/io/redis.ts';
+import { redisSource } from '../../../../manager/autoscaler/sources/io/redis.ts';
+import type { RedisConnection } from '../../../../manager/outbound/io/redis.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { RedisListMetric, RedisStreamMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { freePort } from '../../../support/ports.ts';
@@ -41,13 +40,13 @@ class Bench {
   list(fields: ListFields = {}) {
     const address = `127.0.0.1:${this.server.port}`;
     const metric = RedisListMetric.fromPartial({ address, key: 'jobs', ...fields });
-    return redisSource(metric, this.store.access(), this.connections);
+    return redisSource(metric, this.store.dialer(), this.connections);
   }
 
   stream(stream: string, group: string) {
     const address = `127.0.0.1:${this.server.port}`;
     const metric = RedisStreamMetric.fromPartial({ address, stream, group });
-    return redisSource(metric, this.store.access(), this.connections);
+    return redisSource(metric, this.store.dialer(), this.connections);
   }
 
   /** Returns the number of the server's connections, excluding the test's own. */
@@ -94,7 +93,7 @@ test('a wrong password, none, and a database that does not exist are errors', as
   t.regex(wrong, /WRONGPASS/);
   t.notRegex(wrong, /hunter/);
   t.regex(await failure(bench.list()), /NOAUTH/);
-  t.regex(await failure(bench.list({ auth: { passwordSecret: 'gone' } })), /no secret gone/);
+  t.regex(await failure(bench.list({ auth: { passwordSecret: 'gone' } })), /secret gone not found/);
   const auth = { passwordSecret: 'right' };
   t.is(await read(bench.list({ database: 3, auth })), 0, 'another database has other keys');
   t.regex(await failure(bench.list({ database: 99, auth })), /DB index is out of range/);
@@ -246,13 +245,13 @@ test('with TLS the name in the certificate counts, whichever address is dialled'
   const at = (address: string, caSecret: string) =>
     redisSource(
       RedisListMetric.fromPartial({ address, key: 'jobs', tls: true, auth: { caSecret } }),
-      store.access(),
+      store.dialer(),
       new Connections(),
     );
   t.is(await read(at('redis:6379', 'ca')), 0);
   t.regex(await failure(at('redis:6379', '')), /^redis:6379: .*certificate/);
   t.regex(await failure(at('other:6379', 'ca')), /^other:6379: .*not in the cert's altnames/);
-  t.regex(await failure(at('redis:6379', 'no-ca')), /holds no PEM certificate/);
+  t.regex(await failure(at('redis:6379', 'no-ca')), /must name a secret with a PEM certificate/);
 });
 
 test('rediss:// is TLS; a certificate of this side is shown where the server asks for one', async (t) => {
@@ -277,7 +276,7 @@ test('rediss:// is TLS; a certificate of this side is shown where the server ask
         key: 'jobs',
         auth: { caSecret: 'ca', certificateSecret },
       }),
-      store.access(),
+      store.dialer(),
       new Connections(),
     );
   t.is(await read(at('rediss://redis:6379', 'both')), 0);
@@ -323,7 +322,7 @@ test('in a cluster the node that has the key is asked, whichever is named', asyn
   const store = new FakeStore();
   const connections = new Connections<RedisConnection>();
   const at = (address: string) =>
-    redisSource(RedisListMetric.fromPartial({ address, key: 'foo' }), store.access(), connections);
+    redisSource(RedisListMetric.fromPartial({ address, key: 'foo' }), store.dialer(), connections);
   const source = at(`127.0.0.1:${one.port}`);
   t.is(await read(source), 3);
   t.is(await read(source), 3);
@@ -354,7 +353,7 @@ test('a Sentinel tells where the master is, and is asked again when that one is 
   const at = (fields: { address: string; sentinel: string }) =>
     redisSource(
       RedisListMetric.fromPartial({ key: 'jobs', auth: { passwordSecret: 'db' }, ...fields }),
-      store.access(),
+      store.dialer(),
       new Connections(),
     );
   const both = `127.0.0.1:${watching.port},127.0.0.1:${guarded.port}`;
@@ -376,7 +375,7 @@ test('a service that publishes its port is reached through this host; one that d
   bench.store.publish('shoal-test-queue', 6379, bench.server.port);
   t.is(await read(bench.list({ address: 'shoal-test-queue:6379' })), 1);
   const message = await failure(bench.list({ address: 'shoal-test-queue:6380' }));
-  t.regex(message, /cannot be resolved/);
+  t.regex(message, /cannot resolve host name/);
   t.regex(message, /service shoal-test-queue does not publish port 6380 in ingress mode/);
 });
 
@@ -392,7 +391,7 @@ test('a server that is none of Redis is an error', async (t) => {
         key: 'jobs',
         auth: { passwordSecret: 'db' },
       }),
-      store.access(),
+      store.dialer(),
       new Connections(),
     );
   const message = await failure(at(server.port));

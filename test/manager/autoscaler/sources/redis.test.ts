@@ -6,8 +6,8 @@ import {
   elementsOf,
   masterOf,
   movedTo,
-  type RedisCall,
 } from '../../../../manager/autoscaler/sources/redis.ts';
+import type { RedisCall } from '../../../../manager/outbound/io/redis.ts';
 
 /** Returns a fake server that replies by command name and records the requests. An unexpected command throws. */
 function server(replies: Readonly<Record<string, unknown>>): { call: RedisCall; asked: string[] } {

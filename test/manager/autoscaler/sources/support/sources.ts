@@ -1,6 +1,6 @@
 import type { Source } from '../../../../../manager/autoscaler/sources/follower.ts';
-import { Access } from '../../../../../manager/outbound/io/dialer.ts';
-import { Names } from '../../../../../manager/outbound/io/dns-cache.ts';
+import { Dialer } from '../../../../../manager/outbound/io/dialer.ts';
+import { DnsCache } from '../../../../../manager/outbound/io/dns-cache.ts';
 import { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 
@@ -16,8 +16,8 @@ export class FakeStore {
     );
   }
 
-  access(): Access {
-    return new Access(
+  dialer(): Dialer {
+    return new Dialer(
       {
         services: {
           byId: (id) => this.services.find((one) => one.id === id),
@@ -28,7 +28,7 @@ export class FakeStore {
           const text = this.secrets.get(name);
           return text === undefined ? undefined : new TextEncoder().encode(text);
         },
-        names: new Names(systemClock),
+        dns: new DnsCache(systemClock),
       },
       'id-asking',
     );

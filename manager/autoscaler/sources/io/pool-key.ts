@@ -1,0 +1,9 @@
+import { createHmac, randomBytes } from 'node:crypto';
+
+/** A per-process salt, so that keys reveal nothing outside this process. */
+const salt = randomBytes(16);
+
+/** Hashes connection parameters into a pool key, so that the pool does not have to keep credentials. */
+export function poolKey(...parts: readonly (string | number | boolean)[]): string {
+  return createHmac('sha256', salt).update(JSON.stringify(parts)).digest('base64');
+}
