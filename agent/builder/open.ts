@@ -28,7 +28,7 @@ export function openBuilder(context: Context) {
   register(context);
   return {
     listPackages,
-    isBuilding: (): boolean => resolve(BUILDER).isAtWork,
+    isBuilding: (): boolean => resolve(BUILDER).isBuilding,
 
     /** Creates the builder's directories and removes the contexts that a previous shoald left in them. */
     prepareDirectories(): void {

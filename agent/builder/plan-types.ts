@@ -108,12 +108,12 @@ export type CopyStep = Readonly<{
 }>;
 
 /** Creates the directory of a WORKDIR instruction if it does not exist. */
-export type FolderStep = Readonly<{ kind: 'folder'; path: string; user: string }>;
+export type MkdirStep = Readonly<{ kind: 'folder'; path: string; user: string }>;
 
 export type Step = Readonly<{
   /** The files that the step starts from. */
   base: FilesFrom;
-  work: RunStep | CopyStep | FolderStep;
+  work: RunStep | CopyStep | MkdirStep;
   /** Name of the step's stage, or its index if it has no name. */
   stage: string;
   /** Progress title, such as `[build 2/5] RUN make`. */

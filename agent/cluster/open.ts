@@ -127,7 +127,7 @@ function createMembership(context: DaemonContext): NodeMembership {
           managerProgram: MANAGER_PROGRAM,
           managerSocket: paths.managerSocket,
           managerPidFile: paths.managerPidFile,
-          signatures: (digest) => trust.kept(digest),
+          signatures: (digest) => trust.localSignatures(digest),
           managerConnections: {
             protocol: TASKS_PROTOCOL,
             accept: (socket) => taskServer.accept(socket),

@@ -31,7 +31,7 @@ export function isDangling(name: string): boolean {
 export type Names = Readonly<{ tags: readonly string[]; repoDigests: readonly string[] }>;
 
 /** Reports whether an image has no names, or at least one name that did not come from a registry. */
-export function isMadeHere(imageId: string, all: readonly NamedImage[]): boolean {
+export function isLocallyCreated(imageId: string, all: readonly NamedImage[]): boolean {
   const own = all.filter((each) => each.imageId === imageId && !isDangling(each.name));
   return own.length === 0 || own.some(({ pulled }) => !pulled);
 }
@@ -87,10 +87,10 @@ function findNamed(raw: string, all: readonly NamedImage[]): NamedImage | undefi
 
 /** Returns the error "No such image: x:tag", which the docker CLI and `docker service ps` show. */
 export function noSuchImage(nameOrId: string, cause?: unknown): ShoalError {
-  return new ShoalError('not-found', `No such image: ${shownName(nameOrId)}`, { cause });
+  return new ShoalError('not-found', `No such image: ${displayName(nameOrId)}`, { cause });
 }
 
-function shownName(nameOrId: string): string {
+function displayName(nameOrId: string): string {
   if (nameOrId.startsWith('sha256:') || /^[0-9a-f]{64}$/.test(nameOrId)) return nameOrId;
   try {
     return familiarFull(parseReference(nameOrId));

@@ -23,10 +23,10 @@ export type ImageCollectorDeps = Readonly<{
   log: Log;
 }>;
 
-const MOST_MS = 3_600_000;
-const LEAST_MS = 1_000;
+const MAX_INTERVAL_MS = 3_600_000;
+const MIN_INTERVAL_MS = 1_000;
 /** Number of collection runs per `unusedForMs` period. */
-const LOOKS = 10;
+const CHECKS_PER_PERIOD = 10;
 
 /** Removes images that have been unused for a long time while the total image size exceeds the limit. */
 export class ImageCollector {
@@ -38,7 +38,10 @@ export class ImageCollector {
 
   async run(signal: AbortSignal): Promise<void> {
     const { settings, clock, log } = this.#deps;
-    const periodMs = Math.min(MOST_MS, Math.max(LEAST_MS, settings.unusedForMs / LOOKS));
+    const periodMs = Math.min(
+      MAX_INTERVAL_MS,
+      Math.max(MIN_INTERVAL_MS, settings.unusedForMs / CHECKS_PER_PERIOD),
+    );
     while (!signal.aborted) {
       await this.collect().catch((error: unknown) => {
         log.warn('failed to collect unused images', { error: messageOf(error) });

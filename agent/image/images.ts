@@ -20,7 +20,7 @@ import { ImagePusher } from './pusher.ts';
 import { Registries } from './registries.ts';
 import type { ImageSource } from './source.ts';
 import { ImageTagger } from './tagger.ts';
-import { Transits } from './transits.ts';
+import { Transfers } from './transfers.ts';
 import type { Images, UrlVersion } from './types.ts';
 import { ImageUnpacker } from './unpacker.ts';
 
@@ -65,13 +65,13 @@ export class ContainerdImages implements Images {
     this.#registryOptions = { ...options.registries, throttling: { clock } };
     const registries = new Registries({ ...common, options: this.#registryOptions });
     const unpacker = new ImageUnpacker(common);
-    const transits = new Transits();
+    const transfers = new Transfers();
     const downloads = maxDownloads === undefined ? undefined : new Limiter(maxDownloads);
-    this.shared = new HostImages(content, transits, (name) => local.named(name));
+    this.shared = new HostImages(content, transfers, (name) => local.named(name));
     this.#store = store;
     this.#local = local;
     this.#registries = registries;
-    this.#puller = new ImagePuller({ ...common, registries, unpacker, transits, downloads });
+    this.#puller = new ImagePuller({ ...common, registries, unpacker, transfers, downloads });
     this.#pusher = new ImagePusher({ ...common, registries, uploads: new Limiter(maxUploads) });
     this.#archives = new ImageArchives(common);
     this.#creator = new ImageCreator({ ...common, client });

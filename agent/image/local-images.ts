@@ -1,6 +1,6 @@
 import type { Clock } from '../../shared/clock.ts';
 import { digestOfName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
-import { findImage, isMadeHere, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
+import { findImage, isLocallyCreated, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
 import type { FoundImage } from './found-image.ts';
 import type { Catalog, ImageNames } from './image-names.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
@@ -172,7 +172,7 @@ function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
     // The parent may have been removed, or may only exist on another host.
     ...(named.some(({ imageId }) => imageId === parent) && { parent }),
     ...namesOf(content.id, named),
-    isMadeHere: isMadeHere(content.id, named),
+    isMadeHere: isLocallyCreated(content.id, named),
     ...content.document.image,
     sizeBytes: content.layerBytes.reduce((sum, bytes) => sum + bytes, 0),
     layerBytes: content.layerBytes,

@@ -15,8 +15,8 @@ import { lastUsesFile } from './io/last-uses-file.ts';
 import { releaseAbandonedLeases } from './io/leases.ts';
 import type { RegistryOptions } from './io/registry-host.ts';
 import { ImageTrust } from './trust/image-trust.ts';
-import { askProgram } from './trust/io/ask-program.ts';
 import { ImageScanner } from './trust/io/image-scanner.ts';
+import { runPolicyCommand } from './trust/io/policy-command.ts';
 import { isSignedBy } from './trust/io/public-key.ts';
 import { RegistrySignatures } from './trust/io/registry-signatures.ts';
 import { SignatureFiles } from './trust/io/signature-files.ts';
@@ -111,7 +111,7 @@ function register({ flags, paths, log }: Context, ports: ImagePorts): void {
       remote: new RegistrySignatures(registries),
       isSignedBy,
       readKey: (path) => readFile(path, 'utf8'),
-      ask: askProgram,
+      runCommand: runPolicyCommand,
       scan: (candidate, policy, signal) => scanner.check(candidate, policy, signal),
       policies: () => [...clusterPolicy(ports.clusterImagePolicy()), ...hostPolicies],
     });

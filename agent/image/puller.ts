@@ -18,10 +18,10 @@ import type { Repository } from './io/registry.ts';
 import type { LocalImages } from './local-images.ts';
 import { type Descriptor, type Platform, parsePlatform } from './manifest.ts';
 import { ClusterSource } from './peers/cluster-source.ts';
-import type { ImageNeighbours } from './peers/types.ts';
+import type { ImagePeers } from './peers/types.ts';
 import type { Registries } from './registries.ts';
-import { SharedWork } from './shared-work.ts';
-import type { Transits } from './transits.ts';
+import { SingleFlight } from './single-flight.ts';
+import type { Transfers } from './transfers.ts';
 import type { Image, ImageProgress, RegistryAuth } from './types.ts';
 import type { ImageUnpacker } from './unpacker.ts';
 
@@ -33,7 +33,7 @@ type ImagePullerDeps = Readonly<{
   platform: Platform;
   clock: Clock;
   log: Log;
-  transits: Transits;
+  transfers: Transfers;
   downloads: Limiter | undefined;
   unpacker: ImageUnpacker;
 }>;
@@ -50,10 +50,10 @@ export class ImagePuller {
   readonly #platform: Platform;
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #transits: Transits;
+  readonly #transfers: Transfers;
   readonly #downloads: Limiter | undefined;
   readonly #unpacker: ImageUnpacker;
-  readonly #pulls = new SharedWork<Image>();
+  readonly #pulls = new SingleFlight<Image>();
 
   constructor(deps: ImagePullerDeps) {
     this.#store = deps.store;
@@ -63,7 +63,7 @@ export class ImagePuller {
     this.#platform = deps.platform;
     this.#clock = deps.clock;
     this.#log = deps.log;
-    this.#transits = deps.transits;
+    this.#transfers = deps.transfers;
     this.#downloads = deps.downloads;
     this.#unpacker = deps.unpacker;
   }
@@ -73,7 +73,7 @@ export class ImagePuller {
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
-    neighbours?: ImageNeighbours,
+    neighbours?: ImagePeers,
   ): Promise<Image> {
     const existing = await this.#local.get(reference).catch((error) => {
       if (isShoalError(error, 'not-found')) return undefined;
@@ -115,7 +115,7 @@ export class ImagePuller {
       platform?: string | undefined;
       onProgress: (line: ImageProgress) => void;
       signal: AbortSignal;
-      neighbours?: ImageNeighbours | undefined;
+      neighbours?: ImagePeers | undefined;
     }>,
   ): Promise<Image> {
     const reference = parseReference(raw);
@@ -152,12 +152,12 @@ export class ImagePuller {
       const pulled =
         digest === undefined
           ? await pullImage(registry, this.#store, work)
-          : await this.#transits.during(digest, (transit) => {
+          : await this.#transfers.during(digest, (transfer) => {
               const source =
                 neighbours === undefined
                   ? registry
-                  : new ClusterSource({ digest, neighbours, registry, transit, clock });
-              return pullImage(source, this.#store, { ...work, transit });
+                  : new ClusterSource({ digest, neighbours, registry, transfer, clock });
+              return pullImage(source, this.#store, { ...work, transfer });
             });
       // The cache may hold a different platform of the same index.
       this.#store.forget(pulled.target.digest);

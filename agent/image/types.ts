@@ -1,7 +1,7 @@
 import type { Healthcheck } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Descriptor, Platform } from './descriptor.ts';
 import type { FoundImage } from './found-image.ts';
-import type { ImageNeighbours } from './peers/types.ts';
+import type { ImagePeers } from './peers/types.ts';
 import type { RawImageConfig } from './raw-config.ts';
 
 /** The parts of an OCI image configuration that a container needs. */
@@ -142,7 +142,7 @@ export interface Images {
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
-    neighbours?: ImageNeighbours,
+    neighbours?: ImagePeers,
   ): Promise<Image>;
   /** Returns the index behind a name or id, or undefined if the image has a single manifest. */
   index(nameOrId: string): Promise<ImageIndex | undefined>;

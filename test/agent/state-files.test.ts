@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { KeptResult } from '../../agent/builder/solver/cache-table.ts';
+import type { CacheEntry } from '../../agent/builder/solver/cache-table.ts';
 import { CacheFiles } from '../../agent/builder/solver/io/cache-files.ts';
 import { assignmentFile } from '../../agent/cluster/task/io/assignment-file.ts';
 import { readPlace } from '../../agent/containers/log-drivers/io/place-file.ts';
@@ -71,10 +71,10 @@ test('damaged signatures affect only their image', async (t) => {
   await files.save('sha256:aa', [{ payload: Buffer.from('payload'), signature: 'signature' }]);
   for (const content of damagedVersions(readFileSync(join(folder, 'sha256-aa.json'), 'utf8'))) {
     writeFileSync(join(folder, 'sha256-bb.json'), content);
-    await t.throwsAsync(files.of('sha256:bb'), {
+    await t.throwsAsync(files.load('sha256:bb'), {
       message: /sha256-bb\.json is damaged.*delete the file/,
     });
-    t.is((await files.of('sha256:aa')).length, 1);
+    t.is((await files.load('sha256:aa')).length, 1);
   }
 });
 
@@ -82,7 +82,7 @@ test('a damaged record of the build cache is dropped', async (t) => {
   const folder = directory(t);
   const files = new CacheFiles(folder, silentLog);
   const times = { createdMs: 1, lastUsedMs: 1, useCount: 0 };
-  const good: KeptResult = {
+  const good: CacheEntry = {
     key: 'good',
     id: 'i',
     base: '',

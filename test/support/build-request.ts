@@ -1,4 +1,4 @@
-import type { BaseImage, Known } from '../../agent/builder/language/base-images.ts';
+import type { BaseImage, PlanInputs } from '../../agent/builder/language/base-images.ts';
 import { imageKey } from '../../agent/builder/language/base-images.ts';
 import { type Dockerfile, parseDockerfile } from '../../agent/builder/language/dockerfile.ts';
 import { imagesNeeded, planBuild } from '../../agent/builder/language/plan.ts';
@@ -49,7 +49,7 @@ export function planOf(
   const file = dockerfileOf(text);
   const request = buildRequest(given);
   const known = new Map<string, BaseImage>();
-  const all: Known = { hostPlatform: 'linux/amd64', images: known };
+  const all: PlanInputs = { hostPlatform: 'linux/amd64', images: known };
   for (;;) {
     const needed = imagesNeeded(file, request, all);
     if (needed.length === 0) return planBuild(file, request, all);

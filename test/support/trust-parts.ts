@@ -16,7 +16,7 @@ export class TrustParts implements TrustDeps {
   policy: ImagePolicy | undefined;
 
   readonly local = {
-    of: async (digest: string) => this.kept.get(digest) ?? [],
+    load: async (digest: string) => this.kept.get(digest) ?? [],
     save: async (digest: string, signatures: readonly Signature[]) => {
       this.kept.set(digest, signatures);
     },
@@ -41,7 +41,7 @@ export class TrustParts implements TrustDeps {
     return key;
   }
 
-  async ask(command: readonly string[]): Promise<void> {
+  async runCommand(command: readonly string[]): Promise<void> {
     this.asked.push([...command]);
     if (this.refusal !== undefined) throw this.refusal;
   }

@@ -1,5 +1,5 @@
 /** Maximum number of symlinks to follow. Matches the kernel's limit. */
-const MOST_LINKS = 40;
+const MAX_LINKS = 40;
 
 /**
  * Returns the target of the symlink at a path, null if the file is not a symlink, or undefined if it does not exist.
@@ -28,7 +28,7 @@ export async function followLinks(
       continue;
     }
     links += 1;
-    if (links > MOST_LINKS) return undefined;
+    if (links > MAX_LINKS) return undefined;
     if (target.startsWith('/')) found.length = 0;
     left.push(...target.split('/').reverse());
   }

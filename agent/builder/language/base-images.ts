@@ -16,7 +16,7 @@ export type ImageName = Readonly<{ reference: string; platform: string }>;
 export type NeededImage = ImageName & Lines;
 
 /** The planner's inputs other than the request. */
-export type Known = Readonly<{
+export type PlanInputs = Readonly<{
   /** Default platform for requests that specify none, such as `linux/amd64`. */
   hostPlatform: string;
   /** Base images, keyed by `imageKey`. */

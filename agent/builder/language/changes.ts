@@ -3,8 +3,8 @@ import { configure } from './configure.ts';
 import { expand, type Lookup } from './expand.ts';
 import { type InstructionText, readLines } from './lines.ts';
 import { parseInstruction } from './parse.ts';
-import { inFolder } from './paths.ts';
-import { refusal } from './source.ts';
+import { inDirectory } from './paths.ts';
+import { dockerfileError } from './source.ts';
 import { splitInstruction } from './split.ts';
 import { configOf, stateOf, workingDirOf } from './stage-state.ts';
 
@@ -21,7 +21,7 @@ export function applyChanges(
   const state = stateOf(base);
   const lookup: Lookup = (name) => state.variables.get(name);
   for (const text of file.instructions) {
-    refuseOthers(text, escapeChar);
+    rejectUnsupported(text, escapeChar);
     const instruction = parseInstruction(file.source, text, escapeChar);
     switch (instruction.kind) {
       case 'onbuild':
@@ -29,10 +29,10 @@ export function applyChanges(
         break;
       case 'workdir': {
         const path = expand(instruction.value, lookup, { escapeChar });
-        state.config.WorkingDir = inFolder(workingDirOf(state), path);
+        state.config.WorkingDir = inDirectory(workingDirOf(state), path);
         break;
       }
-      // These instructions only apply to builds, and refuseOthers() has already rejected them.
+      // These instructions only apply to builds, and rejectUnsupported() has already rejected them.
       case 'from':
       case 'arg':
       case 'run':
@@ -60,8 +60,8 @@ const ALLOWED = new Set([
   'WORKDIR',
 ]);
 
-function refuseOthers({ text }: InstructionText, escapeChar: string): void {
+function rejectUnsupported({ text }: InstructionText, escapeChar: string): void {
   const { word } = splitInstruction(text, escapeChar);
   if (ALLOWED.has(word.toUpperCase())) return;
-  throw refusal(`${word.toLowerCase()} is not a valid change command`);
+  throw dockerfileError(`${word.toLowerCase()} is not a valid change command`);
 }

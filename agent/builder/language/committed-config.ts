@@ -2,7 +2,7 @@ import type { DockerJson } from '../../containers/runtime/standalone-record.ts';
 import type { RawImageConfig } from '../../image/raw-config.ts';
 import { applyChanges } from './changes.ts';
 
-const KEPT = [
+const IMAGE_FIELDS = [
   'Env',
   'Entrypoint',
   'Cmd',
@@ -45,7 +45,7 @@ export function committedConfig(
 
 /** Returns the non-empty fields of a container configuration that belong in an image. */
 function imagePart(config: DockerJson): RawImageConfig {
-  const filled = KEPT.map((key) => [key, config[key]] as const).filter(
+  const filled = IMAGE_FIELDS.map((key) => [key, config[key]] as const).filter(
     ([, value]) => !isEmpty(value),
   );
   return Object.fromEntries(filled) as RawImageConfig;

@@ -4,7 +4,7 @@ import { type ExpandOptions, expand, expandWords, type Lookup } from './expand.t
 import { plainList, quotedList } from './go-text.ts';
 import type { Command, InstructionOf, Pair } from './instructions.ts';
 import { exposedPorts } from './ports.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 import { type StageState, shellOf } from './stage-state.ts';
 
 /** Instructions that only change the image's configuration. */
@@ -34,7 +34,7 @@ export function configure(
   switch (instruction.kind) {
     case 'env': {
       // All pairs in one ENV are expanded with the values from before the instruction.
-      const pairs = filledPairs(instruction.pairs, filled);
+      const pairs = expandedPairs(instruction.pairs, filled);
       for (const [name, value] of pairs) {
         state.env.set(name, value);
         state.variables.set(name, value);
@@ -42,7 +42,7 @@ export function configure(
       return `ENV ${pairsText(pairs)}`;
     }
     case 'label': {
-      const pairs = filledPairs(instruction.pairs, filled);
+      const pairs = expandedPairs(instruction.pairs, filled);
       for (const [name, value] of pairs) state.labels.set(name, value);
       return `LABEL ${pairsText(pairs)}`;
     }
@@ -70,7 +70,7 @@ export function configure(
     }
     case 'volume': {
       const paths = instruction.words.map(filled);
-      if (paths.includes('')) throw refusal('VOLUME specified can not be an empty string');
+      if (paths.includes('')) throw dockerfileError('VOLUME specified can not be an empty string');
       for (const path of paths) state.volumes.add(path);
       return `VOLUME ${plainList(paths)}`;
     }
@@ -82,7 +82,7 @@ export function configure(
       return `USER ${config.User}`;
     case 'stopsignal': {
       const signal = filled(instruction.value);
-      if (signalNumber(signal) === undefined) throw refusal(`invalid signal: ${signal}`);
+      if (signalNumber(signal) === undefined) throw dockerfileError(`invalid signal: ${signal}`);
       config.StopSignal = signal;
       return `STOPSIGNAL ${signal}`;
     }
@@ -92,7 +92,7 @@ export function configure(
   }
 }
 
-function filledPairs(
+function expandedPairs(
   pairs: readonly Pair[],
   filled: (text: string) => string,
 ): readonly (readonly [string, string])[] {

@@ -3,10 +3,10 @@ import type { CopySource, CopyStep, FilesFrom } from '../plan-types.ts';
 import { fileName, textOf } from './heredocs.ts';
 import type { InstructionOf } from './instructions.ts';
 import { copyTarget, insideRoot } from './paths.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** Functions that expand variables. */
-export type Filled = Readonly<{
+export type Expanders = Readonly<{
   word: (text: string) => string;
   /** Expands the body of a heredoc, where quotes are preserved. */
   content: (text: string) => string;
@@ -17,7 +17,7 @@ export function copyStep(
   instruction: InstructionOf<'copy'>,
   from: FilesFrom,
   workingDir: string,
-  filled: Filled,
+  filled: Expanders,
 ): { work: CopyStep; createdBy: string } {
   const { isAdd, flags, keepParents, texts } = instruction;
   const names = instruction.sources.map(filled.word);
@@ -63,11 +63,11 @@ export function copyStep(
 function sourceOf(name: string, instruction: InstructionOf<'copy'>, from: FilesFrom): CopySource {
   const { isAdd, checksum, unpack, keepGitDir = false, keepParents } = instruction;
   if (isGit(name)) {
-    if (!isAdd) throw refusal("source can't be a git ref for COPY");
+    if (!isAdd) throw dockerfileError("source can't be a git ref for COPY");
     return { kind: 'git', url: name, keepGitDir, checksum };
   }
   if (isUrl(name)) {
-    if (!isAdd) throw refusal("source can't be a URL for COPY");
+    if (!isAdd) throw dockerfileError("source can't be a URL for COPY");
     return { kind: 'url', url: name, checksum, unpack: unpack === true };
   }
   // With `--parents`, `a/./b/c` is copied as `b/c`.
@@ -88,8 +88,9 @@ const isGit = (name: string) => !name.startsWith('github.com/') && parseGitUrl(n
 
 function checkChecksum(names: readonly string[]): void {
   const [name = ''] = names;
-  if (names.length !== 1) throw refusal("checksum can't be specified for multiple sources");
-  if (!isUrl(name) && !isGit(name)) throw refusal('checksum requires HTTP(S) or Git sources');
+  if (names.length !== 1) throw dockerfileError("checksum can't be specified for multiple sources");
+  if (!isUrl(name) && !isGit(name))
+    throw dockerfileError('checksum requires HTTP(S) or Git sources');
 }
 
 const OCTAL = /^0*[0-7]{1,4}$/;
@@ -98,7 +99,7 @@ const SYMBOLIC = /^[ugoa]*([-+=]([rwxXst]*|[ugo]))+(,[ugoa]*([-+=]([rwxXst]*|[ug
 function checkedMode(mode: string): string {
   const isKnown = OCTAL.test(mode) || (mode.length <= 100 && SYMBOLIC.test(mode));
   if (mode === '' || isKnown) return mode;
-  throw refusal(
+  throw dockerfileError(
     `invalid chmod parameter: '${mode}'. it should be octal string and between 0 and 07777`,
   );
 }

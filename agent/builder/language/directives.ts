@@ -1,4 +1,4 @@
-import { atLines, parseErrorAt, refusal, type SourceText } from './source.ts';
+import { atLines, dockerfileError, parseErrorAt, type SourceText } from './source.ts';
 
 /** The parser directives at the top of a Dockerfile. */
 export type Directives = Readonly<{
@@ -29,7 +29,7 @@ export function readDirectives(source: SourceText, lines: readonly string[]): Di
       source,
       { firstLine: lineNumber, lastLine: lineNumber },
       () => {
-        if (found.has(name)) throw refusal(`only one ${name} parser directive can be used`);
+        if (found.has(name)) throw dockerfileError(`only one ${name} parser directive can be used`);
         found.set(name, checked(name, value.trim()));
       },
       parseErrorAt(lineNumber),
@@ -45,7 +45,7 @@ export function readDirectives(source: SourceText, lines: readonly string[]): Di
 
 function checked(name: string, value: string): string {
   if (name === 'escape' && value !== '\\' && value !== '`') {
-    throw refusal(`invalid escape token '${value}' does not match \` or \\`);
+    throw dockerfileError(`invalid escape token '${value}' does not match \` or \\`);
   }
   return value;
 }

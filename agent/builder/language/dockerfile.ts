@@ -1,7 +1,7 @@
 import type { Instruction, InstructionOf } from './instructions.ts';
 import { readLines, readSource } from './lines.ts';
 import { parseInstruction } from './parse.ts';
-import { atLines, refusal, type SourceText, TOP } from './source.ts';
+import { atLines, dockerfileError, type SourceText, TOP } from './source.ts';
 
 /** A FROM instruction and the other instructions of its stage. */
 export type StageText = Readonly<{
@@ -38,7 +38,7 @@ export function parseDockerfile(file: Readonly<{ name: string; content: Uint8Arr
     else if (instruction.kind === 'arg') args.push(instruction);
     else {
       atLines(source, instruction, () => {
-        throw refusal(
+        throw dockerfileError(
           `no build stage in current context: FROM must come before ${instruction.word}`,
         );
       });
@@ -46,7 +46,7 @@ export function parseDockerfile(file: Readonly<{ name: string; content: Uint8Arr
   }
   if (stages.length === 0) {
     atLines(source, TOP, () => {
-      throw refusal(
+      throw dockerfileError(
         texts.length === 0 ? 'file with no instructions' : 'dockerfile contains no stages to build',
       );
     });

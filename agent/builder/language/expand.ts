@@ -1,5 +1,5 @@
 import { isShoalError } from '../../../shared/errors.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 import { isBlank } from './split.ts';
 import { parseTextPattern, replaced, withoutEnd, withoutStart } from './text-pattern.ts';
 
@@ -18,16 +18,16 @@ export type ExpandOptions = Readonly<{
 }>;
 
 /** Maximum nesting depth of `${A:-${B:-...}}`. Real Dockerfiles stay far below it. */
-const MOST_LEVELS = 50;
+const MAX_DEPTH = 50;
 /**
  * Maximum total length of the variables in one string. Without it, sixty repetitions of `ENV A=$A$A` would exhaust
  * memory.
  */
-const MOST_CHARACTERS = 1024 ** 2;
+const MAX_CHARACTERS = 1024 ** 2;
 /** Matching a pattern takes up to its length times the value's length. */
 const MAX_COMPARISONS = 32_000_000;
 /** Maximum number of input characters quoted in an error message. */
-const MOST_SHOWN = 200;
+const MAX_QUOTED_CHARS = 200;
 
 /** Expands variables and removes quotes and escapes, as a shell does for a single word. */
 export function expand(text: string, lookup: Lookup, options: ExpandOptions): string {
@@ -63,14 +63,14 @@ class Expander {
       return this.#until(undefined, false);
     } catch (error) {
       if (!isShoalError(error)) throw error;
-      const text = this.#text.slice(0, MOST_SHOWN);
-      throw refusal(`failed to process ${JSON.stringify(text)}: ${error.message}`);
+      const text = this.#text.slice(0, MAX_QUOTED_CHARS);
+      throw dockerfileError(`failed to process ${JSON.stringify(text)}: ${error.message}`);
     }
   }
 
   /** Expands up to and including the character `stop`, or to the end of the input if `stop` is undefined. */
   #until(stop: string | undefined, keepsEscapes: boolean): Output {
-    if (++this.#level > MOST_LEVELS) throw refusal('variables are nested too deeply');
+    if (++this.#level > MAX_DEPTH) throw dockerfileError('variables are nested too deeply');
     const output = new Output();
     for (;;) {
       const char = this.#text.charAt(this.#at);
@@ -79,7 +79,7 @@ class Expander {
     }
     this.#level--;
     if (stop !== undefined && this.#at >= this.#text.length) {
-      throw refusal(`syntax error: missing '${stop}'`);
+      throw dockerfileError(`syntax error: missing '${stop}'`);
     }
     this.#at++;
     return output;
@@ -103,7 +103,7 @@ class Expander {
   #singleQuoted(): string {
     const end = this.#text.indexOf("'", this.#at + 1);
     if (end < 0) {
-      throw refusal('unexpected end of statement while looking for matching single-quote');
+      throw dockerfileError('unexpected end of statement while looking for matching single-quote');
     }
     const inside = this.#text.slice(this.#at + 1, end);
     this.#at = end + 1;
@@ -117,7 +117,9 @@ class Expander {
     for (;;) {
       const char = this.#text.charAt(this.#at);
       if (char === '') {
-        throw refusal('unexpected end of statement while looking for matching double-quote');
+        throw dockerfileError(
+          'unexpected end of statement while looking for matching double-quote',
+        );
       }
       if (char === '"') break;
       if (char === '$') {
@@ -147,25 +149,25 @@ class Expander {
   #braces(start: number): string {
     this.#at++;
     const first = this.#text.charAt(this.#at);
-    if (first === '') throw refusal("syntax error: missing '}'");
-    if ('{}:'.includes(first)) throw refusal('syntax error: bad substitution');
+    if (first === '') throw dockerfileError("syntax error: missing '}'");
+    if ('{}:'.includes(first)) throw dockerfileError('syntax error: bad substitution');
     const name = this.#name();
     const value = this.#value(name);
-    const change = this.#change(value, name);
+    const change = this.#applyModifier(value, name);
     return value === undefined && this.#options.keepsUnset === true ? this.#unset(start) : change;
   }
 
   /** Parses and applies the modifier that follows the name in `${NAME...}`. */
-  #change(value: string | undefined, name: string): string {
+  #applyModifier(value: string | undefined, name: string): string {
     const sign = this.#text.charAt(this.#at++);
     if (sign === '}') return value ?? '';
     if (sign === '/') return this.#replacement(value ?? '');
-    if (sign === '#' || sign === '%') return this.#shortened(value ?? '', sign);
+    if (sign === '#' || sign === '%') return this.#trimmed(value ?? '', sign);
     const isColon = sign === ':';
     const kind = isColon ? this.#text.charAt(this.#at++) : sign;
-    if (sign === '' || (isColon && kind === '')) throw refusal("syntax error: missing '}'");
+    if (sign === '' || (isColon && kind === '')) throw dockerfileError("syntax error: missing '}'");
     if (!'-+?'.includes(kind)) {
-      throw refusal(`unsupported modifier (${isColon ? ':' : ''}${kind}) in substitution`);
+      throw dockerfileError(`unsupported modifier (${isColon ? ':' : ''}${kind}) in substitution`);
     }
     const word = this.#until('}', false).text;
     const isSet = value !== undefined && !(isColon && value === '');
@@ -175,10 +177,10 @@ class Expander {
     // With `keepsUnset` the result is only displayed, so a missing value is not an error.
     if (this.#options.keepsUnset === true) return '';
     const problem = value === undefined ? 'unset' : 'empty';
-    throw refusal(`${name}: ${word || `is not allowed to be ${problem}`}`);
+    throw dockerfileError(`${name}: ${word || `is not allowed to be ${problem}`}`);
   }
 
-  #shortened(value: string, sign: '#' | '%'): string {
+  #trimmed(value: string, sign: '#' | '%'): string {
     const takesMost = this.#text.charAt(this.#at) === sign;
     if (takesMost) this.#at++;
     const pattern = this.#pattern('}', value);
@@ -198,7 +200,7 @@ class Expander {
     const { text } = this.#until(stop, true);
     this.#comparisons += text.length * value.length;
     if (this.#comparisons > MAX_COMPARISONS)
-      throw refusal(
+      throw dockerfileError(
         'pattern substitution is too expensive: shorten the patterns or the variable values',
       );
     return parseTextPattern(text, this.#options.escapeChar);
@@ -207,7 +209,8 @@ class Expander {
   #value(name: string): string | undefined {
     const value = this.#lookup(name);
     this.#characters += value?.length ?? 0;
-    if (this.#characters > MOST_CHARACTERS) throw refusal('the expanded variables exceed 1 MB');
+    if (this.#characters > MAX_CHARACTERS)
+      throw dockerfileError('the expanded variables exceed 1 MB');
     return value;
   }
 

@@ -1,5 +1,5 @@
 import { nearest } from '../../../shared/nearest.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** The kind of an instruction flag, which takes a single value, a boolean, or one value per occurrence. */
 type FlagKind = 'text' | 'switch' | 'list';
@@ -25,34 +25,34 @@ export function readFlags<const Kinds extends Readonly<Record<string, FlagKind>>
     const value = equals < 0 ? undefined : flag.slice(equals + 1);
     const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
     if (kind === undefined) {
-      throw refusal(`unknown flag: --${name}${didYouMean(name, Object.keys(kinds))}`);
+      throw dockerfileError(`unknown flag: --${name}${didYouMean(name, Object.keys(kinds))}`);
     }
     const list = values.get(name);
     if (Array.isArray(list)) list.push(textOfFlag(name, value));
-    else if (list !== undefined) throw refusal(`duplicate flag specified: --${name}`);
+    else if (list !== undefined) throw dockerfileError(`duplicate flag specified: --${name}`);
     else values.set(name, kind === 'switch' ? isOn(name, value) : textOfFlag(name, value));
   }
   return Object.fromEntries(values) as FlagValues<Kinds>;
 }
 
-const MOST_COMPARED = 200;
+const MAX_SUGGESTION_LENGTH = 200;
 
 /** Returns a hint such as ` (did you mean RUN?)`, or '' if no known word is similar. */
 export function didYouMean(word: string, known: readonly string[]): string {
-  const near = nearest(word, known.slice(0, MOST_COMPARED));
+  const near = nearest(word, known.slice(0, MAX_SUGGESTION_LENGTH));
   return near === undefined || near === word ? '' : ` (did you mean ${near}?)`;
 }
 
 function textOfFlag(name: string, value: string | undefined): string {
-  if (value === undefined) throw refusal(`missing a value on flag: --${name}`);
+  if (value === undefined) throw dockerfileError(`missing a value on flag: --${name}`);
   return value;
 }
 
 function isOn(name: string, value: string | undefined): boolean {
-  if (value === '') throw refusal(`missing a value on flag: --${name}`);
+  if (value === '') throw dockerfileError(`missing a value on flag: --${name}`);
   const word = value?.toLowerCase() ?? 'true';
   if (word !== 'true' && word !== 'false') {
-    throw refusal(`expecting boolean value for flag --${name}, not: ${value}`);
+    throw dockerfileError(`expecting boolean value for flag --${name}, not: ${value}`);
   }
   return word === 'true';
 }

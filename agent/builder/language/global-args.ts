@@ -1,5 +1,5 @@
 import type { BuildRequest } from '../types.ts';
-import type { Known } from './base-images.ts';
+import type { PlanInputs } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { expand } from './expand.ts';
 import { type Platform, parsePlatform, platformArgs } from './platform.ts';
@@ -9,7 +9,7 @@ import { atLines, TOP } from './source.ts';
 export function globalArgs(
   file: Dockerfile,
   request: BuildRequest,
-  known: Known,
+  known: PlanInputs,
 ): ReadonlyMap<string, string> {
   const host = parsePlatform(known.hostPlatform, known.hostPlatform);
   const args = new Map(platformArgs(host, targetPlatform(file, request, known)));
@@ -35,7 +35,7 @@ export function globalArgs(
 export function targetPlatform(
   { source }: Dockerfile,
   { platform }: BuildRequest,
-  { hostPlatform }: Known,
+  { hostPlatform }: PlanInputs,
 ): Platform {
   return atLines(source, TOP, () => parsePlatform(platform || hostPlatform, hostPlatform));
 }

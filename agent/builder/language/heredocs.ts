@@ -1,4 +1,4 @@
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 import { isBlank, jsonWords, splitInstruction } from './split.ts';
 
 /** A heredoc marker such as `<<-"EOF"`, without the body. */
@@ -12,14 +12,14 @@ export type HeredocMark = Readonly<{
 
 export type Heredoc = HeredocMark & Readonly<{ content: string }>;
 
-const CAN_HAVE = new Set(['ADD', 'COPY', 'RUN']);
+const HEREDOC_INSTRUCTIONS = new Set(['ADD', 'COPY', 'RUN']);
 
 /** Returns the heredoc markers of an instruction, in order. */
 export function heredocsOf(text: string, escapeChar: string): readonly HeredocMark[] {
   if (!text.includes('<<')) return [];
   let { word, rest } = splitInstruction(text, escapeChar);
   if (word.toUpperCase() === 'ONBUILD') ({ word, rest } = splitInstruction(rest, escapeChar));
-  if (!CAN_HAVE.has(word.toUpperCase()) || jsonWords(rest) !== undefined) return [];
+  if (!HEREDOC_INSTRUCTIONS.has(word.toUpperCase()) || jsonWords(rest) !== undefined) return [];
   return marksIn(rest);
 }
 
@@ -32,7 +32,9 @@ export function heredocWord(word: string): HeredocMark | undefined {
 /** Returns the heredoc's delimiter for use as a file name. Throws if it would refer to another directory. */
 export function fileName({ name }: HeredocMark): string {
   if (name.includes('/') || name === '.' || name === '..') {
-    throw refusal(`heredoc name "${name}" is not a valid file name: use a name without slashes`);
+    throw dockerfileError(
+      `heredoc name "${name}" is not a valid file name: use a name without slashes`,
+    );
   }
   return name;
 }
@@ -71,7 +73,7 @@ function closingQuote(text: string, from: number): number {
 
 const MARK = /\d*<<(?!<)(-?)[ \t]*/y;
 /** Characters that end a shell word. */
-const ENDS_WORD = /[\s;&|<>]/;
+const WORD_TERMINATOR = /[\s;&|<>]/;
 
 type MarkAt = { mark: HeredocMark; end: number };
 
@@ -82,7 +84,7 @@ function markAt(text: string, from: number): MarkAt | undefined {
   let name = '';
   let isLiteral = false;
   let at = from + start[0].length;
-  for (; at < text.length && !ENDS_WORD.test(text.charAt(at)); at++) {
+  for (; at < text.length && !WORD_TERMINATOR.test(text.charAt(at)); at++) {
     const char = text.charAt(at);
     // In `$((1 << 2))`, `<<` is the shift operator.
     if (char === '(' || char === ')') return undefined;

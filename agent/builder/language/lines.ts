@@ -1,7 +1,14 @@
 import { decodeText } from '../../../shared/text.ts';
 import { type Directives, readDirectives } from './directives.ts';
 import { type Heredoc, type HeredocMark, heredocsOf } from './heredocs.ts';
-import { atLines, type Lines, parseErrorAt, refusal, type SourceText, TOP } from './source.ts';
+import {
+  atLines,
+  dockerfileError,
+  type Lines,
+  parseErrorAt,
+  type SourceText,
+  TOP,
+} from './source.ts';
 
 /** The unparsed text of an instruction, with continuation lines joined. */
 export type InstructionText = Lines &
@@ -73,7 +80,7 @@ export function readSource(file: Readonly<{ name: string; content: Uint8Array }>
       try {
         return { name: file.name, content: decodeText(file.content).text };
       } catch (error) {
-        const plain = withForeignComments(file.content);
+        const plain = decodeLeniently(file.content);
         if (plain === undefined) throw error;
         return { name: file.name, content: plain };
       }
@@ -86,7 +93,7 @@ export function readSource(file: Readonly<{ name: string; content: Uint8Array }>
  * Decodes a file leniently, because other builders do not validate the encoding. Comments in a legacy code page and
  * control characters that color an `echo` are harmless. Returns undefined if an instruction contains invalid UTF-8.
  */
-function withForeignComments(bytes: Uint8Array): string | undefined {
+function decodeLeniently(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;
   const text = new TextDecoder().decode(bytes).replace(/\r\n?/g, '\n');
   const isHarmless = text
@@ -154,7 +161,7 @@ function readHeredocs(
       place,
       () => {
         if (end >= lines.length)
-          throw refusal(`unterminated heredoc: missing closing delimiter "${mark.name}"`);
+          throw dockerfileError(`unterminated heredoc: missing closing delimiter "${mark.name}"`);
       },
       parseErrorAt(firstLine),
     );

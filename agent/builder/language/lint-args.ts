@@ -2,7 +2,7 @@ import { parseReference } from '../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { Warning } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
-import type { Known } from './base-images.ts';
+import type { PlanInputs } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { expand } from './expand.ts';
 import { didYouMean } from './flags.ts';
@@ -17,7 +17,7 @@ export function lintFrom(
   file: Dockerfile,
   args: ReadonlyMap<string, string>,
   request: BuildRequest,
-  known: Known,
+  known: PlanInputs,
   warnings: Warnings,
 ): void {
   const declared = new Set([...args.keys(), ...file.args.flatMap(argNames)]);
@@ -43,7 +43,7 @@ export function lintFrom(
   }
 }
 
-const IN_EVERY_BUILD = /^(BUILDKIT_.*|SOURCE_DATE_EPOCH|(https?|ftp|no|all)_proxy)$/i;
+const BUILTIN_ARGS = /^(BUILDKIT_.*|SOURCE_DATE_EPOCH|(https?|ftp|no|all)_proxy)$/i;
 
 /** Warns about each `--build-arg` that no ARG declares. */
 export function unusedArgs(
@@ -56,7 +56,7 @@ export function unusedArgs(
   const all = [...file.args, ...[...file.stages, ...stages].flatMap((each) => each.instructions)];
   const used = new Set([...args.keys(), ...all.flatMap(argNames)]);
   const unused = Object.keys(request.args).filter(
-    (name) => !used.has(name) && !IN_EVERY_BUILD.test(name),
+    (name) => !used.has(name) && !BUILTIN_ARGS.test(name),
   );
   if (unused.length === 0) return [];
   return [{ message: `One or more build-args [${unused.join(' ')}] were not consumed` }];

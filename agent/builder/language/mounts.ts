@@ -1,8 +1,8 @@
 import { parseSize } from '../../../shared/docker/size.ts';
 import type { FilesFrom, RunMount } from '../plan-types.ts';
 import { didYouMean } from './flags.ts';
-import { inFolder, insideRoot } from './paths.ts';
-import { refusal } from './source.ts';
+import { inDirectory, insideRoot } from './paths.ts';
+import { dockerfileError } from './source.ts';
 
 /** Expands the variables in one value. */
 export type ExpandValue = (text: string) => string;
@@ -14,7 +14,7 @@ export type ExpandValue = (text: string) => string;
 export function mountSource(raw: string): string {
   const from = fieldsOf(raw).findLast(([key]) => key === 'from')?.[1] ?? '';
   if (/\$./.test(from)) {
-    throw refusal("'from' doesn't support variable expansion, define alias stage instead");
+    throw dockerfileError("'from' doesn't support variable expansion, define alias stage instead");
   }
   return from;
 }
@@ -34,10 +34,12 @@ export function parseMount(
   for (const key of fields.keys()) {
     const allowed = KEYS[key];
     if (allowed === undefined) {
-      throw refusal(`unexpected key '${key}' in '${raw}'${didYouMean(key, Object.keys(KEYS))}`);
+      throw dockerfileError(
+        `unexpected key '${key}' in '${raw}'${didYouMean(key, Object.keys(KEYS))}`,
+      );
     }
     if (!allowed.includes(kind)) {
-      throw refusal(`unexpected key '${key}' for mount type '${kind}'`);
+      throw dockerfileError(`unexpected key '${key}' for mount type '${kind}'`);
     }
   }
   const source = insideRoot(fields.get('source') ?? '');
@@ -55,7 +57,7 @@ export function parseMount(
     case 'cache':
       return {
         kind,
-        id: fields.get('id') || inFolder('/', fields.get('target') ?? ''),
+        id: fields.get('id') || inDirectory('/', fields.get('target') ?? ''),
         target: target(),
         sharing: sharingOf(fields.get('sharing')),
         isReadOnly: isReadOnly === true,
@@ -125,7 +127,7 @@ function readFields(raw: string, expand: ExpandValue): Fields {
   const fields = new Map<string, string>();
   for (const [key, value] of fieldsOf(raw)) {
     if (value === undefined && !SWITCHES.has(key)) {
-      throw refusal(`invalid field '${key}' must be a key=value pair`);
+      throw dockerfileError(`invalid field '${key}' must be a key=value pair`);
     }
     const text = value === undefined ? 'true' : expand(value);
     if (key === 'readwrite') fields.set('readonly', String(!isTrue(key, text)));
@@ -137,7 +139,7 @@ function readFields(raw: string, expand: ExpandValue): Fields {
 function kindOf(word = 'bind'): Kind {
   const kind = ALL.find((each) => each === word.toLowerCase());
   if (kind === undefined) {
-    throw refusal(`unsupported mount type "${word}"${didYouMean(word, ALL)}`);
+    throw dockerfileError(`unsupported mount type "${word}"${didYouMean(word, ALL)}`);
   }
   return kind;
 }
@@ -150,13 +152,13 @@ function isSet(fields: Fields, key: string): boolean | undefined {
 function isTrue(key: string, text: string): boolean {
   if (/^(1|t|true)$/i.test(text)) return true;
   if (/^(0|f|false)$/i.test(text)) return false;
-  throw refusal(`invalid value for ${key}: ${text}`);
+  throw dockerfileError(`invalid value for ${key}: ${text}`);
 }
 
 /** Returns the absolute mount target, which defaults to the working directory. */
 function targetOf(fields: Fields, workingDir: string): string {
-  const path = inFolder(workingDir, fields.get('target') ?? '');
-  if (path === '/') throw refusal('invalid mount target "/"');
+  const path = inDirectory(workingDir, fields.get('target') ?? '');
+  if (path === '/') throw dockerfileError('invalid mount target "/"');
   return path;
 }
 
@@ -164,7 +166,7 @@ function sharingOf(word = 'shared'): 'shared' | 'private' | 'locked' {
   const all = ['shared', 'private', 'locked'] as const;
   const sharing = all.find((each) => each === word.toLowerCase());
   if (sharing === undefined) {
-    throw refusal(`unsupported sharing value "${word}"${didYouMean(word, all)}`);
+    throw dockerfileError(`unsupported sharing value "${word}"${didYouMean(word, all)}`);
   }
   return sharing;
 }
@@ -173,14 +175,14 @@ function secretOf(fields: Fields, workingDir: string): RunMount {
   const { source, id } = { source: fields.get('source'), id: fields.get('id') };
   const target = fields.get('target') || undefined;
   const env = fields.get('env');
-  if (source && id) throw refusal("both source and id can't be set");
+  if (source && id) throw dockerfileError("both source and id can't be set");
   const name = source || id || target?.split('/').at(-1);
-  if (!name) throw refusal('invalid secret mount. one of source, target required');
+  if (!name) throw dockerfileError('invalid secret mount. one of source, target required');
   const path = target ?? (env === undefined ? `/run/secrets/${name.split('/').at(-1)}` : undefined);
   return {
     kind: 'secret',
     id: name,
-    ...(path === undefined ? {} : { target: inFolder(workingDir, path) }),
+    ...(path === undefined ? {} : { target: inDirectory(workingDir, path) }),
     ...(env === undefined ? {} : { env: env || name }),
     isRequired: isSet(fields, 'required') === true,
     ...ownerOf(fields, 0o400),
@@ -201,13 +203,13 @@ function numberOf(fields: Fields, key: string, radix: 8 | 10): number | undefine
   const value = (radix === 8 ? /^[0-7]{1,11}$/ : /^\d{1,10}$/).test(text)
     ? parseInt(text, radix)
     : -1;
-  if (value < 0 || value > 0xffff_ffff) throw refusal(`invalid value ${text} for ${key}`);
+  if (value < 0 || value > 0xffff_ffff) throw dockerfileError(`invalid value ${text} for ${key}`);
   return value;
 }
 
 function sizeOf(text: string | undefined): { sizeBytes?: number } {
   if (text === undefined) return {};
   const sizeBytes = parseSize(text);
-  if (sizeBytes === undefined) throw refusal(`invalid value for size: ${text}`);
+  if (sizeBytes === undefined) throw dockerfileError(`invalid value for size: ${text}`);
   return sizeBytes === 0 ? {} : { sizeBytes };
 }

@@ -4,7 +4,7 @@ import { didYouMean, readFlags } from './flags.ts';
 import { type Heredoc, heredocWord } from './heredocs.ts';
 import type { Command, HealthTimes, Instruction, InstructionBody, Pair } from './instructions.ts';
 import type { InstructionText } from './lines.ts';
-import { atLines, parseErrorAt, refusal, type SourceText } from './source.ts';
+import { atLines, dockerfileError, parseErrorAt, type SourceText } from './source.ts';
 import { isBlank, jsonWords, type SplitInstruction, splitInstruction } from './split.ts';
 
 type Parts = SplitInstruction & Readonly<{ escapeChar: string; heredocs: readonly Heredoc[] }>;
@@ -46,7 +46,7 @@ export function parseInstruction(
       const parser = Object.hasOwn(PARSERS, name) ? PARSERS[name] : undefined;
       if (parser === undefined) {
         const hint = didYouMean(name, Object.keys(PARSERS));
-        throw refusal(`unknown instruction: ${parts.word}${hint}`);
+        throw dockerfileError(`unknown instruction: ${parts.word}${hint}`);
       }
       const body = parser({ ...parts, escapeChar, heredocs });
       return { ...body, word: parts.word, text, comments, firstLine, lastLine };
@@ -59,10 +59,10 @@ function from({ flags, rest }: Parts): InstructionBody {
   const [image = '', as = '', name = '', ...more] = blankSeparated(rest);
   const isNamed = as.toLowerCase() === 'as' && name !== '' && more.length === 0;
   if (image === '' || (as !== '' && !isNamed)) {
-    throw refusal('FROM requires either one or three arguments');
+    throw dockerfileError('FROM requires either one or three arguments');
   }
   if (isNamed && !/^[a-z][a-z0-9_.-]*$/i.test(name)) {
-    throw refusal(
+    throw dockerfileError(
       `invalid name for build stage: "${name}", name can't start with a number or contain symbols`,
     );
   }
@@ -74,7 +74,7 @@ function arg(parts: Parts): InstructionBody {
   const words = atLeastOne(parts, quotedWords(parts.rest, parts.escapeChar));
   const args = words.map((word) => {
     const equals = word.indexOf('=');
-    if (equals === 0) throw refusal('ARG names can not be blank');
+    if (equals === 0) throw dockerfileError('ARG names can not be blank');
     return equals < 0
       ? { name: word, value: undefined }
       : { name: word.slice(0, equals), value: word.slice(equals + 1) };
@@ -88,17 +88,17 @@ function pairs(kind: 'env' | 'label', parts: Parts): InstructionBody {
   const words = atLeastOne(parts, quotedWords(parts.rest, parts.escapeChar));
   if (words[0]?.includes('=') !== true) {
     const [, name = '', value = ''] = /^(\S+)\s+(\S[\s\S]*)$/.exec(parts.rest) ?? [];
-    if (name === '') throw refusal(`${word} must have two arguments`);
+    if (name === '') throw dockerfileError(`${word} must have two arguments`);
     return { kind, pairs: [{ name, value }], isOldForm: true };
   }
   const found = words.map((pair): Pair => {
     const equals = pair.indexOf('=');
     if (equals < 0) {
-      throw refusal(
+      throw dockerfileError(
         `Syntax error - can't find = in ${JSON.stringify(pair)}. Must be of the form: name=value`,
       );
     }
-    if (equals === 0) throw refusal(`${word} names can not be blank`);
+    if (equals === 0) throw dockerfileError(`${word} names can not be blank`);
     return { name: pair.slice(0, equals), value: pair.slice(equals + 1) };
   });
   return { kind, pairs: found, isOldForm: false };
@@ -111,12 +111,12 @@ function run({ flags, rest, heredocs }: Parts): InstructionBody {
     security: 'text',
   });
   if (network !== undefined && !['default', 'none', 'host'].includes(network)) {
-    throw refusal(`invalid network mode "${network}"`);
+    throw dockerfileError(`invalid network mode "${network}"`);
   }
   if (security !== undefined && !['sandbox', 'insecure'].includes(security)) {
-    throw refusal(`security "${security}" is not valid`);
+    throw dockerfileError(`security "${security}" is not valid`);
   }
-  if (rest === '') throw refusal('RUN requires at least one argument');
+  if (rest === '') throw dockerfileError('RUN requires at least one argument');
   return {
     kind: 'run',
     command: commandOf(rest),
@@ -182,12 +182,12 @@ function sourcesAndTarget(name: string, { rest, heredocs }: Parts) {
   const words = jsonWords(rest) ?? blankSeparated(rest);
   const target = words.at(-1);
   if (target === undefined || words.length < 2) {
-    throw refusal(
+    throw dockerfileError(
       `${name} requires at least two arguments, but only one was provided. Destination could not be determined`,
     );
   }
   if (heredocs.length > 0 && heredocWord(target) !== undefined) {
-    throw refusal(`${name} cannot accept a heredoc as a destination`);
+    throw dockerfileError(`${name} cannot accept a heredoc as a destination`);
   }
   const sources: string[] = [];
   const texts: Heredoc[] = [];
@@ -219,17 +219,17 @@ const TIMES = {
 
 function healthcheck(parts: Parts): InstructionBody {
   const [, word = '', rest = ''] = /^(\S+)\s*([\s\S]*)$/.exec(parts.rest) ?? [];
-  if (word === '') throw refusal('HEALTHCHECK requires at least one argument');
+  if (word === '') throw dockerfileError('HEALTHCHECK requires at least one argument');
   const kind = word.toUpperCase();
   if (kind === 'NONE') {
-    if (rest !== '') throw refusal('HEALTHCHECK NONE takes no arguments');
+    if (rest !== '') throw dockerfileError('HEALTHCHECK NONE takes no arguments');
     return { kind: 'healthcheck', test: ['NONE'], times: {} };
   }
   const times = healthTimes(parts.flags);
-  if (kind !== 'CMD') throw refusal(`Unknown type "${kind}" in HEALTHCHECK (try CMD)`);
+  if (kind !== 'CMD') throw dockerfileError(`Unknown type "${kind}" in HEALTHCHECK (try CMD)`);
   const command = commandOf(rest);
   const words = command.kind === 'words' ? command.words : [command.text].filter(Boolean);
-  if (words.length === 0) throw refusal('Missing command after HEALTHCHECK CMD');
+  if (words.length === 0) throw dockerfileError('Missing command after HEALTHCHECK CMD');
   const test = [command.kind === 'words' ? 'CMD' : 'CMD-SHELL', ...words];
   return { kind: 'healthcheck', test, times };
 }
@@ -248,13 +248,16 @@ function healthTimes(given: readonly string[]): HealthTimes {
     if (value === undefined || value === '') continue;
     const ms = parseDuration(value);
     if (ms === undefined)
-      throw refusal(`time: invalid duration "${value}" for --${flag}: use a unit, as in 30s`);
-    if (ms > 0 && ms < 1) throw refusal(`Interval "${flag}" cannot be less than 1ms`);
+      throw dockerfileError(
+        `time: invalid duration "${value}" for --${flag}: use a unit, as in 30s`,
+      );
+    if (ms > 0 && ms < 1) throw dockerfileError(`Interval "${flag}" cannot be less than 1ms`);
     if (ms > 0) times[name] = msToNs(ms);
   }
   if (retries !== undefined && retries !== '') {
-    if (/^-\d+$/.test(retries)) throw refusal(`--retries cannot be negative (${retries})`);
-    if (!/^\d{1,9}$/.test(retries)) throw refusal(`invalid --retries "${retries}": use a number`);
+    if (/^-\d+$/.test(retries)) throw dockerfileError(`--retries cannot be negative (${retries})`);
+    if (!/^\d{1,9}$/.test(retries))
+      throw dockerfileError(`invalid --retries "${retries}": use a number`);
     if (Number(retries) > 0) times.Retries = Number(retries);
   }
   return times;
@@ -262,13 +265,13 @@ function healthTimes(given: readonly string[]): HealthTimes {
 
 function onbuild({ flags, rest, heredocs }: Parts): InstructionBody {
   readFlags(flags, {});
-  if (rest === '') throw refusal('ONBUILD requires at least one argument');
+  if (rest === '') throw dockerfileError('ONBUILD requires at least one argument');
   const [first = ''] = rest.toUpperCase().split(/\s/, 1);
   if (first === 'ONBUILD') {
-    throw refusal("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
+    throw dockerfileError("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
   }
   if (first === 'FROM' || first === 'MAINTAINER') {
-    throw refusal(`${first} isn't allowed as an ONBUILD trigger`);
+    throw dockerfileError(`${first} isn't allowed as an ONBUILD trigger`);
   }
   const texts = heredocs.map(({ name, content }) => `\n${content}${name}`);
   return { kind: 'onbuild', trigger: rest + texts.join('') };
@@ -278,7 +281,7 @@ function shell(parts: Parts): InstructionBody {
   readFlags(parts.flags, {});
   const words = jsonWords(parts.rest);
   if (parts.rest !== '' && words === undefined) {
-    throw refusal(`SHELL requires the arguments to be in JSON form`);
+    throw dockerfileError(`SHELL requires the arguments to be in JSON form`);
   }
   return { kind: 'shell', words: atLeastOne(parts, words ?? []) };
 }
@@ -286,18 +289,19 @@ function shell(parts: Parts): InstructionBody {
 function volume(parts: Parts): InstructionBody {
   const words = jsonWords(parts.rest) ?? blankSeparated(parts.rest);
   const paths = atLeastOne(parts, words).map((path) => path.trim());
-  if (paths.includes('')) throw refusal('VOLUME specified can not be an empty string');
+  if (paths.includes('')) throw dockerfileError('VOLUME specified can not be an empty string');
   return { kind: 'volume', words: paths };
 }
 
 function exactlyOne({ word, flags, rest }: Parts): string {
-  if (rest === '') throw refusal(`${word.toUpperCase()} requires exactly one argument`);
+  if (rest === '') throw dockerfileError(`${word.toUpperCase()} requires exactly one argument`);
   readFlags(flags, {});
   return rest;
 }
 
 function atLeastOne<Word>({ word, flags }: Parts, words: readonly Word[]): readonly Word[] {
-  if (words.length === 0) throw refusal(`${word.toUpperCase()} requires at least one argument`);
+  if (words.length === 0)
+    throw dockerfileError(`${word.toUpperCase()} requires at least one argument`);
   if (word.toUpperCase() !== 'ARG') readFlags(flags, {});
   return words;
 }

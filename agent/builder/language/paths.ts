@@ -1,11 +1,11 @@
 /** Resolves `path` against `folder` and returns a normalized absolute path. */
-export function inFolder(folder: string, path: string): string {
+export function inDirectory(folder: string, path: string): string {
   return `/${partsOf(path.startsWith('/') ? path : `${folder}/${path}`).join('/')}`;
 }
 
-/** Like inFolder(), but for a COPY destination. Keeps a trailing slash, which marks a directory. */
+/** Like inDirectory(), but for a COPY destination. Keeps a trailing slash, which marks a directory. */
 export function copyTarget(folder: string, path: string): string {
-  const whole = inFolder(folder, path);
+  const whole = inDirectory(folder, path);
   return /(^|\/)\.{0,2}$/.test(path) && whole !== '/' ? `${whole}/` : whole;
 }
 

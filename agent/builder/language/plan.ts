@@ -1,15 +1,15 @@
 import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import type { Plan } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
-import type { Known, NeededImage } from './base-images.ts';
+import type { NeededImage, PlanInputs } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
-import { checkFrontEnd } from './front-end.ts';
+import { checkFrontend } from './frontend.ts';
 import { givenArg, targetPlatform } from './global-args.ts';
 import { lintFile, lintStage } from './lint.ts';
 import { lintFrom, unusedArgs } from './lint-args.ts';
 import { Planner } from './planner.ts';
 import { platformName } from './platform.ts';
-import { atLines, refusal, TOP } from './source.ts';
+import { atLines, dockerfileError, TOP } from './source.ts';
 import { resolveStages } from './stages.ts';
 import { Warnings } from './warnings.ts';
 
@@ -20,20 +20,23 @@ import { Warnings } from './warnings.ts';
 export function imagesNeeded(
   file: Dockerfile,
   request: BuildRequest,
-  known: Known,
+  known: PlanInputs,
 ): readonly NeededImage[] {
-  checkFrontEnd(file, request);
+  checkFrontend(file, request);
   return resolveStages(file, request, known).missing;
 }
 
 /** Returns the build plan. Throws BuildError if the Dockerfile is invalid or `known` lacks a required image. */
-export function planBuild(file: Dockerfile, request: BuildRequest, known: Known): Plan {
-  checkFrontEnd(file, request);
+export function planBuild(file: Dockerfile, request: BuildRequest, known: PlanInputs): Plan {
+  checkFrontend(file, request);
   const stages = resolveStages(file, request, known);
   const [missing] = stages.missing;
   if (missing !== undefined) {
     atLines(file.source, missing, () => {
-      throw refusal(`image ${missing.reference} has not been resolved yet`, 'failed-precondition');
+      throw dockerfileError(
+        `image ${missing.reference} has not been resolved yet`,
+        'failed-precondition',
+      );
     });
   }
   const check = givenArg(request, 'BUILDKIT_DOCKERFILE_CHECK') ?? file.check;
@@ -64,7 +67,7 @@ function createdAt(
   if (text === '') return {};
   return atLines(source, TOP, () => {
     if (!/^\d{1,12}$/.test(text)) {
-      throw refusal(`invalid SOURCE_DATE_EPOCH: "${text}": use seconds since 1970`);
+      throw dockerfileError(`invalid SOURCE_DATE_EPOCH: "${text}": use seconds since 1970`);
     }
     return { createdMs: Number(text) * 1000 };
   });

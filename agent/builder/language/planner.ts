@@ -8,7 +8,7 @@ import type {
   Step,
 } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
-import { imageKey, type Known } from './base-images.ts';
+import { imageKey, type PlanInputs } from './base-images.ts';
 import { type ConfigInstruction, configure } from './configure.ts';
 import { copyStep } from './copy-step.ts';
 import { declaredArg, declaredArgs } from './declared-args.ts';
@@ -19,7 +19,7 @@ import { givenArg } from './global-args.ts';
 import type { Instruction, InstructionOf } from './instructions.ts';
 import { placeOf } from './lint.ts';
 import { mountSource, parseMount } from './mounts.ts';
-import { inFolder } from './paths.ts';
+import { inDirectory } from './paths.ts';
 import { parsePlatform, platformName } from './platform.ts';
 import { runStep } from './run-step.ts';
 import { atLines } from './source.ts';
@@ -34,7 +34,7 @@ type ContextSource = Extract<Source, { kind: 'context' }>;
 export class Planner {
   readonly #file: Dockerfile;
   readonly #request: BuildRequest;
-  readonly #known: Known;
+  readonly #inputs: PlanInputs;
   readonly #stages: Stages;
   readonly #states = new Map<number, StageState>();
   readonly #steps: Step[] = [];
@@ -47,13 +47,13 @@ export class Planner {
   constructor(
     file: Dockerfile,
     request: BuildRequest,
-    known: Known,
+    known: PlanInputs,
     stages: Stages,
     warnings: Warnings,
   ) {
     this.#file = file;
     this.#request = request;
-    this.#known = known;
+    this.#inputs = known;
     this.#stages = stages;
     this.#proxies = proxiesOf(request);
     this.#warnings = warnings;
@@ -82,10 +82,10 @@ export class Planner {
   #stage(stage: Stage): StageState {
     const { from } = stage.text;
     const state = this.#begin(stage);
-    const folder = this.#folderOf(stage);
+    const folder = this.#baseContextOf(stage);
     const { stages, escapeChar } = this.#file;
     const titles = new Titles(stage, stages.length === 1, folder !== undefined, escapeChar);
-    const step = folder && this.#copyFolder(state, stage, folder, titles);
+    const step = folder && this.#copyContext(state, stage, folder, titles);
     this.#instructions.push({ text: from.text, step });
     if (stage.start.kind === 'image') {
       this.#useImage(stage.start, titles.image(stage.start.reference), from);
@@ -107,7 +107,7 @@ export class Planner {
       return nextState(state);
     }
     const own = platformName(
-      base === undefined ? wanted : parsePlatform(base.platform, this.#known.hostPlatform),
+      base === undefined ? wanted : parsePlatform(base.platform, this.#inputs.hostPlatform),
     );
     if (start.kind === 'image') {
       const { reference, platform } = start;
@@ -124,7 +124,7 @@ export class Planner {
    * Returns the named context that the stage builds on, if any. A stage that is only used as a copy source needs no
    * step, so it returns undefined.
    */
-  #folderOf({ index, start, base, instructions }: Stage): ContextSource | undefined {
+  #baseContextOf({ index, start, base, instructions }: Stage): ContextSource | undefined {
     if (start.kind !== 'context' || base !== undefined) return undefined;
     const isBase =
       index === this.#stages.target ||
@@ -134,7 +134,7 @@ export class Planner {
   }
 
   /** Adds a step that copies a named context into the stage's first layer. */
-  #copyFolder(state: StageState, stage: Stage, context: ContextSource, titles: Titles): number {
+  #copyContext(state: StageState, stage: Stage, context: ContextSource, titles: Titles): number {
     const { from } = stage.text;
     state.files = { kind: 'scratch' };
     const createdBy = `FROM ${context.name}`;
@@ -178,7 +178,7 @@ export class Planner {
         return;
       case 'workdir': {
         const named = expand(instruction.value, lookup, this.#file);
-        const path = inFolder(workingDirOf(state), named);
+        const path = inDirectory(workingDirOf(state), named);
         if (!state.hasWorkingDir && !named.startsWith('/')) this.#warnRelative(named, instruction);
         state.config.WorkingDir = path;
         state.hasWorkingDir = true;

@@ -1,4 +1,4 @@
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** A parsed platform such as `linux/arm64/v8`. The variant can be ''. */
 export type Platform = Readonly<{ os: string; architecture: string; variant: string }>;
@@ -23,7 +23,9 @@ const SYSTEMS = new Set(['linux', 'windows', 'darwin', 'freebsd']);
 export function parsePlatform(text: string, host: string): Platform {
   const words = text.toLowerCase().split('/');
   if (words.length > 3 || !words.every((word) => /^[a-z0-9_.-]+$/.test(word))) {
-    throw refusal(`"${text}" is an invalid platform: expected os/arch, for example linux/amd64`);
+    throw dockerfileError(
+      `"${text}" is an invalid platform: expected os/arch, for example linux/amd64`,
+    );
   }
   const [first = ''] = words;
   const hostParts = host.split('/');

@@ -10,7 +10,7 @@ export type Lines = Readonly<{ firstLine: number; lastLine: number }>;
 export const TOP: Lines = { firstLine: 1, lastLine: 1 };
 
 /** Creates an error without a location. An enclosing `atLines` adds the lines. */
-export function refusal(message: string, code: ErrorCode = 'invalid-argument'): ShoalError {
+export function dockerfileError(message: string, code: ErrorCode = 'invalid-argument'): ShoalError {
   return new ShoalError(code, message);
 }
 
@@ -47,7 +47,7 @@ export function withoutLines<T>(action: () => T): T {
   try {
     return action();
   } catch (error) {
-    if (error instanceof BuildError) throw refusal(error.message, error.code);
+    if (error instanceof BuildError) throw dockerfileError(error.message, error.code);
     throw error;
   }
 }

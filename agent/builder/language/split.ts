@@ -1,4 +1,4 @@
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** An instruction split into its keyword, its unquoted flags (such as `--from=build`) and the remaining text. */
 export type SplitInstruction = Readonly<{ word: string; flags: readonly string[]; rest: string }>;
@@ -35,7 +35,7 @@ export function jsonWords(text: string): readonly string[] | undefined {
   if (!Array.isArray(parsed)) return undefined;
   const words = parsed.filter((word) => typeof word === 'string');
   if (words.length === parsed.length) return words;
-  throw refusal('when using JSON array syntax, arrays must be comprised of strings only');
+  throw dockerfileError('when using JSON array syntax, arrays must be comprised of strings only');
 }
 
 function readFlag(text: string, from: number, escapeChar: string): { text: string; end: number } {

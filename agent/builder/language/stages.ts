@@ -1,19 +1,19 @@
 import type { BuildRequest } from '../types.ts';
-import { type BaseImage, imageKey, type Known, type NeededImage } from './base-images.ts';
+import { type BaseImage, imageKey, type NeededImage, type PlanInputs } from './base-images.ts';
 import type { Dockerfile, StageText } from './dockerfile.ts';
 import { expand } from './expand.ts';
+import { type ExternalSource, externalSource, namedContext } from './external-sources.ts';
 import { didYouMean } from './flags.ts';
 import { globalArgs, targetPlatform } from './global-args.ts';
 import type { Instruction } from './instructions.ts';
 import { readLines } from './lines.ts';
 import { mountSource } from './mounts.ts';
-import { namedContext, type Outside, outside } from './outside-names.ts';
 import { parseInstruction } from './parse.ts';
 import { type Platform, parsePlatform } from './platform.ts';
-import { atLines, type Lines, refusal, TOP, withoutLines } from './source.ts';
+import { atLines, dockerfileError, type Lines, TOP, withoutLines } from './source.ts';
 
 /** The source that FROM, `COPY --from` or a mount refers to. */
-export type Source = Outside | Readonly<{ kind: 'stage'; stage: number }>;
+export type Source = ExternalSource | Readonly<{ kind: 'stage'; stage: number }>;
 
 /** A stage that the target needs. */
 export type Stage = Readonly<{
@@ -45,7 +45,7 @@ export type Stages = Readonly<{
  * Finds the stages and images that the target needs. The result is incomplete while images are missing, because their
  * ONBUILD triggers can add dependencies. Throws BuildError.
  */
-export function resolveStages(file: Dockerfile, request: BuildRequest, known: Known): Stages {
+export function resolveStages(file: Dockerfile, request: BuildRequest, known: PlanInputs): Stages {
   const resolver = new Resolver(file, request, known);
   const target = resolver.target();
   const found = new Map<number, Stage>();
@@ -74,13 +74,13 @@ class Resolver {
   readonly args: ReadonlyMap<string, string>;
   readonly #file: Dockerfile;
   readonly #request: BuildRequest;
-  readonly #known: Known;
+  readonly #inputs: PlanInputs;
   readonly #platform: Platform;
 
-  constructor(file: Dockerfile, request: BuildRequest, known: Known) {
+  constructor(file: Dockerfile, request: BuildRequest, known: PlanInputs) {
     this.#file = file;
     this.#request = request;
-    this.#known = known;
+    this.#inputs = known;
     this.#platform = targetPlatform(file, request, known);
     this.args = globalArgs(file, request, known);
   }
@@ -94,7 +94,7 @@ class Resolver {
       if (index >= 0) return index;
       const names = stages.map(({ from }) => from.name).filter((name) => name !== '');
       const hint = didYouMean(wanted, names);
-      throw refusal(`target stage "${this.#request.target}" could not be found${hint}`);
+      throw dockerfileError(`target stage "${this.#request.target}" could not be found${hint}`);
     });
   }
 
@@ -118,15 +118,17 @@ class Resolver {
   #platformOf(raw: string | undefined): Platform {
     if (raw === undefined) return this.#platform;
     const text = this.#expanded(raw);
-    if (text === '') throw refusal(`empty platform value from expression ${raw}`);
-    return parsePlatform(text, this.#known.hostPlatform);
+    if (text === '') throw dockerfileError(`empty platform value from expression ${raw}`);
+    return parsePlatform(text, this.#inputs.hostPlatform);
   }
 
   #start(raw: string, index: number, platform: Platform): Source {
     const name = this.#expanded(raw);
-    if (name === '') throw refusal(`base name (${raw}) should not be blank`);
+    if (name === '') throw dockerfileError(`base name (${raw}) should not be blank`);
     const stage = this.#earlier(name, index);
-    return stage === undefined ? outside(name, platform, this.#request) : { kind: 'stage', stage };
+    return stage === undefined
+      ? externalSource(name, platform, this.#request)
+      : { kind: 'stage', stage };
   }
 
   /**
@@ -134,7 +136,7 @@ class Resolver {
    * `known`.
    */
   #base(start: Source): BaseImage | undefined {
-    if (start.kind === 'image') return this.#known.images.get(imageKey(start));
+    if (start.kind === 'image') return this.#inputs.images.get(imageKey(start));
     const context =
       start.kind === 'context' ? this.#request.namedContexts.get(start.name) : undefined;
     return context?.kind === 'built' ? context.built : undefined;
@@ -153,7 +155,7 @@ class Resolver {
         return instructions.map((text) => {
           const instruction = parseInstruction(source, text, directives.escapeChar);
           if (NO_TRIGGERS.has(instruction.kind)) {
-            throw refusal(`${instruction.word} isn't allowed as an ONBUILD trigger`);
+            throw dockerfileError(`${instruction.word} isn't allowed as an ONBUILD trigger`);
           }
           return { ...instruction, firstLine, lastLine };
         });
@@ -174,17 +176,17 @@ class Resolver {
     const context = this.#context(name, this.#platform);
     if (context !== undefined) return context;
     const later = stages.findIndex(({ from }) => from.name === name.toLowerCase());
-    if (later === index) throw refusal(`circular dependency detected on stage: ${name}`);
+    if (later === index) throw dockerfileError(`circular dependency detected on stage: ${name}`);
     if (later > index) {
       const own = stages[index]?.from.name || `stage-${index}`;
-      throw refusal(
+      throw dockerfileError(
         `cannot copy from stage "${name}", it needs to be defined before current stage "${own}"`,
       );
     }
-    return outside(name, this.#platform, this.#request);
+    return externalSource(name, this.#platform, this.#request);
   }
 
-  #context(name: string, platform: Platform): Outside | undefined {
+  #context(name: string, platform: Platform): ExternalSource | undefined {
     return namedContext(name, platform, this.#request);
   }
 
@@ -214,7 +216,7 @@ function namesIn(instruction: Instruction): readonly string[] {
   }
   if (instruction.kind !== 'copy' || instruction.from === '') return [];
   if (/\$./.test(instruction.from)) {
-    throw refusal(
+    throw dockerfileError(
       'variable expansion is not supported for --from, define a new stage with FROM using ARG from global scope as a workaround',
     );
   }
@@ -223,6 +225,6 @@ function namesIn(instruction: Instruction): readonly string[] {
 
 function numbered(name: string, before: number): number | undefined {
   if (!/^\d{1,9}$/.test(name)) return undefined;
-  if (Number(name) >= before) throw refusal(`invalid stage index ${name}`);
+  if (Number(name) >= before) throw dockerfileError(`invalid stage index ${name}`);
   return Number(name);
 }

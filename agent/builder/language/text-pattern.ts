@@ -1,4 +1,4 @@
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /**
  * A shell pattern as in `${NAME#pattern}`, with `*`, `?` and literal characters. Like Docker, Shoal does not support
@@ -19,7 +19,7 @@ export function parseTextPattern(raw: string, escapeChar: string): TextPattern {
     else if (char === escapeChar) {
       const next = characters[++at];
       if (next === undefined || !['*', '?', '/', '}', escapeChar].includes(next)) {
-        throw refusal(
+        throw dockerfileError(
           `invalid pattern (${raw}) in substitution: invalid escapeChar '${escapeChar}${next ?? ''}'`,
         );
       }
@@ -85,19 +85,20 @@ function matchEnd(
   let at = from + first.length;
   for (const [index, piece] of others.entries()) {
     const isLast = index === others.length - 1;
-    const found = isLast && takesMost ? lastPlace(text, at, piece) : firstPlace(text, at, piece);
+    const found =
+      isLast && takesMost ? lastMatchIndex(text, at, piece) : firstMatchIndex(text, at, piece);
     if (found === undefined) return 'never';
     at = found + piece.length;
   }
   return at;
 }
 
-function firstPlace(text: readonly string[], from: number, piece: Piece): number | undefined {
+function firstMatchIndex(text: readonly string[], from: number, piece: Piece): number | undefined {
   for (let at = from; at + piece.length <= text.length; at++) if (fits(text, at, piece)) return at;
   return undefined;
 }
 
-function lastPlace(text: readonly string[], from: number, piece: Piece): number | undefined {
+function lastMatchIndex(text: readonly string[], from: number, piece: Piece): number | undefined {
   for (let at = text.length - piece.length; at >= from; at--) if (fits(text, at, piece)) return at;
   return undefined;
 }

@@ -4,7 +4,7 @@ import { heredocWord, textOf } from './heredocs.ts';
 import type { Instruction } from './instructions.ts';
 import type { Stage } from './stages.ts';
 
-const MAKE_FILES = new Set<Instruction['kind']>(['run', 'copy', 'workdir']);
+const FILE_INSTRUCTIONS = new Set<Instruction['kind']>(['run', 'copy', 'workdir']);
 
 /** Generates the progress titles for one stage, such as `[build 2/5] RUN make`. */
 export class Titles {
@@ -16,7 +16,7 @@ export class Titles {
   constructor(stage: Stage, isOnlyStage: boolean, isFolder: boolean, escapeChar: string) {
     const { index, text, start, instructions } = stage;
     this.#prefix = isOnlyStage ? '' : `${text.from.name || `stage-${index}`} `;
-    const steps = instructions.filter(({ kind }) => MAKE_FILES.has(kind)).length;
+    const steps = instructions.filter(({ kind }) => FILE_INSTRUCTIONS.has(kind)).length;
     this.#count = steps + (start.kind === 'image' || isFolder ? 1 : 0);
     this.#escapeChar = escapeChar;
   }
@@ -33,7 +33,7 @@ export class Titles {
 
   of(instruction: Instruction, lookup: Lookup, isTrigger: boolean): string {
     const { word } = instruction;
-    const text = this.#filled(instruction.text + summary(instruction), lookup).slice(word.length);
+    const text = this.#expanded(instruction.text + summary(instruction), lookup).slice(word.length);
     return this.#next(`${isTrigger ? 'ONBUILD ' : ''}${word.toUpperCase()}${text}`);
   }
 
@@ -44,7 +44,7 @@ export class Titles {
   }
 
   /** Expands the variables that are set and leaves the others unchanged. */
-  #filled(text: string, lookup: Lookup): string {
+  #expanded(text: string, lookup: Lookup): string {
     try {
       const options = { escapeChar: this.#escapeChar, keepsQuotes: true, keepsUnset: true };
       return expand(text, lookup, options);

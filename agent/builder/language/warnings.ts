@@ -1,5 +1,5 @@
 import type { Warning } from '../plan-types.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** Parsed lint settings, such as `skip=JSONArgsRecommended,StageNameCasing;error=true`. */
 type CheckSettings = Readonly<{ skips: ReadonlySet<string>; isError: boolean }>;
@@ -34,7 +34,7 @@ export class Warnings {
   /** Throws if there are warnings and the Dockerfile sets `error=true`. */
   enforce(): void {
     if (this.#settings.isError && this.#rules.size > 0) {
-      throw refusal(`lint violation found for rules: ${[...this.#rules].join(', ')}`);
+      throw dockerfileError(`lint violation found for rules: ${[...this.#rules].join(', ')}`);
     }
   }
 
@@ -49,7 +49,9 @@ function readSettings(check: string): CheckSettings {
   for (const option of check.split(';').filter((each) => each.trim() !== '')) {
     const [name = '', value = ''] = option.split('=').map((part) => part.trim());
     if (!['skip', 'error', 'experimental'].includes(name)) {
-      throw refusal(`failed to parse check options: invalid check option "${option.trim()}"`);
+      throw dockerfileError(
+        `failed to parse check options: invalid check option "${option.trim()}"`,
+      );
     }
     if (name === 'error') isError = /^(1|t|true)$/i.test(value);
   }

@@ -19,14 +19,14 @@ export function largeValues(bytes: Uint8Array): Buffer[] {
     throw new Error('not a little-endian Berkeley DB hash database');
   }
   const pageSize = file.readUInt32LE(META.pageSize);
-  if (pageSize < META_BYTES || file.length % pageSize !== 0) throw damaged();
+  if (pageSize < META_BYTES || file.length % pageSize !== 0) throw corruptError();
   const pageAt = (number: number) => file.subarray(number * pageSize, (number + 1) * pageSize);
   const visited = new Set<number>();
   const chainFrom = (first: number): Buffer => {
     const parts: Buffer[] = [];
     for (let number = first; number !== 0; ) {
       const page = pageAt(number);
-      if (page[PAGE.type] !== OVERFLOW_PAGE_TYPE || visited.has(number)) throw damaged();
+      if (page[PAGE.type] !== OVERFLOW_PAGE_TYPE || visited.has(number)) throw corruptError();
       visited.add(number);
       parts.push(
         page.subarray(PAGE_HEADER_BYTES, PAGE_HEADER_BYTES + page.readUInt16LE(PAGE.used)),
@@ -44,13 +44,13 @@ export function largeValues(bytes: Uint8Array): Buffer[] {
       const item = page.subarray(page.readUInt16LE(PAGE_HEADER_BYTES + 2 * entry));
       if (item[0] !== OFF_PAGE_ITEM) continue;
       const value = chainFrom(item.readUInt32LE(4));
-      if (value.length === 0 || value.length !== item.readUInt32LE(8)) throw damaged();
+      if (value.length === 0 || value.length !== item.readUInt32LE(8)) throw corruptError();
       values.push(value);
     }
   }
   return values;
 }
 
-function damaged(): Error {
+function corruptError(): Error {
   return new Error('the Berkeley DB database is corrupt');
 }

@@ -23,13 +23,13 @@ const MARK_BYTES = 16;
  * Parses a `.go.buildinfo` section. Since Go 1.18, it contains a header followed by the length-prefixed compiler
  * version and module list. Older binaries store these elsewhere, so no packages are returned for them.
  */
-export function goNote(section: Uint8Array): Package[] {
+export function goBuildInfo(section: Uint8Array): Package[] {
   const bytes = Buffer.from(section.buffer, section.byteOffset, section.length);
   if (bytes.subarray(0, MAGIC.length).toString('latin1') !== MAGIC)
     throw new Error('not a Go build info section');
   if (((bytes[15] ?? 0) & 2) === 0) return [];
-  const version = counted(bytes, HEADER_BYTES);
-  const modules = counted(bytes, version.end);
+  const version = lengthPrefixed(bytes, HEADER_BYTES);
+  const modules = lengthPrefixed(bytes, version.end);
   const release = /^go(\d\S*)/.exec(version.value.toString())?.[1];
   const found = release === undefined ? [] : [module('stdlib', release)];
   const text = modules.value.subarray(MARK_BYTES, -MARK_BYTES).toString();
@@ -43,7 +43,7 @@ export function goNote(section: Uint8Array): Package[] {
   return found;
 }
 
-function counted(bytes: Buffer, start: number): { value: Buffer; end: number } {
+function lengthPrefixed(bytes: Buffer, start: number): { value: Buffer; end: number } {
   let length = 0;
   let at = start;
   for (let shift = 0; ; shift += 7) {

@@ -1,16 +1,16 @@
 import { messageOf } from '../../../shared/errors.ts';
-import { goNote } from './go.ts';
+import { goBuildInfo } from './go.ts';
 import { OS_RELEASE, readerOf } from './readers.ts';
 import { distributionOf } from './system-packages.ts';
 import type { Distribution, FoundFile, Inventory, Package } from './types.ts';
 
 /** Maximum size of a text file. Parsing is synchronous and blocks the event loop. */
-const MOST_TEXT_BYTES = 16 << 20;
-const MOST_PACKAGES = 100_000;
-const MOST_TOTAL_BYTES = 512 << 20;
-const MOST_GAPS = 100;
-const MOST_PATHS = 5;
-const MOST_WORD_CHARS = 500;
+const MAX_TEXT_BYTES = 16 << 20;
+const MAX_PACKAGES = 100_000;
+const MAX_TOTAL_BYTES = 512 << 20;
+const MAX_GAPS = 100;
+const MAX_PATHS = 5;
+const MAX_WORD_CHARS = 500;
 
 type Entry = Package & { paths: string[] };
 
@@ -22,7 +22,7 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
   let totalBytes = 0;
   for await (const file of files) {
     totalBytes += file.content?.length ?? 0;
-    if (totalBytes > MOST_TOTAL_BYTES || found.size >= MOST_PACKAGES) {
+    if (totalBytes > MAX_TOTAL_BYTES || found.size >= MAX_PACKAGES) {
       gaps.unshift(`/${file.path} and all later files: the scan limit was reached`);
       break;
     }
@@ -32,7 +32,7 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
         if (release !== undefined) releases.set(file.path, release);
       } else for (const one of packagesIn(file)) add(found, one, file.path);
     } catch (error) {
-      gaps.push(`/${file.path}: ${messageOf(error).slice(0, MOST_WORD_CHARS)}`);
+      gaps.push(`/${file.path}: ${messageOf(error).slice(0, MAX_WORD_CHARS)}`);
     }
   }
   const packages = [...found.values()].sort(
@@ -42,16 +42,16 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
       order(a.version, b.version) ||
       order(a.arch ?? '', b.arch ?? ''),
   );
-  const more = gaps.length - MOST_GAPS;
+  const more = gaps.length - MAX_GAPS;
   return {
     distribution: OS_RELEASE.map((path) => releases.get(path)).find((each) => each !== undefined),
     packages,
-    gaps: more > 0 ? [...gaps.slice(0, MOST_GAPS), `and ${more} more files`] : gaps,
+    gaps: more > 0 ? [...gaps.slice(0, MAX_GAPS), `and ${more} more files`] : gaps,
   };
 }
 
 function packagesIn(file: FoundFile): readonly Package[] {
-  if (file.kind === 'go-note') return goNote(contentOf(file));
+  if (file.kind === 'go-note') return goBuildInfo(contentOf(file));
   const reader = readerOf(file.path);
   if (reader === undefined || file.sizeBytes === 0) return [];
   if (reader.kind === 'none') throw new Error(reader.reason);
@@ -65,19 +65,19 @@ function contentOf({ content, sizeBytes }: FoundFile): Uint8Array {
 }
 
 function textOf(bytes: Uint8Array): string {
-  if (bytes.length > MOST_TEXT_BYTES) throw new Error(`file is too large (${bytes.length} bytes)`);
+  if (bytes.length > MAX_TEXT_BYTES) throw new Error(`file is too large (${bytes.length} bytes)`);
   if (bytes.includes(0)) throw new Error('not a text file');
   return new TextDecoder().decode(bytes).replaceAll('\r\n', '\n');
 }
 
 /** Adds a package. A package found in several files is listed once. */
 function add(found: Map<string, Entry>, one: Package, path: string): void {
-  if (one.name.length > MOST_WORD_CHARS || one.version.length > MOST_WORD_CHARS) return;
+  if (one.name.length > MAX_WORD_CHARS || one.version.length > MAX_WORD_CHARS) return;
   const key = [one.type, one.name, one.version, one.arch ?? ''].join('\0');
   const known = found.get(key);
   if (known === undefined) found.set(key, { ...one, paths: [path] });
   else {
-    if (known.paths.length < MOST_PATHS && !known.paths.includes(path)) known.paths.push(path);
+    if (known.paths.length < MAX_PATHS && !known.paths.includes(path)) known.paths.push(path);
     // Lock files often omit the license, so take it from the installed package.
     if (known.license === undefined && one.license !== undefined)
       found.set(key, { ...known, license: one.license });

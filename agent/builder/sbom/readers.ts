@@ -13,9 +13,9 @@ export type Reader =
   | Readonly<{ kind: 'none'; reason: string }>;
 
 const text = (read: (text: string) => readonly Package[]): Reader => ({ kind: 'text', read });
-const RPM_FOLDERS = ['var/lib/rpm', 'usr/lib/sysimage/rpm', 'usr/share/rpm'];
-const inRpmFolders = (name: string, reader: Reader) =>
-  RPM_FOLDERS.map((folder): readonly [string, Reader] => [`${folder}/${name}`, reader]);
+const RPM_DIRS = ['var/lib/rpm', 'usr/lib/sysimage/rpm', 'usr/share/rpm'];
+const inRpmDirs = (name: string, reader: Reader) =>
+  RPM_DIRS.map((folder): readonly [string, Reader] => [`${folder}/${name}`, reader]);
 
 /**
  * Maps path patterns to readers. `*` matches part of a name and `**` matches any number of directories. Directories
@@ -26,13 +26,13 @@ const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
   ['var/lib/dpkg/status.d/*', text(dpkgPackages)],
   ['lib/apk/db/installed', text(apkPackages)],
   ['usr/lib/apk/db/installed', text(apkPackages)],
-  ...inRpmFolders('rpmdb.sqlite', { kind: 'bytes', read: rpmPackages }),
-  ...inRpmFolders('rpmdb.sqlite-wal', {
+  ...inRpmDirs('rpmdb.sqlite', { kind: 'bytes', read: rpmPackages }),
+  ...inRpmDirs('rpmdb.sqlite-wal', {
     kind: 'none',
     reason: 'changes in the rpm write-ahead log are not scanned',
   }),
-  ...inRpmFolders('Packages', { kind: 'bytes', read: berkeleyRpmPackages }),
-  ...inRpmFolders('Packages.db', {
+  ...inRpmDirs('Packages', { kind: 'bytes', read: berkeleyRpmPackages }),
+  ...inRpmDirs('Packages.db', {
     kind: 'none',
     reason: 'the rpm ndb database format is not supported, so OS packages are not listed',
   }),

@@ -11,7 +11,7 @@ const BUILD_TYPE = 'https://mobyproject.org/buildkit@v1';
 
 export type ImageUsed = Readonly<{ reference: string; platform: string; digest: string }>;
 
-export type BuildFacts = Readonly<{
+export type BuildMetadata = Readonly<{
   request: BuildRequest;
   platform: string;
   images: readonly ImageUsed[];
@@ -33,7 +33,7 @@ export type AttestationParts = Readonly<{
 export const spdxAttestation = (predicate: object): Attestation => ({ type: SPDX, predicate });
 
 /** Returns the SLSA provenance attestation, which describes how an image was built. */
-export function provenance(facts: BuildFacts): Attestation {
+export function provenance(facts: BuildMetadata): Attestation {
   const { request, platform, images, startedMs, endedMs, isWhole } = facts;
   const { name, content } = request.dockerfile;
   const named = (prefix: string, values: Readonly<Record<string, string | null>>) =>

@@ -20,7 +20,7 @@ import {
 import type { BuildEvent, BuildRequest } from '../types.ts';
 import { importedSteps } from './imported-steps.ts';
 import { baseImage } from './plan-request.ts';
-import type { Recent } from './recent.ts';
+import type { RecentCache } from './recent-cache.ts';
 import { CACHE_CONFIG, sharedSteps } from './shared-cache.ts';
 import type { ImportedStep } from './types.ts';
 
@@ -30,13 +30,13 @@ type Deps = Readonly<{
   gate: ImageGate;
   content: ContentStore;
   /** Cache of image configurations, keyed by image id. */
-  configs: Recent<Buffer>;
+  configs: RecentCache<Buffer>;
   clock: Clock;
 }>;
 
 type Imported = readonly [string, ImportedStep][];
 /** Calls `use`, and returns undefined after a warning if the named cache is unusable. */
-type Tried = <T>(name: string, use: () => Promise<T>) => Promise<T | undefined>;
+type TryCache = <T>(name: string, use: () => Promise<T>) => Promise<T | undefined>;
 
 /**
  * Resolves the images that one build uses, pulling those that are not present locally. A reference resolves to the same
@@ -107,10 +107,10 @@ export class BuildImages {
   /**
    * Imports steps from a reference, which can be a local image, a remote image or a cache exported with `--cache-to`.
    */
-  async #importedFrom(reference: string, tried: Tried, signal: AbortSignal): Promise<Imported> {
+  async #importedFrom(reference: string, tried: TryCache, signal: AbortSignal): Promise<Imported> {
     const { images } = this.#deps;
     const { platform } = this.#request;
-    if ((await this.#here({ reference, platform })) === undefined) {
+    if ((await this.#findLocal({ reference, platform })) === undefined) {
       const { domain } = parseReference(reference);
       const auth = await this.#request.client.credentials(domain, signal);
       const source = images.source(reference, auth);
@@ -130,7 +130,7 @@ export class BuildImages {
     name: string,
     source: ImageSource,
     top: FetchedManifest,
-    tried: Tried,
+    tried: TryCache,
     signal: AbortSignal,
   ): Promise<Imported | undefined> {
     const manifest = parseManifest(top.bytes);
@@ -183,13 +183,13 @@ export class BuildImages {
   }
 
   async #find(name: ImageName, signal: AbortSignal): Promise<Image> {
-    const here = this.#request.pull ? undefined : await this.#here(name);
+    const here = this.#request.pull ? undefined : await this.#findLocal(name);
     const image = here ?? (await this.#pull(name, signal));
     await this.#deps.gate.admit({ image, name: name.reference }, signal);
     return image;
   }
 
-  async #here({ reference: given, platform }: ImageName): Promise<Image | undefined> {
+  async #findLocal({ reference: given, platform }: ImageName): Promise<Image | undefined> {
     const { images } = this.#deps;
     // A mistyped stage name such as "db" must not select the image whose id starts with it.
     const isName = !this.#request.acceptsIdPrefixes && /^[0-9a-f]{1,63}$/.test(given);
@@ -212,14 +212,14 @@ export class BuildImages {
     const vertex = { id: sha256(`pull ${platform} ${reference}`), inputs: [], name: title };
     const startedMs = clock.now();
     this.#onEvent({ kind: 'vertex', vertex: { ...vertex, startedMs } });
-    const onProgress = (line: ImageProgress) => this.#tell(vertex.id, line, startedMs);
+    const onProgress = (line: ImageProgress) => this.#emit(vertex.id, line, startedMs);
     try {
       const auth = await this.#request.client.credentials(parsed.domain, signal);
       const wanted = { ...(auth && { auth }), ...(platform && { platform }) };
       const image = await images.pull(reference, { ...wanted, onProgress, signal });
       this.#onEvent({ kind: 'vertex', vertex: { ...vertex, startedMs, completedMs: clock.now() } });
       // For a multi-platform image, pull() returns the host's variant. Look up the requested platform.
-      return (await this.#here({ reference, platform })) ?? image;
+      return (await this.#findLocal({ reference, platform })) ?? image;
     } catch (error) {
       const failed = { startedMs, completedMs: clock.now(), error: messageOf(error) };
       this.#onEvent({ kind: 'vertex', vertex: { ...vertex, ...failed } });
@@ -227,7 +227,7 @@ export class BuildImages {
     }
   }
 
-  #tell(vertex: string, { id, status, current = 0, total = 0 }: ImageProgress, startedMs: number) {
+  #emit(vertex: string, { id, status, current = 0, total = 0 }: ImageProgress, startedMs: number) {
     if (id === undefined) return;
     const isDone = /complete|exists/i.test(status);
     this.#onEvent({

@@ -16,14 +16,14 @@ import type {
 import { BuildImages } from './build-images.ts';
 import { type BuiltDeps, BuiltImage } from './built.ts';
 import { BuiltIndex, type BuiltIndexDeps } from './built-index.ts';
-import { cacheRecord, isPrunable, type KeptResult, pruneTargetBytes } from './cache-table.ts';
-import type { BuildMark } from './io/build-mark.ts';
+import { type CacheEntry, cacheRecord, isPrunable, pruneTargetBytes } from './cache-table.ts';
+import type { BuildMarker } from './io/build-marker.ts';
 import type { BuildSteps } from './io/build-steps.ts';
-import type { CacheFolders } from './io/cache-folders.ts';
+import type { CacheMounts } from './io/cache-mounts.ts';
 import type { RemoteSources } from './io/remote-files.ts';
 import type { StepRuntime } from './io/step-runtime.ts';
 import { planRequest } from './plan-request.ts';
-import type { Recent } from './recent.ts';
+import type { RecentCache } from './recent-cache.ts';
 import { Solver } from './solver.ts';
 import { type Files, NO_FILES } from './types.ts';
 
@@ -31,10 +31,10 @@ export type EngineBuilderDeps = BuiltDeps &
   BuiltIndexDeps &
   Readonly<{
     steps: BuildSteps;
-    folders: CacheFolders;
+    folders: CacheMounts;
     runtime: StepRuntime;
-    mark: BuildMark;
-    configs: Recent<Buffer>;
+    mark: BuildMarker;
+    configs: RecentCache<Buffer>;
     remote: RemoteSources;
     /** Limits the number of concurrent steps across all builds. */
     limiter: Limiter;
@@ -46,12 +46,12 @@ export type EngineBuilderDeps = BuiltDeps &
     clock: Clock;
   }>;
 
-const REST_MS = 10_000;
+const CLEANUP_DELAY_MS = 10_000;
 /**
  * Maximum number of cache entries. A step that changes no files uses no disk space, but its entry must still be read at
  * startup.
  */
-const MOST_RESULTS = 10_000;
+const MAX_RESULTS = 10_000;
 
 /** Builds images in the local containerd. */
 export class EngineBuilder implements Builder {
@@ -61,8 +61,8 @@ export class EngineBuilder implements Builder {
   /** Builds that have not been closed yet. */
   readonly #open = new Set<object>();
   /** Timer for the next cleanup after a build. */
-  #resting: Timer | undefined;
-  #tidying: Promise<void> | undefined;
+  #cleanupTimer: Timer | undefined;
+  #pruning: Promise<void> | undefined;
 
   constructor(deps: EngineBuilderDeps) {
     this.#deps = deps;
@@ -86,12 +86,12 @@ export class EngineBuilder implements Builder {
     mark.set();
     this.#open.add(build);
     const close = async () => {
-      await remote.endOf(request);
-      cache.endOf(build);
+      await remote.releaseBuild(request);
+      cache.releaseBuild(build);
       this.#open.delete(build);
-      this.#resting ??= clock.after(REST_MS, () => {
-        this.#resting = undefined;
-        this.#tidy();
+      this.#cleanupTimer ??= clock.after(CLEANUP_DELAY_MS, () => {
+        this.#cleanupTimer = undefined;
+        this.#pruneToLimit();
       });
     };
     try {
@@ -132,8 +132,8 @@ export class EngineBuilder implements Builder {
   }
 
   /** Reports whether a build is open. Stays true for a few seconds after a build, because builds come in bursts. */
-  get isAtWork(): boolean {
-    return this.#open.size > 0 || this.#resting !== undefined;
+  get isBuilding(): boolean {
+    return this.#open.size > 0 || this.#cleanupTimer !== undefined;
   }
 
   join(parts: readonly Built[]): Built {
@@ -151,8 +151,8 @@ export class EngineBuilder implements Builder {
 
   /** Flushes the cache and stops any build steps that are still running. */
   async close(): Promise<void> {
-    this.#resting?.cancel();
-    await this.#tidying;
+    this.#cleanupTimer?.cancel();
+    await this.#pruning;
     this.#deps.cache.writeUses();
     await this.#deps.cache.flush();
     await this.#deps.runtime.close();
@@ -172,7 +172,7 @@ export class EngineBuilder implements Builder {
     await cache.measure();
     const shared = await this.#shared();
     const cacheBytes = cache.table.all.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
-    const gone = cache.table.surplus(
+    const gone = cache.table.evictionCandidates(
       pruneTargetBytes(request, { cacheBytes, diskFreeBytes: this.#deps.diskFreeBytes() }),
       (result) => this.#isInUse(result),
       (result) => isPrunable(this.#record(result, shared), request),
@@ -203,7 +203,7 @@ export class EngineBuilder implements Builder {
     await this.#deps.snapshots.releaseIngests(() => this.#open.size === 0);
   }
 
-  #isInUse(result: KeptResult): boolean {
+  #isInUse(result: CacheEntry): boolean {
     const { cache, folders } = this.#deps;
     return result.kind === 'exec.cachemount' ? folders.isInUse(result) : cache.isNeeded(result);
   }
@@ -215,12 +215,12 @@ export class EngineBuilder implements Builder {
     return new Set(chains.flatMap(({ chainIds }) => chainIds));
   }
 
-  #record(result: KeptResult, shared: ReadonlySet<string>): CacheRecord {
+  #record(result: CacheEntry, shared: ReadonlySet<string>): CacheRecord {
     const isShared = shared.has(result.snapshot);
     return cacheRecord(result, { isInUse: this.#isInUse(result), isShared });
   }
 
-  async #remove(result: KeptResult): Promise<void> {
+  async #remove(result: CacheEntry): Promise<void> {
     const { cache, folders } = this.#deps;
     if (result.kind === 'exec.cachemount') await folders.remove(result);
     await cache.remove(result);
@@ -230,20 +230,20 @@ export class EngineBuilder implements Builder {
    * Releases unneeded resources and shrinks the cache in the background. One run covers all builds of the last few
    * seconds, because builds come in bursts.
    */
-  #tidy(): void {
-    this.#tidying ??= (async () => {
+  #pruneToLimit(): void {
+    this.#pruning ??= (async () => {
       const { cache, mark, mostBytes, log } = this.#deps;
       try {
         await this.#releaseUnneeded();
         if (this.#open.size === 0) mark.clear();
         await cache.measure();
-        const isInUse = (result: KeptResult) => this.#isInUse(result);
-        const gone = cache.table.surplus(mostBytes(), isInUse, undefined, MOST_RESULTS);
+        const isInUse = (result: CacheEntry) => this.#isInUse(result);
+        const gone = cache.table.evictionCandidates(mostBytes(), isInUse, undefined, MAX_RESULTS);
         for (const result of gone) await this.#remove(result);
       } catch (error) {
         log.warn('failed to prune the build cache', { error: messageOf(error) });
       } finally {
-        this.#tidying = undefined;
+        this.#pruning = undefined;
       }
     })();
   }

@@ -18,7 +18,7 @@ import {
   spdxAttestation,
 } from './attestations.ts';
 import type { BuiltImage } from './built.ts';
-import { showExport } from './export-progress.ts';
+import { withExportProgress } from './export-progress.ts';
 import { viewOf } from './io/snapshots.ts';
 import { sendSteps } from './shared-cache.ts';
 
@@ -60,12 +60,12 @@ export class BuiltIndex implements Built {
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>> {
     const { images, clock } = this.#deps;
     const id = sha256(`export ${this.#parts.map(({ files }) => files.id).join(' ')}`);
-    return showExport(id, clock, onEvent, async (show) => {
+    return withExportProgress(id, clock, onEvent, async (show) => {
       checkPlatforms(annotations, this.platform.split(','));
       const image = await images.add(names, async (store, lease) => {
         const [manifests, documents]: [Descriptor[], Descriptor[]] = [[], []];
         for (const part of this.#parts) {
-          const made = await part.make(store, lease, show, annotations, signal);
+          const made = await part.writeImage(store, lease, show, annotations, signal);
           const { variant, ...platform } = parsePlatform(part.platform, part.platform);
           const isAttested = part.request.attest !== undefined;
           // Attestations reference the manifest by digest. Compress the layers now so that a push does not change that

@@ -16,10 +16,10 @@ import type { Annotation, BuildEvent, BuildRequest, Built, Origin } from '../typ
 import { annotationsField, checkPlatforms } from './annotations.ts';
 import { type Attestation, type ImageUsed, provenance } from './attestations.ts';
 import type { BuildImages } from './build-images.ts';
-import type { KeptResult } from './cache-table.ts';
-import { type ShowPart, showExport } from './export-progress.ts';
+import type { CacheEntry } from './cache-table.ts';
+import { type ExportSubstep, withExportProgress } from './export-progress.ts';
 import { chainOf, needs } from './graph.ts';
-import { imageConfig, type MadeLayer, squashedConfig } from './image-config.ts';
+import { type BuiltLayer, imageConfig, squashedConfig } from './image-config.ts';
 import type { ImageLayers } from './io/image-layers.ts';
 import { type BuildSnapshots, viewOf } from './io/snapshots.ts';
 import { type SharedLayer, sendSteps } from './shared-cache.ts';
@@ -96,12 +96,12 @@ export class BuiltImage implements Built {
     annotations: readonly Annotation[] = [],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>> {
     const { clock, images } = this.#deps;
-    return showExport(sha256(`export ${this.files.id}`), clock, onEvent, async (show) => {
+    return withExportProgress(sha256(`export ${this.files.id}`), clock, onEvent, async (show) => {
       checkPlatforms(annotations, [this.platform]);
       const here = annotations.length > 0 ? undefined : await this.#unchanged(names, signal);
       if (here !== undefined) return { imageId: here.id, manifestDigest: here.targetDigest };
       const image = await images.add(names, (store, lease) =>
-        this.make(store, lease, show, annotations, signal),
+        this.writeImage(store, lease, show, annotations, signal),
       );
       for (const name of names) await show(`naming to ${name}`, async () => undefined);
       return { imageId: image.id, manifestDigest: image.targetDigest };
@@ -175,7 +175,7 @@ export class BuiltImage implements Built {
   async withRoot<T>(use: (folder: string) => Promise<T>): Promise<T> {
     const { roots, snapshots, cache } = this.#deps;
     const snapshot = cache.byId(this.files.id)?.snapshot ?? this.files.snapshot;
-    const view = viewOf(await snapshots.folders(snapshot));
+    const view = viewOf(await snapshots.directories(snapshot));
     const id = `built-${clockId(this.#deps.clock)}`;
     return roots.show([view], [], { id, readOnly: true }, use);
   }
@@ -212,7 +212,7 @@ export class BuiltImage implements Built {
   }
 
   /** Returns the cache entries of the steps that form the image's layers, lowest first. */
-  #results(): readonly Readonly<{ step: number; result: KeptResult }>[] {
+  #results(): readonly Readonly<{ step: number; result: CacheEntry }>[] {
     return chainOf(this.#plan).map((step) => {
       const result = this.#deps.cache.byId(this.#steps[step]?.id ?? '');
       if (result === undefined)
@@ -252,10 +252,10 @@ export class BuiltImage implements Built {
   }
 
   /** Writes the image to the store without tagging it. */
-  async make(
+  async writeImage(
     store: ImageStore,
     lease: string,
-    show: ShowPart,
+    show: ExportSubstep,
     annotations: readonly Annotation[],
     signal: AbortSignal,
   ): Promise<Descriptor> {
@@ -291,7 +291,7 @@ export class BuiltImage implements Built {
     for (const { result } of made) below = await layers.chain(result, below, signal);
     const latestMs = this.#latestMs;
     if (latestMs !== undefined)
-      return { layers: await this.#dated(latestMs, signal), chainId: below };
+      return { layers: await this.#clampedLayers(latestMs, signal), chainId: below };
     const own = made.map(({ step, result: { createdMs, inputs, layer } }) => {
       return { step, createdMs, inputs, ...layerOf(layer) };
     });
@@ -306,10 +306,10 @@ export class BuiltImage implements Built {
    * Returns reproducible layers with timestamps clamped to `latestMs`. Their snapshots are created when the image is
    * stored.
    */
-  async #dated(latestMs: number, signal: AbortSignal): Promise<readonly ImageLayer[]> {
+  async #clampedLayers(latestMs: number, signal: AbortSignal): Promise<readonly ImageLayer[]> {
     const dated: ImageLayer[] = [];
     for (const { step, result } of this.#results()) {
-      const layer = await this.#deps.layers.dated(result, latestMs, signal);
+      const layer = await this.#deps.layers.createClampedLayer(result, latestMs, signal);
       const planned = this.#plan.steps[step];
       // The inputs of a step that mounts a stage include an id that changes between runs, so they are not reproducible.
       const varies =
@@ -325,9 +325,9 @@ export class BuiltImage implements Built {
   }
 }
 
-type ImageLayer = MadeLayer & Readonly<{ blob: Descriptor }>;
+type ImageLayer = BuiltLayer & Readonly<{ blob: Descriptor }>;
 
-function layerOf(layer: NonNullable<KeptResult['layer']>): Pick<ImageLayer, 'diffId' | 'blob'> {
+function layerOf(layer: NonNullable<CacheEntry['layer']>): Pick<ImageLayer, 'diffId' | 'blob'> {
   const { diffId, digest, sizeBytes: size, mediaType } = layer;
   return { diffId, blob: { mediaType, digest, size } };
 }

@@ -1,7 +1,7 @@
 import type { CacheRecord, PruneRequest } from '../types.ts';
 
 /** A cache entry, which is either the result of a step or the directory of a `RUN --mount=type=cache`. */
-export type KeptResult = Readonly<{
+export type CacheEntry = Readonly<{
   /** The cache key of a step, or the directory name of a cache mount. */
   key: string;
   /** Uniquely identifies these files. `base` is the id of the parent files, or '' if there are none. */
@@ -27,18 +27,18 @@ export type KeptResult = Readonly<{
 
 /** In-memory index of the build cache, with its eviction policy. */
 export class CacheTable {
-  readonly #byKey = new Map<string, KeptResult>();
+  readonly #byKey = new Map<string, CacheEntry>();
 
-  get all(): readonly KeptResult[] {
+  get all(): readonly CacheEntry[] {
     return [...this.#byKey.values()];
   }
 
-  get(key: string): KeptResult | undefined {
+  get(key: string): CacheEntry | undefined {
     return this.#byKey.get(key);
   }
 
   /** Stores an entry and returns the one that it replaces. */
-  set(result: KeptResult): KeptResult | undefined {
+  set(result: CacheEntry): CacheEntry | undefined {
     const before = this.#byKey.get(result.key);
     this.#byKey.set(result.key, result);
     return before;
@@ -52,17 +52,17 @@ export class CacheTable {
    * Returns the entries to evict so that at most `keepBytes` and `keepCount` remain. The least recently used entries
    * come first, but an entry is never evicted before its children. `isKept` protects entries that running builds need.
    */
-  surplus(
+  evictionCandidates(
     keepBytes: number,
-    isKept: (result: KeptResult) => boolean,
-    isWanted: (result: KeptResult) => boolean = () => true,
+    isKept: (result: CacheEntry) => boolean,
+    isWanted: (result: CacheEntry) => boolean = () => true,
     keepCount = Number.POSITIVE_INFINITY,
-  ): readonly KeptResult[] {
+  ): readonly CacheEntry[] {
     const left = new Map(this.#byKey);
     const above = new Map<string, number>();
     for (const { base } of left.values()) above.set(base, (above.get(base) ?? 0) + 1);
     let bytes = [...left.values()].reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
-    const gone: KeptResult[] = [];
+    const gone: CacheEntry[] = [];
     const oldestFirst = [...left.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs);
     // Evicting an entry can make its parent evictable. The parent may be earlier in the list, so repeat the pass.
     const isOver = () => bytes > keepBytes || left.size > keepCount;
@@ -85,7 +85,7 @@ export class CacheTable {
 
 /** Converts an entry to the record that `docker system df` and `docker buildx du` show. */
 export function cacheRecord(
-  result: KeptResult,
+  result: CacheEntry,
   state: Readonly<{ isInUse: boolean; isShared: boolean }>,
 ): CacheRecord {
   const { id, base, kind, description, createdMs, lastUsedMs, useCount } = result;

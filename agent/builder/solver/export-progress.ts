@@ -3,18 +3,18 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { BuildEvent } from '../types.ts';
 
 /** Runs `work` and reports it as a sub-item of the export step in the progress output. */
-export type ShowPart = <T>(name: string, work: () => Promise<T>) => Promise<T>;
+export type ExportSubstep = <T>(name: string, work: () => Promise<T>) => Promise<T>;
 
 /** Shows `exporting to image` while `work` runs. */
-export async function showExport<T>(
+export async function withExportProgress<T>(
   id: string,
   clock: Clock,
   onEvent: (event: BuildEvent) => void,
-  work: (part: ShowPart) => Promise<T>,
+  work: (part: ExportSubstep) => Promise<T>,
 ): Promise<T> {
   const vertex = { id, inputs: [], name: 'exporting to image', startedMs: clock.now() };
   onEvent({ kind: 'vertex', vertex });
-  const part: ShowPart = async (name, doPart) => {
+  const part: ExportSubstep = async (name, doPart) => {
     const startedMs = clock.now();
     const transfer = { vertex: id, id: name, name, current: 0, total: 0, startedMs } as const;
     onEvent({ kind: 'transfer', ...transfer });

@@ -5,7 +5,7 @@ import { stepsField } from './imported-steps.ts';
 /** The comment that BuildKit writes in history entries. Other tools look for it. */
 const COMMENT = 'buildkit.dockerfile.v0';
 
-export type MadeLayer = Readonly<{
+export type BuiltLayer = Readonly<{
   step: number;
   diffId: string;
   createdMs: number;
@@ -20,7 +20,7 @@ export type MadeLayer = Readonly<{
 export function imageConfig(
   { result }: Pick<Plan, 'result'>,
   base: object | undefined,
-  layers: readonly MadeLayer[],
+  layers: readonly BuiltLayer[],
   host: Platform,
 ): object {
   const old = record(base);

@@ -3,7 +3,7 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Limiter } from '../../../shared/limiter.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { sha256 } from '../../image/io/digest.ts';
-import { SharedWork } from '../../image/shared-work.ts';
+import { SingleFlight } from '../../image/single-flight.ts';
 import { BuildError } from '../errors.ts';
 import { type ImageName, imageKey } from '../language/base-images.ts';
 import type { FilesFrom, Plan, Step } from '../plan-types.ts';
@@ -45,12 +45,12 @@ export type Solved = Readonly<{
 }>;
 
 /** Number of output chunks of a running step that are kept for builds that join it later. */
-const KEPT_OUTPUTS = 2_000;
+const MAX_REPLAYED_CHUNKS = 2_000;
 
 /** Schedules build steps, starting each one as soon as its dependencies are ready. */
 export class Solver {
   readonly #deps: SolverDeps;
-  readonly #running = new SharedWork<Files>();
+  readonly #running = new SingleFlight<Files>();
   readonly #outputs = new Map<string, SharedOutput>();
 
   constructor(deps: SolverDeps) {
@@ -121,15 +121,15 @@ class Run {
     this.#instructions = instructions(job.plan);
     const { squash, isForFiles } = job.request;
     this.#layers = new Set(squash || isForFiles ? [] : chainOf(job.plan));
-    for (const [index, step] of job.plan.steps.entries()) this.#tell(index, step, {});
+    for (const [index, step] of job.plan.steps.entries()) this.#emit(index, step, {});
   }
 
   /** Resolves the base image and reports the instructions before the first step. Call it before any step. */
   async begin(signal: AbortSignal): Promise<void> {
     const { base, baseContext } = this.#job.plan.result;
     if (base !== undefined) {
-      this.#tellPlain(-1, await this.files({ kind: 'image', ...base }, signal));
-    } else this.#tellPlain(-1, (baseContext && this.#job.context(baseContext)) || NO_FILES);
+      this.#emitConfigSteps(-1, await this.files({ kind: 'image', ...base }, signal));
+    } else this.#emitConfigSteps(-1, (baseContext && this.#job.context(baseContext)) || NO_FILES);
   }
 
   step(index: number, signal: AbortSignal): Promise<Files> {
@@ -150,7 +150,7 @@ class Run {
     await Promise.all(needs(step).map(sources));
     signal.throwIfAborted();
     const startedMs = clock.now();
-    this.#tell(index, step, { startedMs });
+    this.#emit(index, step, { startedMs });
     try {
       const vertex = this.#ids[index] ?? '';
       const onOutput = (output: StepOutput) => onEvent({ kind: 'log', vertex, ...output });
@@ -163,13 +163,13 @@ class Run {
       onFiles(files);
       signal.throwIfAborted();
       const times = { startedMs, completedMs: clock.now() };
-      this.#tell(index, step, { ...times, isCached: found !== undefined }, files.id);
-      this.#tellPlain(index, files);
+      this.#emit(index, step, { ...times, isCached: found !== undefined }, files.id);
+      this.#emitConfigSteps(index, files);
       return files;
     } catch (error) {
       const reason = signal.aborted ? new ShoalError('cancelled', 'context canceled') : error;
       const times = { startedMs, completedMs: clock.now() };
-      this.#tell(index, step, { ...times, error: messageOf(reason) });
+      this.#emit(index, step, { ...times, error: messageOf(reason) });
       throw signal.aborted ? signal.reason : atStep(error, step, request);
     }
   }
@@ -229,7 +229,7 @@ class Run {
     }
   }
 
-  #tell(index: number, step: Step, state: Partial<Vertex>, result?: string): void {
+  #emit(index: number, step: Step, state: Partial<Vertex>, result?: string): void {
     const from = [step.base, ...needs(step)];
     const inputs = from.flatMap((each) =>
       each.kind === 'step' ? (this.#ids[each.step] ?? []) : [],
@@ -246,7 +246,7 @@ class Run {
   }
 
   /** Reports the configuration-only instructions that follow a completed step. */
-  #tellPlain(after: number, files: Files): void {
+  #emitConfigSteps(after: number, files: Files): void {
     let result = files.id;
     for (const instruction of this.#instructions.after.get(after) ?? []) {
       if (/^from\s/i.test(instruction.text)) result = fromId(instruction.text);
@@ -291,22 +291,22 @@ function atStep(error: unknown, { firstLine, lastLine }: Step, request: BuildReq
  */
 class SharedOutput {
   readonly #readers = new Set<(output: StepOutput) => void>();
-  readonly #kept: StepOutput[] = [];
+  readonly #replay: StepOutput[] = [];
 
   get isUnread(): boolean {
     return this.#readers.size === 0;
   }
 
   join(reader: (output: StepOutput) => void): () => void {
-    for (const output of this.#kept) reader(output);
+    for (const output of this.#replay) reader(output);
     const own = (output: StepOutput) => reader(output);
     this.#readers.add(own);
     return () => this.#readers.delete(own);
   }
 
   readonly write = (output: StepOutput): void => {
-    this.#kept.push(output);
-    if (this.#kept.length > KEPT_OUTPUTS) this.#kept.shift();
+    this.#replay.push(output);
+    if (this.#replay.length > MAX_REPLAYED_CHUNKS) this.#replay.shift();
     for (const reader of this.#readers) reader(output);
   };
 }

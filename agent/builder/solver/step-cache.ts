@@ -1,18 +1,18 @@
 import type { Clock } from '../../../shared/clock.ts';
-import type { KeptResult } from './cache-table.ts';
+import type { CacheEntry } from './cache-table.ts';
 import { CacheTable } from './cache-table.ts';
 import type { Files } from './types.ts';
 
 /** Persistent storage for cache entries. */
 export interface ResultFiles {
-  read(): readonly KeptResult[];
-  write(result: KeptResult): void;
+  read(): readonly CacheEntry[];
+  write(result: CacheEntry): void;
   remove(key: string): void;
   flush(): Promise<void>;
 }
 
 /** The snapshots and blobs that the cache holds. A released resource is garbage collected unless an image needs it. */
-export interface HeldSnapshots {
+export interface LeasedSnapshots {
   sweep(used: ReadonlySet<string>): Promise<void>;
   release(snapshot: string): Promise<void>;
   holdBlob(digest: string): Promise<void>;
@@ -25,15 +25,15 @@ export interface HeldSnapshots {
 const USES_FRESH_MS = 600_000;
 
 export type NewResult = Pick<
-  KeptResult,
+  CacheEntry,
   'key' | 'id' | 'base' | 'snapshot' | 'inputs' | 'description' | 'layer'
 > &
-  Partial<Pick<KeptResult, 'createdMs'>>;
+  Partial<Pick<CacheEntry, 'createdMs'>>;
 
 /** Caches the results of steps by key. The cache persists across restarts. */
 export class StepCache {
   readonly #files: ResultFiles;
-  readonly #snapshots: HeldSnapshots;
+  readonly #snapshots: LeasedSnapshots;
   readonly #clock: Clock;
   readonly #table = new CacheTable();
   /** The ids of the files that each open build needs. */
@@ -44,10 +44,10 @@ export class StepCache {
   readonly #used = new Set<string>();
   #usesWrittenMs = 0;
   /** Entries that were replaced or moved to another snapshot. Running builds may still need them. */
-  readonly #replaced: KeptResult[] = [];
+  readonly #replaced: CacheEntry[] = [];
   #releasing: Promise<void> | undefined;
 
-  constructor(files: ResultFiles, snapshots: HeldSnapshots, clock: Clock) {
+  constructor(files: ResultFiles, snapshots: LeasedSnapshots, clock: Clock) {
     this.#files = files;
     this.#snapshots = snapshots;
     this.#clock = clock;
@@ -87,18 +87,18 @@ export class StepCache {
     return { id, snapshot };
   }
 
-  byId(id: string): KeptResult | undefined {
-    const hasId = (result: KeptResult) => result.id === id;
+  byId(id: string): CacheEntry | undefined {
+    const hasId = (result: CacheEntry) => result.id === id;
     return this.#table.all.find(hasId) ?? this.#replaced.findLast(hasId);
   }
 
-  change(result: KeptResult): void {
+  change(result: CacheEntry): void {
     this.#table.set(result);
     this.#files.write(result);
   }
 
   /** Records that an entry's files have been copied to another snapshot, which the lease also holds. */
-  moved(result: KeptResult & Required<Pick<KeptResult, 'layer'>>, snapshot: string): void {
+  moved(result: CacheEntry & Required<Pick<CacheEntry, 'layer'>>, snapshot: string): void {
     const now = this.#table.get(result.key);
     const moved = { ...(now?.id === result.id ? now : result), snapshot, layer: result.layer };
     if (now?.id !== result.id) this.#replaced.push(moved);
@@ -109,7 +109,7 @@ export class StepCache {
   }
 
   /** Records a use of a cache mount directory. */
-  touchFolder(name: string, description: string): void {
+  touchCacheMount(name: string, description: string): void {
     const nowMs = this.#clock.now();
     const before = this.#table.get(name);
     this.change({
@@ -140,7 +140,7 @@ export class StepCache {
     this.#needed.set(build, ids.add(id));
   }
 
-  endOf(build: object): void {
+  releaseBuild(build: object): void {
     this.#needed.delete(build);
     if (this.#needed.size > 0) return;
     if (this.#clock.now() - this.#usesWrittenMs >= USES_FRESH_MS) this.writeUses();
@@ -173,11 +173,11 @@ export class StepCache {
     return this.#files.flush();
   }
 
-  isNeeded({ id }: Pick<KeptResult, 'id'>): boolean {
+  isNeeded({ id }: Pick<CacheEntry, 'id'>): boolean {
     return [...this.#needed.values()].some((ids) => ids.has(id));
   }
 
-  async remove(result: KeptResult): Promise<void> {
+  async remove(result: CacheEntry): Promise<void> {
     this.#table.delete(result.key);
     this.#files.remove(result.key);
     await this.#release(result);
@@ -193,7 +193,7 @@ export class StepCache {
     }
   }
 
-  async #release({ snapshot, layer }: KeptResult): Promise<void> {
+  async #release({ snapshot, layer }: CacheEntry): Promise<void> {
     const others = this.#table.all;
     if (snapshot !== '' && !others.some((other) => other.snapshot === snapshot)) {
       await this.#snapshots.release(snapshot);

@@ -1,4 +1,4 @@
-import type { CopySource, FilesFrom, FolderStep, RunMount, RunStep } from '../plan-types.ts';
+import type { CopySource, FilesFrom, MkdirStep, RunMount, RunStep } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 
 /** A local file system tree, which is either the result of a step or the content of an image. */
@@ -58,4 +58,4 @@ export type KeyInputs =
       keepParents: boolean;
       inputs: readonly CopyInput[];
     }>
-  | Readonly<{ kind: 'folder'; step: FolderStep }>;
+  | Readonly<{ kind: 'folder'; step: MkdirStep }>;

@@ -28,7 +28,7 @@ import {
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
 import { withImageHealthcheck } from '../../containers/runtime/image-defaults.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
-import type { ImageNeighbours } from '../../image/peers/types.ts';
+import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
 import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
@@ -76,7 +76,7 @@ export type RunnerDeps = Readonly<{
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
   /** Returns the other hosts that may have the task's image. If omitted, there are none. */
-  neighboursOf?(taskId: string): ImageNeighbours;
+  neighboursOf?(taskId: string): ImagePeers;
   report(taskId: string, status: TaskStatus): void;
   clock: Clock;
   log: Log;

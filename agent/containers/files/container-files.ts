@@ -1,6 +1,6 @@
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
-import { untilZero } from '../../host/file-tool/until-zero.ts';
+import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
 import type { Runtime } from '../runtime/types.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
@@ -59,7 +59,7 @@ export class ContainerFiles {
     const name = baseName(whole);
     const args = (root: string) => ['pack', root, whole, name === '/' ? '' : name];
     return this.#stream(id, args, signal, async (output) => {
-      const { head, rest } = await untilZero(output);
+      const { head, rest } = await splitOnNul(output);
       return { stat: parsePathStat(head), tar: rest };
     });
   }

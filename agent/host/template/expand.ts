@@ -12,8 +12,8 @@ import {
 import { Fields, fieldOf, isTrue, sortedEntries, textOf, type Value } from './values.ts';
 
 // Templates run in the daemon, so these limits keep them from exhausting its CPU or memory.
-const MOST_STEPS = 200_000;
-const MOST_NESTED = 200;
+const MAX_STEPS = 200_000;
+const MAX_DEPTH = 200;
 /** Bounds the total time of all expansions that share one data object. The unit is one processed character. */
 const MAX_WORK = 16 * 1024 * 1024;
 const STEP_WORK = 32;
@@ -78,7 +78,7 @@ class Evaluation {
 
   /** Evaluates a list of nodes in a new variable scope. */
   #list(nodes: readonly Node[], dot: Value): Flow {
-    if (++this.#nested > MOST_NESTED) throw templateError('templates are nested too deeply');
+    if (++this.#nested > MAX_DEPTH) throw templateError('templates are nested too deeply');
     const outer = this.#scope;
     let flow: Flow = 'on';
     for (const node of nodes) {
@@ -254,8 +254,8 @@ class Evaluation {
   }
 
   #step(): void {
-    if (++this.#steps > MOST_STEPS)
-      throw templateError(`evaluation exceeds the limit of ${MOST_STEPS} steps`);
+    if (++this.#steps > MAX_STEPS)
+      throw templateError(`evaluation exceeds the limit of ${MAX_STEPS} steps`);
     this.charge(STEP_WORK);
   }
 }

@@ -38,7 +38,7 @@ export type Template = Readonly<{
 }>;
 
 /** Maximum nesting depth of blocks and parentheses. Real templates stay far below it. */
-const MOST_NESTED = 100;
+const MAX_DEPTH = 100;
 const BRANCHES = ['if', 'with', 'range'] as const;
 
 /** Parses a template in Go's text/template language. Throws ShoalError `invalid-argument` with a line number. */
@@ -131,8 +131,8 @@ class Reader {
   }
 
   #deeper<T>(line: number, read: () => T): T {
-    if (++this.#nested > MOST_NESTED)
-      throw templateError(`line ${line}: more than ${MOST_NESTED} nested blocks`);
+    if (++this.#nested > MAX_DEPTH)
+      throw templateError(`line ${line}: more than ${MAX_DEPTH} nested blocks`);
     const result = read();
     this.#nested -= 1;
     return result;
@@ -171,7 +171,7 @@ class Tokens {
 
   string(): string {
     const token = this.#tokens[this.#at++];
-    if (token?.kind !== 'string') throw this.#wrong('expected a quoted template name');
+    if (token?.kind !== 'string') throw this.#syntaxError('expected a quoted template name');
     return token.text;
   }
 
@@ -182,7 +182,7 @@ class Tokens {
 
   done(): void {
     const token = this.#tokens[this.#at];
-    if (token !== undefined) throw this.#wrong(`unexpected ${JSON.stringify(token.text)}`);
+    if (token !== undefined) throw this.#syntaxError(`unexpected ${JSON.stringify(token.text)}`);
   }
 
   pipe(): Pipe {
@@ -198,7 +198,7 @@ class Tokens {
       const operands: Operand[] = [];
       for (let next = this.#operand(); next !== undefined; next = this.#operand())
         operands.push(next);
-      if (operands.length === 0) throw this.#wrong('missing value for command');
+      if (operands.length === 0) throw this.#syntaxError('missing value for command');
       commands.push(operands);
     } while (this.#takes('|'));
     return { variables, declares, commands };
@@ -257,10 +257,10 @@ class Tokens {
   }
 
   #parenthesis(): Operand['base'] {
-    if (++this.#nested > MOST_NESTED)
-      throw this.#wrong(`more than ${MOST_NESTED} nested parentheses`);
+    if (++this.#nested > MAX_DEPTH)
+      throw this.#syntaxError(`more than ${MAX_DEPTH} nested parentheses`);
     const pipe = this.#pipe();
-    if (!this.#takes(')')) throw this.#wrong('unclosed left parenthesis');
+    if (!this.#takes(')')) throw this.#syntaxError('unclosed left parenthesis');
     this.#nested -= 1;
     return { kind: 'pipe', pipe };
   }
@@ -272,7 +272,7 @@ class Tokens {
     return true;
   }
 
-  #wrong(problem: string) {
+  #syntaxError(problem: string) {
     return templateError(`line ${this.#line}: ${problem}`);
   }
 }

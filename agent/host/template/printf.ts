@@ -3,7 +3,7 @@ import { textOf, typeOf, type Value } from './values.ts';
 
 const VERB = /%([-+# 0]*)(\d*)(?:\.(\d*))?([\s\S]|$)/g;
 /** Maximum sum of the widths in one format string, which keeps padding from exhausting memory. */
-const MOST_WIDTH = 1_000_000;
+const MAX_WIDTH = 1_000_000;
 
 /** Implements Go's fmt.Sprintf for template values. As in Go, an invalid verb is reported in the output. */
 export function printf(format: string, args: readonly Value[]): string {
@@ -16,8 +16,7 @@ export function printf(format: string, args: readonly Value[]): string {
       if (verb === '') return '%!(NOVERB)';
       if (next >= args.length) return `%!${verb}(MISSING)`;
       widths += Number(width);
-      if (widths > MOST_WIDTH)
-        throw templateError(`printf: total field width exceeds ${MOST_WIDTH}`);
+      if (widths > MAX_WIDTH) throw templateError(`printf: total field width exceeds ${MAX_WIDTH}`);
       const value = args[next++];
       const digits = precision === undefined ? undefined : Math.min(Number(precision), 100);
       const shown = formatted(verb, value, flags, digits);
@@ -34,12 +33,16 @@ function formatted(verb: string, value: Value, flags: string, precision: number 
   if (verb === 'v')
     return typeof value === 'number' ? signed(String(value), value, flags) : textOf(value);
   if (verb === 't') return typeof value === 'boolean' ? String(value) : undefined;
-  if (typeof value === 'string') return ofString(verb, value, precision);
-  if (typeof value === 'number') return ofNumber(verb, value, flags, precision);
+  if (typeof value === 'string') return formatString(verb, value, precision);
+  if (typeof value === 'number') return formatNumber(verb, value, flags, precision);
   return verb === 's' && (value instanceof Map || Array.isArray(value)) ? textOf(value) : undefined;
 }
 
-function ofString(verb: string, value: string, precision: number | undefined): string | undefined {
+function formatString(
+  verb: string,
+  value: string,
+  precision: number | undefined,
+): string | undefined {
   const cut = precision === undefined ? value : [...value].slice(0, precision).join('');
   switch (verb) {
     case 's':
@@ -59,7 +62,7 @@ function ofString(verb: string, value: string, precision: number | undefined): s
 
 const BASES: Readonly<Record<string, number>> = { d: 10, b: 2, o: 8, x: 16, X: 16 };
 
-function ofNumber(verb: string, value: number, flags: string, precision: number | undefined) {
+function formatNumber(verb: string, value: number, flags: string, precision: number | undefined) {
   const base = BASES[verb];
   if (base !== undefined) {
     if (!Number.isInteger(value)) return undefined;

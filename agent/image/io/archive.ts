@@ -5,10 +5,10 @@ import { extract } from 'tar-stream';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Blob, ContentStore } from './content.ts';
 import {
-  beginningOf,
   type Compression,
   compressionOf,
   decompressed,
+  peek,
   unreadableArchive,
 } from './decompress.ts';
 
@@ -118,7 +118,7 @@ async function storeFile(
   content: BlobStore,
   { lease, ref }: { lease: string; ref: string },
 ): Promise<ArchivedFile> {
-  const { head, rest } = await beginningOf(entry);
+  const { head, rest } = await peek(entry);
   const blob = await content.write({ ref, lease }, async () => ({ from: 0, data: rest }));
   return { ...blob, compression: compressionOf(head) };
 }

@@ -23,7 +23,7 @@ export async function commitContainer(
   options: CommitOptions & Readonly<{ client: ContainerdClient; lease: string; nowMs: number }>,
 ): Promise<Descriptor> {
   const { lease, author, comment, createdBy, signal } = options;
-  const layer = await ownLayer(parent.chainIds.at(-1) ?? '', store, options);
+  const layer = await containerLayer(parent.chainIds.at(-1) ?? '', store, options);
   signal.throwIfAborted();
   const created = new Date(options.nowMs).toISOString();
   // Start from the parent's raw configuration to preserve other fields, such as the architecture variant.
@@ -52,7 +52,7 @@ export async function commitContainer(
 }
 
 /** Creates a layer from the container's changes. It is uncompressed, so its digest equals its diff ID. */
-async function ownLayer(
+async function containerLayer(
   chainId: string,
   { snapshotter }: ImageStore,
   options: Readonly<{

@@ -88,7 +88,10 @@ export async function compressedLayers(
   const compressing = layers.map(async (layer) => {
     if (!isPlain(layer)) return layer;
     const compress = () => gzipped(layer, store, { ...work, signal });
-    return work.uploads.run(() => store.alone(`gzip ${layer.digest}`, signal, compress), signal);
+    return work.uploads.run(
+      () => store.serialize(`gzip ${layer.digest}`, signal, compress),
+      signal,
+    );
   });
   try {
     return await Promise.all(compressing);

@@ -15,8 +15,8 @@ import { withLease } from './leases.ts';
 /** Size of one write message. containerd accepts up to 16 MiB, but 1 MiB keeps memory usage low. */
 const CHUNK_BYTES = 1 << 20;
 /** Maximum time to wait for another writer of the same blob. */
-const LOCKED_MOST_MS = 600_000;
-const LOCKED_PAUSES_MS = [20, 50, 100, 250, 500] as const;
+const LOCKED_MAX_MS = 600_000;
+const LOCKED_BACKOFF_MS = [20, 50, 100, 250, 500] as const;
 
 export type Blob = Readonly<{ digest: string; sizeBytes: number }>;
 export type NewBlob = Readonly<{
@@ -152,7 +152,7 @@ export class ContentStore {
    * is done, so this retries like containerd's own client.
    */
   async #begin(stat: WriteRequest, lease: string): Promise<{ upload: Upload; offset: number }> {
-    const endMs = performance.now() + LOCKED_MOST_MS;
+    const endMs = performance.now() + LOCKED_MAX_MS;
     for (let tries = 0; ; tries += 1) {
       const upload = new Upload(this.#client, lease);
       try {
@@ -161,7 +161,7 @@ export class ContentStore {
         upload.close();
         if (!isLocked(error) || performance.now() > endMs) throw error;
       }
-      const pauseMs = LOCKED_PAUSES_MS[Math.min(tries, LOCKED_PAUSES_MS.length - 1)];
+      const pauseMs = LOCKED_BACKOFF_MS[Math.min(tries, LOCKED_BACKOFF_MS.length - 1)];
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }

@@ -5,7 +5,7 @@ import { type CredentialHelper, credentialsFrom, helperCall, helperFor } from '.
 import type { RegistryAuth } from '../types.ts';
 
 /** Timeout for a helper. A cloud's token server can be slow just after a host boots. */
-const HELPER_MS = 30_000;
+const HELPER_TIMEOUT_MS = 30_000;
 const MAX_OUTPUT_BYTES = 1 << 20;
 
 /**
@@ -36,7 +36,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
     const env = { HOME: homedir(), ...process.env };
     const child = spawn(program, args, { env });
     // Do not use spawn's `timeout` option, because Node leaks its timer if the binary is missing.
-    const late = setTimeout(() => child.kill('SIGKILL'), HELPER_MS);
+    const late = setTimeout(() => child.kill('SIGKILL'), HELPER_TIMEOUT_MS);
     const output: Buffer[] = [];
     const complaints: Buffer[] = [];
     const keep = (chunks: Buffer[]) => {
@@ -56,7 +56,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       clearTimeout(late);
       const text = Buffer.concat(output).toString();
       if (code === 0) resolve(text);
-      else if (signal !== null) reject(new Error(`timed out after ${HELPER_MS / 1000} s`));
+      else if (signal !== null) reject(new Error(`timed out after ${HELPER_TIMEOUT_MS / 1000} s`));
       // Helpers print errors to either stream. Quoting stdout is safe, because a helper only prints a secret when it
       // exits with 0.
       else reject(new Error(`${Buffer.concat(complaints)}${text}`.trim() || `exit code ${code}`));

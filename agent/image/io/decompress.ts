@@ -25,7 +25,7 @@ export function compressionOf(head: Uint8Array): Compression {
 export async function* decompressed(
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const { head, rest } = await beginningOf(source);
+  const { head, rest } = await peek(source);
   const kind = compressionOf(head);
   if (kind === 'none') {
     yield* rest;
@@ -37,8 +37,12 @@ export async function* decompressed(
     broken = error;
   });
   try {
-    if (kind === 'xz' || kind === 'bzip2') yield* byTool(kind, watched);
-    else yield* byNode(kind === 'gzip' ? createGunzip() : createZstdDecompress(), watched);
+    if (kind === 'xz' || kind === 'bzip2') yield* decompressWithTool(kind, watched);
+    else
+      yield* decompressInProcess(
+        kind === 'gzip' ? createGunzip() : createZstdDecompress(),
+        watched,
+      );
   } catch (error) {
     throw broken ?? unreadableArchive(error);
   }
@@ -47,7 +51,7 @@ export async function* decompressed(
 /**
  * Peeks at a stream. `head` has at least `leastBytes` unless the stream is shorter, and `rest` is the complete stream.
  */
-export async function beginningOf(
+export async function peek(
   source: AsyncIterable<Uint8Array>,
   leastBytes = LONGEST_MAGIC,
 ): Promise<{ head: Uint8Array; rest: AsyncGenerator<Uint8Array, void, void> }> {
@@ -80,7 +84,7 @@ export function unreadableArchive(error: unknown): Error {
   });
 }
 
-async function* byNode(
+async function* decompressInProcess(
   plain: ReturnType<typeof createGunzip> | ReturnType<typeof createZstdDecompress>,
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -93,7 +97,7 @@ async function* byNode(
  * Decompresses in a subprocess. Node supports neither format, and this also frees the memory (65 MiB for `xz -9`)
  * afterwards.
  */
-async function* byTool(
+async function* decompressWithTool(
   tool: 'xz' | 'bzip2',
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {

@@ -64,7 +64,7 @@ export class ImageStore {
   readonly #client: ContainerdClient;
   readonly #platform: Platform;
   readonly #byTarget = new Map<string, ImageContent>();
-  readonly #inWork = new Map<string, Limiter>();
+  readonly #inProgress = new Map<string, Limiter>();
 
   constructor(
     client: ContainerdClient,
@@ -208,13 +208,13 @@ export class ImageStore {
   ): Promise<void> {
     const chain = chainIds(diffIds);
     const depth = await this.unpackedDepth(chain);
-    const folders = await this.#foldersOf(chain[depth - 1], lease);
+    const folders = await this.#directoriesOf(chain[depth - 1], lease);
     // Only the overlay snapshotter keeps each layer in a directory of its own.
     if (folders.length !== depth) return;
     for (const [index, folder] of folders.toReversed().entries()) {
       const [name, layer, diffId] = [chain[index], layers[index], diffIds[index]];
       if (name === undefined || layer === undefined || diffId === undefined) return;
-      await this.alone(name, signal, async () => {
+      await this.serialize(name, signal, async () => {
         const request = { snapshotter: this.snapshotter, key: name };
         const { size } = await this.#client.call(SnapshotsService.usage, request);
         if (!(await hasShrunk(folder, size))) return;
@@ -237,7 +237,7 @@ export class ImageStore {
   }
 
   /** Returns the directories of a committed snapshot, the topmost first, or none if it does not exist. The lease keeps them. */
-  async #foldersOf(parent: string | undefined, lease: string): Promise<string[]> {
+  async #directoriesOf(parent: string | undefined, lease: string): Promise<string[]> {
     if (parent === undefined) return [];
     const { snapshotter } = this;
     await this.content.hold(lease, `snapshots/${snapshotter}`, parent);
@@ -264,7 +264,7 @@ export class ImageStore {
     onBegin: () => void = () => undefined,
   ): Promise<void> {
     const { name, lease } = work;
-    await this.alone(name, signal, async () => {
+    await this.serialize(name, signal, async () => {
       await this.content.hold(lease, `snapshots/${this.snapshotter}`, name);
       if (await this.hasSnapshot(name)) return;
       onBegin();
@@ -332,13 +332,13 @@ export class ImageStore {
   }
 
   /** Serializes work on one blob or chain. A second caller waits and then finds the work already done. */
-  async alone<T>(digest: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const turn = this.#inWork.get(digest) ?? new Limiter(1);
-    this.#inWork.set(digest, turn);
+  async serialize<T>(digest: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const turn = this.#inProgress.get(digest) ?? new Limiter(1);
+    this.#inProgress.set(digest, turn);
     try {
       return await turn.run(work, signal);
     } finally {
-      if (!turn.busy) this.#inWork.delete(digest);
+      if (!turn.busy) this.#inProgress.delete(digest);
     }
   }
 

@@ -51,7 +51,7 @@ export async function fetchLayer(
   const { digest, size: sizeBytes } = work.layer;
   const upload = { ref: `blob-${digest}`, lease: work.lease, digest, sizeBytes };
   const write = () => store.content.write(upload, (offset) => from.blob(digest, offset, signal));
-  await store.alone(digest, signal, () => retrying(write, signal));
+  await store.serialize(digest, signal, () => retrying(write, signal));
   await store.unpackLayer(work, signal);
 }
 

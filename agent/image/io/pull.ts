@@ -14,7 +14,7 @@ import {
   parseManifest,
 } from '../manifest.ts';
 import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
-import type { Transit } from '../transits.ts';
+import type { Transfer } from '../transfers.ts';
 import type { ImageProgress } from '../types.ts';
 import { chainIds } from './digest.ts';
 import type { ImageStore } from './image-store.ts';
@@ -38,14 +38,14 @@ export async function pullImage(
     /** Limits downloads across all pulls, if the host has such a limit. */
     downloads?: Limiter | undefined;
     /** Publishes progress to other nodes that are waiting for the image, if any. */
-    transit?: Transit | undefined;
+    transfer?: Transfer | undefined;
     /** Called once the manifest has been found, before any progress is reported. */
     onFound: (digest: string) => void;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
   }>,
 ): Promise<Pulled> {
-  const { lease, platform, transit, onProgress, signal } = options;
+  const { lease, platform, transfer, onProgress, signal } = options;
   const { content } = store;
   const top = await retrying(() => source.top(signal), signal);
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
@@ -55,7 +55,7 @@ export async function pullImage(
   for (const each of new Set([fetched, top])) {
     await content.writeBytes(each.bytes, { lease, digest: each.descriptor.digest });
   }
-  transit?.changed();
+  transfer?.changed();
   // Fetch the configuration first. It lists the expected diff IDs, and an invalid one fails the pull early.
   const config = manifest.config;
   if (config.size > MAX_DOCUMENT_BYTES) {
@@ -70,7 +70,7 @@ export async function pullImage(
     let reached = 0;
     const note = (bytes: number) => {
       reached = Math.max(reached, bytes);
-      transit?.reached(digest, bytes);
+      transfer?.reached(digest, bytes);
       onOffset(bytes);
     };
     const write = async () => {
@@ -85,7 +85,7 @@ export async function pullImage(
             },
             note,
           );
-          return transit?.changed();
+          return transfer?.changed();
         } catch (error) {
           // If a mirror or peer sent corrupt or truncated data, try the next source. An error from the registry itself
           // is rethrown.
@@ -96,7 +96,7 @@ export async function pullImage(
       }
     };
     // containerd refuses a second upload of a blob while the first is in progress.
-    return store.alone(digest, signal, () => retrying(write, signal, () => reached));
+    return store.serialize(digest, signal, () => retrying(write, signal, () => reached));
   };
   await fetchBlob(config);
   const document = parseConfig(await content.document(config.digest));

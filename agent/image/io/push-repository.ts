@@ -188,7 +188,7 @@ async function* counted(
  * status.
  */
 async function accepted(response: HttpResponse, fallback = response.url): Promise<string> {
-  if (response.status < 200 || response.status >= 300) throw await refusal(response);
+  if (response.status < 200 || response.status >= 300) throw await pushError(response);
   response.body.resume();
   return locationOf(response) ?? fallback;
 }
@@ -203,7 +203,7 @@ function locationOf({ headers, url }: HttpResponse): string | undefined {
 }
 
 /** Converts an error response to a ShoalError with Docker's wording. */
-async function refusal(response: HttpResponse): Promise<ShoalError> {
+async function pushError(response: HttpResponse): Promise<ShoalError> {
   const text = await readBody(response, MAX_ERROR_BYTES).catch(() => Buffer.alloc(0));
   const detail = registryMessage(text.toString());
   const { status, headers, url } = response;

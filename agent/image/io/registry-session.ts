@@ -145,7 +145,7 @@ export class RegistrySession {
         throw new ShoalError('invalid-argument', 'the registry token contains invalid characters');
       }
       if (challenge?.scheme === 'bearer') {
-        const response = await this.#askToken(challenge, auth, signal);
+        const response = await this.#requestToken(challenge, auth, signal);
         if (response.status === 200) {
           const header = `Bearer ${await tokenOf(response, challenge.realm)}`;
           return { header, source, accepted: false };
@@ -165,7 +165,7 @@ export class RegistrySession {
     }
   }
 
-  async #askToken(
+  async #requestToken(
     challenge: Challenge & { scheme: 'bearer' },
     auth: RegistryAuth | undefined,
     signal: AbortSignal,

@@ -44,7 +44,7 @@ export class Repository implements ImageSource {
   readonly #stored: StoredDocuments | undefined;
   /** The usable mirrors. A mirror is dropped after its first failure. */
   #mirrors: Promise<readonly RegistrySession[]> | undefined;
-  #own: Promise<RegistrySession> | undefined;
+  #originSession: Promise<RegistrySession> | undefined;
   #hasServedTop = false;
 
   /** With `stored`, unchanged documents are not downloaded again. Docker Hub counts a GET of a manifest as a pull, but not a HEAD. */
@@ -153,7 +153,7 @@ export class Repository implements ImageSource {
       headers: { accept: ACCEPT },
       signal,
     });
-    if (response.status === 429) throw await this.#refusal(response);
+    if (response.status === 429) throw await this.#registryError(response);
     response.body.resume();
     return response;
   }
@@ -227,12 +227,12 @@ export class Repository implements ImageSource {
   ): Promise<HttpResponse> {
     const response = await session.get(`/v2/${this.#reference.path}/${path}`, headers, signal);
     if (response.status === 200 || response.status === 206) return response;
-    throw await this.#refusal(response);
+    throw await this.#registryError(response);
   }
 
   #registry(): Promise<RegistrySession> {
     const { domain } = this.#reference;
-    this.#own ??= registryHost(registryName(domain), this.#options).then(
+    this.#originSession ??= registryHost(registryName(domain), this.#options).then(
       (host) =>
         new RegistrySession(
           host,
@@ -240,7 +240,7 @@ export class Repository implements ImageSource {
           credentialSources(domain, this.#auth, this.#options),
         ),
     );
-    return this.#own;
+    return this.#originSession;
   }
 
   /**
@@ -267,7 +267,7 @@ export class Repository implements ImageSource {
   }
 
   /** Converts an error response to a ShoalError with Docker's wording. */
-  async #refusal(response: HttpResponse): Promise<ShoalError> {
+  async #registryError(response: HttpResponse): Promise<ShoalError> {
     const text = await readBody(response, MAX_ERROR_BYTES).catch(() => Buffer.alloc(0));
     const detail = registryMessage(text.toString());
     const repository = familiarRepository(this.#reference);

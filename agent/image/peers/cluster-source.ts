@@ -3,17 +3,17 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { sha256 } from '../io/digest.ts';
 import { MAX_DOCUMENT_BYTES, mediaTypeOf } from '../manifest.ts';
 import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
-import type { Transit } from '../transits.ts';
-import type { ImageNeighbours, Located, PeerAnswer, PeerQuestion } from './types.ts';
+import type { Transfer } from '../transfers.ts';
+import type { ImagePeers, Located, PeerRequest, PeerResponse } from './types.ts';
 
 /** Maximum time without progress from a host that is still receiving the image. */
 const STALLED_MS = 20_000;
 /** Maximum wait for the designated puller to start. It may receive its task later than this host. */
-const NOT_BEGUN_MS = 5_000;
-const LOOK_AGAIN_MS = 250;
+const NOT_STARTED_MS = 5_000;
+const RELOCATE_MS = 250;
 /** How long to wait for unreachable holders of the image to return, so that the transfer can resume. */
-const AWAY_MS = 60_000;
-const AWAY_PAUSE_MS = 1_000;
+const UNREACHABLE_MS = 60_000;
+const UNREACHABLE_RETRY_MS = 1_000;
 /** A manager node refers to a node that has the image, and that node makes no further referral. */
 const MAX_REFERRALS = 2;
 /**
@@ -25,10 +25,10 @@ const MAX_HOPS = 64;
 export type ClusterSourceDeps = Readonly<{
   /** The digest of the image. */
   digest: string;
-  neighbours: ImageNeighbours;
+  neighbours: ImagePeers;
   registry: ImageSource;
   /** This host's transfer of the image. It passes progress on to the hosts that are waiting for this one. */
-  transit: Transit;
+  transfer: Transfer;
   clock: Clock;
 }>;
 
@@ -43,8 +43,8 @@ export class ClusterSource implements ImageSource {
   readonly #holders = new Set<string>();
   readonly #failed = new Set<string>();
   /** Hosts that did not respond. */
-  readonly #silent = new Set<string>();
-  #registryRefusal: unknown;
+  readonly #unreachable = new Set<string>();
+  #registryError: unknown;
 
   constructor(deps: ClusterSourceDeps) {
     this.#deps = deps;
@@ -65,15 +65,15 @@ export class ClusterSource implements ImageSource {
       return await registry.top(signal);
     } catch (error) {
       signal.throwIfAborted();
-      this.#registryRefusal = error;
+      this.#registryError = error;
       let late = await this.#document(digest, (await finder?.search(digest, signal)) ?? [], signal);
       // Query the managers one at a time, because each of them searches all nodes.
       for (const manager of managers) {
         late ??= await this.#document(digest, [manager], signal, { searches: true });
       }
       if (late !== undefined) return late;
-      const away = sure.filter((holder) => this.#silent.has(holder));
-      throw away.length === 0 ? nobodyHas(error) : doNotAnswer(away, error);
+      const away = sure.filter((holder) => this.#unreachable.has(holder));
+      throw away.length === 0 ? noPeerError(error) : unreachableError(away, error);
     }
   }
 
@@ -84,21 +84,21 @@ export class ClusterSource implements ImageSource {
 
   async blob(digest: string, offset: number, signal: AbortSignal): Promise<BlobData> {
     const { clock, registry, neighbours } = this.#deps;
-    const untilMs = clock.monotonicMs() + AWAY_MS;
+    const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
     for (;;) {
       const found = await this.#fromHolders(digest, offset, signal);
       if (found !== undefined) return found;
       try {
-        if (this.#registryRefusal === undefined) return await registry.blob(digest, offset, signal);
+        if (this.#registryError === undefined) return await registry.blob(digest, offset, signal);
       } catch (error) {
         signal.throwIfAborted();
         if (this.#holders.size === 0) throw error;
-        this.#registryRefusal = error;
+        this.#registryError = error;
       }
       if (clock.monotonicMs() >= untilMs) {
-        throw doNotAnswer([...this.#holders], this.#registryRefusal);
+        throw unreachableError([...this.#holders], this.#registryError);
       }
-      await sleep(clock, AWAY_PAUSE_MS, signal);
+      await sleep(clock, UNREACHABLE_RETRY_MS, signal);
       this.#failed.clear();
       this.#located = (await neighbours.locate(signal)) ?? this.#located;
       for (const holder of this.#located?.holders ?? []) this.#holders.add(holder);
@@ -116,7 +116,11 @@ export class ClusterSource implements ImageSource {
       const address = queue.shift();
       if (address === undefined) return undefined;
       if (this.#failed.has(address)) continue;
-      const answer = await this.#askPatiently(address, { kind: 'blob', digest, offset }, signal);
+      const answer = await this.#requestWhileProgressing(
+        address,
+        { kind: 'blob', digest, offset },
+        signal,
+      );
       if (answer.kind === 'data') {
         const { from, data } = answer;
         return { from, data, giveUp: () => this.#failed.add(address) };
@@ -128,18 +132,18 @@ export class ClusterSource implements ImageSource {
   }
 
   /** Repeats a request for as long as the host's own transfer is making progress. */
-  async #askPatiently(
+  async #requestWhileProgressing(
     address: string,
-    what: Pick<PeerQuestion, 'kind' | 'digest' | 'offset'>,
+    what: Pick<PeerRequest, 'kind' | 'digest' | 'offset'>,
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
-    const { clock, transit } = this.#deps;
+  ): Promise<PeerResponse> {
+    const { clock, transfer } = this.#deps;
     let reachedBytes = -1;
     let newsMs = clock.monotonicMs();
     for (;;) {
-      const answer = await this.#ask(address, { ...what, waits: reachedBytes >= 0 }, signal);
+      const answer = await this.#request(address, { ...what, waits: reachedBytes >= 0 }, signal);
       if (answer.kind !== 'wait') return answer;
-      transit.othersReached(answer.reachedBytes);
+      transfer.othersReached(answer.reachedBytes);
       if (answer.reachedBytes > reachedBytes) {
         reachedBytes = answer.reachedBytes;
         newsMs = clock.monotonicMs();
@@ -152,13 +156,13 @@ export class ClusterSource implements ImageSource {
     const { clock, digest } = this.#deps;
     const beganMs = clock.monotonicMs();
     let hasBegun = false;
-    while (clock.monotonicMs() - beganMs < (hasBegun ? STALLED_MS : NOT_BEGUN_MS)) {
+    while (clock.monotonicMs() - beganMs < (hasBegun ? STALLED_MS : NOT_STARTED_MS)) {
       const question = { kind: 'document', digest, offset: 0, waits: true } as const;
-      const answer = await this.#ask(puller, question, signal);
+      const answer = await this.#request(puller, question, signal);
       if (answer.kind === 'data') return this.#read(puller, digest, answer);
       if (answer.kind === 'wait') hasBegun = true;
-      else if (hasBegun || this.#silent.has(puller)) return undefined;
-      else await sleep(clock, LOOK_AGAIN_MS, signal);
+      else if (hasBegun || this.#unreachable.has(puller)) return undefined;
+      else await sleep(clock, RELOCATE_MS, signal);
     }
     return undefined;
   }
@@ -175,7 +179,7 @@ export class ClusterSource implements ImageSource {
   ): Promise<FetchedManifest | undefined> {
     const question = { kind: 'document', digest, offset: 0, waits: false, searches } as const;
     const tries = [...new Set(peers)].map(async (address) => {
-      const answer = await this.#ask(address, question, signal);
+      const answer = await this.#request(address, question, signal);
       if (answer.kind === 'data') return this.#read(address, digest, answer);
       if (answer.kind !== 'elsewhere' || referrals === 0) return undefined;
       return this.#document(digest, answer.peers, signal, { referrals: referrals - 1 });
@@ -186,7 +190,7 @@ export class ClusterSource implements ImageSource {
   async #read(
     address: string,
     digest: string,
-    { data, sizeBytes }: Extract<PeerAnswer, { kind: 'data' }>,
+    { data, sizeBytes }: Extract<PeerResponse, { kind: 'data' }>,
   ): Promise<FetchedManifest | undefined> {
     if (sizeBytes > MAX_DOCUMENT_BYTES) return undefined;
     const chunks: Uint8Array[] = [];
@@ -199,7 +203,7 @@ export class ClusterSource implements ImageSource {
       }
     } catch (error) {
       if (!isShoalError(error, 'unavailable')) throw error;
-      this.#silent.add(address);
+      this.#unreachable.add(address);
       return undefined;
     }
     const bytes = Buffer.concat(chunks);
@@ -209,30 +213,30 @@ export class ClusterSource implements ImageSource {
   }
 
   /** Sends one request. A host that is unreachable or rejects the request is treated as not having the content. */
-  async #ask(
+  async #request(
     address: string,
-    what: Omit<PeerQuestion, 'failed' | 'searches'> & { searches?: boolean },
+    what: Omit<PeerRequest, 'failed' | 'searches'> & { searches?: boolean },
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerResponse> {
     const question = { searches: false, ...what, failed: [...this.#failed] };
     try {
       const { peers } = this.#deps.neighbours;
-      return await peers.ask(address, this.#located?.ticket ?? '', question, signal);
+      return await peers.request(address, this.#located?.ticket ?? '', question, signal);
     } catch (error) {
       signal.throwIfAborted();
       if (!isShoalError(error)) throw error;
-      this.#silent.add(address);
+      this.#unreachable.add(address);
       return { kind: 'none' };
     }
   }
 }
 
-function doNotAnswer(holders: readonly string[], cause: unknown): ShoalError {
+function unreachableError(holders: readonly string[], cause: unknown): ShoalError {
   const why = `the nodes that have the image are unreachable: ${holders.join(', ')}`;
   return new ShoalError('unavailable', why, { cause });
 }
 
-function nobodyHas(error: unknown): unknown {
+function noPeerError(error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const why = `no cluster node has the image, and the registry pull failed: ${messageOf(error)}`;
   return new ShoalError(error.code, why, { cause: error });

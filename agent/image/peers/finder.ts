@@ -1,22 +1,22 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { FoundImage } from '../found-image.ts';
-import { SharedWork } from '../shared-work.ts';
+import { SingleFlight } from '../single-flight.ts';
 import type { Finder, PeerSignature } from './types.ts';
 
 /** Number of hosts to query concurrently. */
-const WIDTH = 32;
+const CONCURRENCY = 32;
 /** How long to cache that no node has an image, so that many tasks do not trigger repeated searches. */
-const MISSING_FOR_MS = 60_000;
+const MISS_TTL_MS = 60_000;
 /**
  * How long to cache signatures. Many nodes that start an image at once share one search, but a newly signed image can
  * still run soon.
  */
-const SIGNATURES_FOR_MS = 10_000;
-const MAX_REMEMBERED = 1_024;
+const SIGNATURES_TTL_MS = 10_000;
+const MAX_CACHED = 1_024;
 const MAX_HOLDERS = 4;
 
-export type NodesImage = FoundImage & Readonly<{ address: string }>;
+export type NodeImage = FoundImage & Readonly<{ address: string }>;
 
 export type ImageFinderDeps = Readonly<{
   /** Returns the image server addresses of all other nodes. */
@@ -39,8 +39,8 @@ export type ImageFinderDeps = Readonly<{
 export class ImageFinder implements Finder {
   readonly #deps: ImageFinderDeps;
   readonly #known = new Map<string, Readonly<{ peers: readonly string[]; atMs: number }>>();
-  readonly #searches = new SharedWork<readonly string[]>();
-  readonly #signatures = new SharedWork<readonly PeerSignature[]>();
+  readonly #searches = new SingleFlight<readonly string[]>();
+  readonly #signatures = new SingleFlight<readonly PeerSignature[]>();
   readonly #signed = new Map<
     string,
     Readonly<{ signatures: readonly PeerSignature[]; atMs: number }>
@@ -58,12 +58,12 @@ export class ImageFinder implements Finder {
   async search(digest: string, signal: AbortSignal): Promise<readonly string[]> {
     const before = this.#known.get(digest);
     const nowMs = this.#deps.clock.monotonicMs();
-    if (before?.peers.length === 0 && nowMs - before.atMs < MISSING_FOR_MS) return [];
+    if (before?.peers.length === 0 && nowMs - before.atMs < MISS_TTL_MS) return [];
     return this.#searches.run(
       digest,
       async (shared) => {
         const found: string[] = [];
-        await this.#askAll(shared, async (address) => {
+        await this.#queryNodes(shared, async (address) => {
           if (found.length >= MAX_HOLDERS) return;
           if (await this.#deps.has(address, digest, shared)) found.push(address);
         });
@@ -78,9 +78,9 @@ export class ImageFinder implements Finder {
    * Returns the newest image that any node has under the name. Ties are broken by digest, so the result is
    * deterministic.
    */
-  async byName(name: string, signal: AbortSignal): Promise<NodesImage | undefined> {
-    const found: NodesImage[] = [];
-    await this.#askAll(signal, async (address) => {
+  async byName(name: string, signal: AbortSignal): Promise<NodeImage | undefined> {
+    const found: NodeImage[] = [];
+    await this.#queryNodes(signal, async (address) => {
       const image = await this.#deps.named(address, name, signal);
       if (image !== undefined) found.push({ ...image, address });
     });
@@ -98,12 +98,12 @@ export class ImageFinder implements Finder {
   async signatures(digest: string, signal: AbortSignal): Promise<readonly PeerSignature[]> {
     const before = this.#signed.get(digest);
     const nowMs = this.#deps.clock.monotonicMs();
-    if (before !== undefined && nowMs - before.atMs < SIGNATURES_FOR_MS) return before.signatures;
+    if (before !== undefined && nowMs - before.atMs < SIGNATURES_TTL_MS) return before.signatures;
     return this.#signatures.run(
       digest,
       async (shared) => {
         const found = new Map<string, PeerSignature>();
-        await this.#askAll(shared, async (address) => {
+        await this.#queryNodes(shared, async (address) => {
           const signatures = await this.#deps.signatures(address, digest, shared);
           for (const each of signatures) found.set(each.signature, each);
         });
@@ -116,9 +116,9 @@ export class ImageFinder implements Finder {
     );
   }
 
-  async #askAll(signal: AbortSignal, ask: (address: string) => Promise<void>): Promise<void> {
+  async #queryNodes(signal: AbortSignal, ask: (address: string) => Promise<void>): Promise<void> {
     await this.#turn.run(async () => {
-      const width = new Limiter(WIDTH);
+      const width = new Limiter(CONCURRENCY);
       const nodes = await this.#deps.nodes(signal);
       await Promise.all(nodes.map((address) => width.run(() => ask(address), signal)));
     }, signal);
@@ -134,7 +134,7 @@ function remember<T>(all: Map<string, T>, digest: string, value: T): void {
   all.delete(digest);
   all.set(digest, value);
   const [oldest] = all.keys();
-  if (all.size > MAX_REMEMBERED && oldest !== undefined) all.delete(oldest);
+  if (all.size > MAX_CACHED && oldest !== undefined) all.delete(oldest);
 }
 
 export function newest<T extends Pick<FoundImage, 'createdAt' | 'digest'>>(

@@ -2,7 +2,7 @@ import { isShoalError } from '../../../shared/errors.ts';
 import type { FoundImage } from '../found-image.ts';
 import type { ContentStore } from '../io/content.ts';
 import { isIndexDocument, parseManifest } from '../manifest.ts';
-import type { Transit, Transits } from '../transits.ts';
+import type { Transfer, Transfers } from '../transfers.ts';
 import type { SharedImages } from './types.ts';
 
 const MAX_CACHED = 256;
@@ -12,18 +12,18 @@ const MAX_CACHED = 256;
  */
 export class HostImages implements SharedImages {
   readonly #content: Pick<ContentStore, 'sizeOf' | 'read' | 'document'>;
-  readonly #transits: Transits;
+  readonly #transfers: Transfers;
   readonly named: (name: string) => Promise<FoundImage | undefined>;
   /** The digests that belong to each image, according to the manifests that were present at the last lookup. */
-  readonly #parts = new Map<string, ReadonlySet<string>>();
+  readonly #digestsByImage = new Map<string, ReadonlySet<string>>();
 
   constructor(
     content: Pick<ContentStore, 'sizeOf' | 'read' | 'document'>,
-    transits: Transits,
+    transfers: Transfers,
     named: (name: string) => Promise<FoundImage | undefined>,
   ) {
     this.#content = content;
-    this.#transits = transits;
+    this.#transfers = transfers;
     this.named = named;
   }
 
@@ -35,18 +35,19 @@ export class HostImages implements SharedImages {
     return this.#content.read(digest, signal, offset);
   }
 
-  transit(image: string): Transit | undefined {
-    return this.#transits.of(image);
+  transfer(image: string): Transfer | undefined {
+    return this.#transfers.of(image);
   }
 
   async #belongs(image: string, digest: string): Promise<boolean> {
-    if (image === digest || this.#parts.get(image)?.has(digest)) return true;
+    if (image === digest || this.#digestsByImage.get(image)?.has(digest)) return true;
     const parts = new Set<string>();
     await this.#collect(image, parts);
-    this.#parts.delete(image);
-    this.#parts.set(image, parts);
-    const [oldest] = this.#parts.keys();
-    if (this.#parts.size > MAX_CACHED && oldest !== undefined) this.#parts.delete(oldest);
+    this.#digestsByImage.delete(image);
+    this.#digestsByImage.set(image, parts);
+    const [oldest] = this.#digestsByImage.keys();
+    if (this.#digestsByImage.size > MAX_CACHED && oldest !== undefined)
+      this.#digestsByImage.delete(oldest);
     return parts.has(digest);
   }
 

@@ -31,7 +31,7 @@ export const WAIT_HEADER = 'x-shoal-wait';
 export const SEARCH_HEADER = 'x-shoal-search';
 
 export const MAX_PEERS = 16;
-export const MAX_ANSWER_BYTES = 65_536;
+export const MAX_RESPONSE_BYTES = 65_536;
 /** Maximum size of the signatures of one image. This fits thousands of typical signatures. */
 export const MAX_SIGNATURES_BYTES = 1_048_576;
 

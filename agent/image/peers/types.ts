@@ -1,8 +1,8 @@
 import type { FoundImage } from '../found-image.ts';
-import type { Transit } from '../transits.ts';
+import type { Transfer } from '../transfers.ts';
 
 /** A request for image content from one host to another. */
-export type PeerQuestion = Readonly<{
+export type PeerRequest = Readonly<{
   /** A document is a manifest or an index. Documents are small, so they are served directly to every requester. */
   kind: 'blob' | 'document';
   digest: string;
@@ -15,7 +15,7 @@ export type PeerQuestion = Readonly<{
   searches: boolean;
 }>;
 
-export type PeerAnswer =
+export type PeerResponse =
   | Readonly<{ kind: 'data'; from: number; sizeBytes: number; data: AsyncIterable<Uint8Array> }>
   /** The host is still receiving the image, and has received `reachedBytes` so far. */
   | Readonly<{ kind: 'wait'; reachedBytes: number }>
@@ -26,12 +26,12 @@ export type PeerAnswer =
  * Sends requests to the host at `address` (host:port). Throws ShoalError if it is unreachable or rejects the request.
  */
 export interface Peers {
-  ask(
+  request(
     address: string,
     ticket: string,
-    question: PeerQuestion,
+    question: PeerRequest,
     signal: AbortSignal,
-  ): Promise<PeerAnswer>;
+  ): Promise<PeerResponse>;
 }
 
 /** The locations of an image according to the managers. This is `ImageSources` with the ticket in its wire encoding. */
@@ -46,7 +46,7 @@ export type Located = Readonly<{
 export type PeerSignature = Readonly<{ payload: Uint8Array; signature: string }>;
 
 /** Access to the other hosts that may have one task's image. */
-export interface ImageNeighbours {
+export interface ImagePeers {
   readonly peers: Peers;
   /** Asks the managers where the image is. Undefined means that only the registry should be used. */
   locate(signal: AbortSignal): Promise<Located | undefined>;
@@ -69,7 +69,7 @@ export interface SharedImages {
   /** Returns the size of a blob if it is present and belongs to the image with the digest `image`. */
   sizeOf(image: string, digest: string): Promise<number | undefined>;
   read(digest: string, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  transit(image: string): Transit | undefined;
+  transfer(image: string): Transfer | undefined;
   /** Looks up an image by name or manifest digest, but not by image id. */
   named(name: string): Promise<FoundImage | undefined>;
 }

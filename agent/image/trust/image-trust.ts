@@ -5,7 +5,7 @@ import {
 } from '../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Image, RegistryAuth } from '../types.ts';
-import { holdsFor, type ImagePolicy, type ScanPolicy } from './policy.ts';
+import { appliesTo, type ImagePolicy, type ScanPolicy } from './policy.ts';
 import {
   checkSignature,
   MAX_SIGNATURES,
@@ -22,7 +22,7 @@ export type TrustDeps = Readonly<{
   isSignedBy(keyPem: string, payload: Uint8Array, signature: string): boolean;
   readKey(path: string): Promise<string>;
   /** Runs the policy's command. Throws with the reason if the command rejects the image or fails. */
-  ask(command: readonly string[], signal: AbortSignal): Promise<void>;
+  runCommand(command: readonly string[], signal: AbortSignal): Promise<void>;
   /** Throws an error that lists the image's known vulnerabilities or explains why the scan failed. */
   scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void>;
   /** Returns the current policies. `of` names the owner of a policy in error messages. */
@@ -44,7 +44,7 @@ export class ImageTrust implements ImageGate {
   ): Promise<Readonly<{ repository: string; signatures: readonly Signature[] }>> {
     const digest = image.targetDigest;
     const registries = registriesOf(image, name);
-    const found = [...(await this.#deps.local.of(digest))];
+    const found = [...(await this.#deps.local.load(digest))];
     for (const registry of registries) {
       found.push(...(await this.#deps.remote.read(registry, digest, auth, signal)).signatures);
     }
@@ -55,8 +55,8 @@ export class ImageTrust implements ImageGate {
   }
 
   /** Returns the locally stored signatures of an image, for serving to other nodes. */
-  kept(digest: string): Promise<readonly Signature[]> {
-    return this.#deps.local.of(digest);
+  localSignatures(digest: string): Promise<readonly Signature[]> {
+    return this.#deps.local.load(digest);
   }
 
   /**
@@ -70,7 +70,7 @@ export class ImageTrust implements ImageGate {
   ): Promise<string | undefined> {
     const digest = image.targetDigest;
     checkSignature(signature, digest);
-    const before = await this.#deps.local.of(digest);
+    const before = await this.#deps.local.load(digest);
     if (before.length >= MAX_SIGNATURES) {
       throw new ShoalError(
         'resource-exhausted',
@@ -92,7 +92,7 @@ export class ImageTrust implements ImageGate {
     const isGood = ({ payload, signature }: Signature) =>
       signedDigest(payload) === digest &&
       keys.some((key) => this.#deps.isSignedBy(key, payload, signature));
-    const local = await this.#deps.local.of(digest);
+    const local = await this.#deps.local.load(digest);
     if (local.some(isGood)) return;
     const reasons: string[] = [];
     let count = local.length;
@@ -124,10 +124,10 @@ export class ImageTrust implements ImageGate {
    * Caches the signatures of a newly pulled image if a policy may need them. The pull's credentials are no longer
    * available when a container is created.
    */
-  async learn({ image, name, auth }: Candidate, signal: AbortSignal): Promise<void> {
+  async cacheSignatures({ image, name, auth }: Candidate, signal: AbortSignal): Promise<void> {
     if (this.#deps.policies().every(({ policy }) => policy.signedBy.length === 0)) return;
     const digest = image.targetDigest;
-    const known = await this.#deps.local.of(digest);
+    const known = await this.#deps.local.load(digest);
     const found = new Map(known.map((each) => [each.signature, each]));
     for (const registry of registriesOf(image, name)) {
       // An unreachable registry is ignored here. The policy is enforced when a container is created.
@@ -144,8 +144,8 @@ export class ImageTrust implements ImageGate {
     const { image, name } = candidate;
     for (const { of, policy } of this.#deps.policies()) {
       try {
-        if (!holdsFor(policy, name, image)) continue;
-        await this.#judge(policy, candidate, signal);
+        if (!appliesTo(policy, name, image)) continue;
+        await this.#enforce(policy, candidate, signal);
       } catch (error) {
         signal.throwIfAborted();
         // Fail closed. Any error during verification rejects the image.
@@ -155,7 +155,7 @@ export class ImageTrust implements ImageGate {
     }
   }
 
-  async #judge(policy: ImagePolicy, candidate: Candidate, signal: AbortSignal): Promise<void> {
+  async #enforce(policy: ImagePolicy, candidate: Candidate, signal: AbortSignal): Promise<void> {
     const { signedBy, command, scan } = policy;
     if (signedBy.length === 0 && command.length === 0 && scan === undefined) {
       throw new ShoalError(
@@ -171,7 +171,10 @@ export class ImageTrust implements ImageGate {
     }
     if (scan !== undefined) await this.#deps.scan(candidate, scan, signal);
     if (command.length > 0) {
-      await this.#deps.ask([...command, candidate.name, candidate.image.targetDigest], signal);
+      await this.#deps.runCommand(
+        [...command, candidate.name, candidate.image.targetDigest],
+        signal,
+      );
     }
   }
 

@@ -42,7 +42,7 @@ export function clusterPolicy(
  * Reports whether a policy applies to an image. Every name of the image is checked, not only the requested one, so
  * retagging cannot bypass the policy. A policy also applies to an image without names.
  */
-export function holdsFor(policy: ImagePolicy, name: string, image: Image): boolean {
+export function appliesTo(policy: ImagePolicy, name: string, image: Image): boolean {
   if (policy.for.length === 0) return true;
   const repositories = [name, ...image.tags, ...image.repoDigests].flatMap(repositoryOf);
   if (repositories.length === 0) return true;

@@ -1,5 +1,5 @@
 import type { Reference } from '../../../shared/docker/reference.ts';
-import type { ImageNeighbours } from '../peers/types.ts';
+import type { ImagePeers } from '../peers/types.ts';
 import type { Image, RegistryAuth } from '../types.ts';
 import type { Signature } from './signature.ts';
 
@@ -28,7 +28,7 @@ export interface RemoteSignatures {
 
 /** Signatures stored on this host, keyed by image digest. */
 export interface LocalSignatures {
-  of(digest: string): Promise<readonly Signature[]>;
+  load(digest: string): Promise<readonly Signature[]>;
   save(digest: string, signatures: readonly Signature[]): Promise<void>;
 }
 
@@ -39,7 +39,7 @@ export type Candidate = Readonly<{
   /** Registry credentials, in addition to those configured on this host. */
   auth?: RegistryAuth | undefined;
   /** Set for tasks. Other nodes can have the signatures of an image that is not in any registry. */
-  neighbours?: Pick<ImageNeighbours, 'signatures'> | undefined;
+  neighbours?: Pick<ImagePeers, 'signatures'> | undefined;
 }>;
 
 /** The admission check that runs before every container is created. */

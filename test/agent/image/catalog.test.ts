@@ -7,7 +7,7 @@ import {
   planRemoval,
   savedNames,
 } from '../../../agent/image/catalog.ts';
-import { SharedWork } from '../../../agent/image/shared-work.ts';
+import { SingleFlight } from '../../../agent/image/single-flight.ts';
 
 const digest = (digit: string) => `sha256:${digit.repeat(64)}`;
 const named = (name: string, image: string, pulled = false): NamedImage => ({
@@ -125,7 +125,7 @@ test('by id: several repositories need force, use forbids it', (t) => {
 });
 
 test('one pull serves all who want the image, until the last has lost interest', async (t) => {
-  const work = new SharedWork<number>();
+  const work = new SingleFlight<number>();
   let runs = 0;
   let given: AbortSignal | undefined;
   const gate = Promise.withResolvers<number>();

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { isMadeHere } from '../../../agent/image/catalog.ts';
+import { isLocallyCreated } from '../../../agent/image/catalog.ts';
 import { ImageCollector } from '../../../agent/image/collector.ts';
 import type { LastUses } from '../../../agent/image/garbage.ts';
 import type { Image, ImageUser } from '../../../agent/image/types.ts';
@@ -96,9 +96,12 @@ test('an image is made here as long as one of its names is of no registry', (t) 
     imageId: digest,
     pulled: isPulled,
   });
-  t.false(isMadeHere(digest, [named('docker.io/library/web:1', true)]));
+  t.false(isLocallyCreated(digest, [named('docker.io/library/web:1', true)]));
   t.true(
-    isMadeHere(digest, [named('docker.io/library/web:1', true), named('docker.io/own/x:1', false)]),
+    isLocallyCreated(digest, [
+      named('docker.io/library/web:1', true),
+      named('docker.io/own/x:1', false),
+    ]),
   );
-  t.true(isMadeHere(digest, [named(`dangling@${digest}`, false)]));
+  t.true(isLocallyCreated(digest, [named(`dangling@${digest}`, false)]));
 });

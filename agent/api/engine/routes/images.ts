@@ -170,7 +170,7 @@ async function pull(
         onProgress: (line) => lines.offer(line),
         signal: call.signal,
       });
-      await deps.trust.learn({ image, name: reference, auth }, call.signal);
+      await deps.trust.cacheSignatures({ image, name: reference, auth }, call.signal);
       deps.events.publish({
         type: 'image',
         action: 'pull',

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ProxySettings } from '../../../host/http/proxy.ts';
-import { beginningOf, compressionOf, decompressed } from '../../../image/io/decompress.ts';
+import { compressionOf, decompressed, peek } from '../../../image/io/decompress.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { parseGitUrl } from '../git-url.ts';
 import type { Contexts, FetchedContext, RemoteContext } from '../types.ts';
@@ -12,10 +12,10 @@ import { contextPath } from './context-path.ts';
 import { fetchRepository } from './git.ts';
 
 /** Maximum size of a Dockerfile or ignore file. Real files are far smaller. */
-const MOST_TEXT_BYTES = 8 * 1024 * 1024;
+const MAX_TEXT_BYTES = 8 * 1024 * 1024;
 /** Fraction of the disk's space and inodes that must remain free. */
-const LEFT_SHARE = 0.02;
-const CHECK_ROOM_MS = 500;
+const MIN_FREE_RATIO = 0.02;
+const FREE_SPACE_CHECK_MS = 500;
 const TAR_HEADER_BYTES = 512;
 /** All files in a context are owned by root, regardless of their original owner. */
 const OWNER = '0:0';
@@ -58,7 +58,7 @@ export class FetchedContexts implements Contexts {
     return this.#fill(signal, async (folder, limited) => {
       const args = ['unpack', folder, '/', '-', OWNER];
       await this.#options.tool.feed(args, decompressed(tar), limited);
-      return new FolderContext(folder, folder);
+      return new DirectoryContext(folder, folder);
     });
   }
 
@@ -90,7 +90,7 @@ export class FetchedContexts implements Contexts {
         const message = `the repository has no directory "${source.folder}" at ${commit}`;
         throw new ShoalError('not-found', message);
       }
-      return new FolderContext(folder, chosen, `git:${commit}:${source.folder}`);
+      return new DirectoryContext(folder, chosen, `git:${commit}:${source.folder}`);
     });
   }
 
@@ -106,7 +106,7 @@ export class FetchedContexts implements Contexts {
     signal.throwIfAborted();
     const folder = await mkdtemp(join(this.#options.folder, 'context-'));
     const full = new AbortController();
-    const watch = this.#watchRoom(folder, full);
+    const watch = this.#watchFreeSpace(folder, full);
     try {
       return await fill(folder, AbortSignal.any([signal, full.signal]));
     } catch (error) {
@@ -117,20 +117,21 @@ export class FetchedContexts implements Contexts {
     }
   }
 
-  #watchRoom(folder: string, full: AbortController): { stop: () => void } {
+  #watchFreeSpace(folder: string, full: AbortController): { stop: () => void } {
     const { clock } = this.#options;
     let timer: Timer | undefined;
     let isOver = false;
     const check = async () => {
       const { blocks, bavail, files, ffree } = await statfs(folder);
-      const isFull = bavail < blocks * LEFT_SHARE || (files > 0 && ffree < files * LEFT_SHARE);
+      const isFull =
+        bavail < blocks * MIN_FREE_RATIO || (files > 0 && ffree < files * MIN_FREE_RATIO);
       if (isFull) {
         const message = `not enough disk space for the build context in ${this.#options.folder}`;
         full.abort(new ShoalError('resource-exhausted', message));
       } else if (!isOver) again();
     };
     const again = () => {
-      timer = clock.after(CHECK_ROOM_MS, () => {
+      timer = clock.after(FREE_SPACE_CHECK_MS, () => {
         check().catch((error: unknown) => full.abort(error));
       });
     };
@@ -144,7 +145,7 @@ export class FetchedContexts implements Contexts {
   }
 }
 
-class FolderContext implements FetchedContext {
+class DirectoryContext implements FetchedContext {
   readonly identity?: string;
   readonly #whole: string;
   readonly #folder: string;
@@ -165,7 +166,7 @@ class FolderContext implements FetchedContext {
     if (found === undefined) return undefined;
     const file = await stat(found);
     if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
-    if (file.size > MOST_TEXT_BYTES) throw tooLarge(path);
+    if (file.size > MAX_TEXT_BYTES) throw tooLarge(path);
     return readFile(found);
   }
 
@@ -185,7 +186,7 @@ async function removeTree(folder: string): Promise<void> {
 async function sniffed(
   source: AsyncIterable<Uint8Array>,
 ): Promise<{ isArchive: boolean; bytes: AsyncIterable<Uint8Array> }> {
-  const { head, rest } = await beginningOf(source, TAR_HEADER_BYTES);
+  const { head, rest } = await peek(source, TAR_HEADER_BYTES);
   // Every tar header contains NUL bytes, and text never does.
   return { isArchive: compressionOf(head) !== 'none' || head.includes(0), bytes: rest };
 }
@@ -195,13 +196,13 @@ async function textOf(bytes: AsyncIterable<Uint8Array>, url: string): Promise<Ui
   let size = 0;
   for await (const chunk of bytes) {
     size += chunk.length;
-    if (size > MOST_TEXT_BYTES) throw tooLarge(url);
+    if (size > MAX_TEXT_BYTES) throw tooLarge(url);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
 }
 
 function tooLarge(name: string): ShoalError {
-  const message = `${name} exceeds the maximum size of ${MOST_TEXT_BYTES} bytes`;
+  const message = `${name} exceeds the maximum size of ${MAX_TEXT_BYTES} bytes`;
   return new ShoalError('invalid-argument', message);
 }

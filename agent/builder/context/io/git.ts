@@ -7,7 +7,7 @@ import type { ClientSecrets } from '../../types.ts';
 import { type GitAccess, gitAccess } from '../git-access.ts';
 import type { GitSource } from '../git-url.ts';
 
-const MOST_TEXT_CHARS = 4_000;
+const MAX_TEXT_CHARS = 4_000;
 
 /** Disables hooks, helpers and prompts that the repository or the host's Git configuration could trigger. */
 const SETTINGS = [
@@ -116,14 +116,14 @@ function run(
     let output = '';
     let complaint = '';
     child.stdout.on('data', (chunk) => {
-      if (output.length < MOST_TEXT_CHARS) output += chunk;
+      if (output.length < MAX_TEXT_CHARS) output += chunk;
     });
     child.stderr.on('data', (chunk) => {
-      if (complaint.length < MOST_TEXT_CHARS) complaint += chunk;
+      if (complaint.length < MAX_TEXT_CHARS) complaint += chunk;
     });
     child.once('error', (error: NodeJS.ErrnoException) => {
       signal.removeEventListener('abort', stop);
-      reject(error.code === 'ENOENT' ? missing() : error);
+      reject(error.code === 'ENOENT' ? gitNotInstalled() : error);
     });
     child.once('close', (code) => {
       signal.removeEventListener('abort', stop);
@@ -142,7 +142,7 @@ function failure(verb: string, complaint: string, code: number | null): ShoalErr
   return new ShoalError('unavailable', `cannot fetch the repository: git ${verb}: ${said}${hint}`);
 }
 
-function missing(): ShoalError {
+function gitNotInstalled(): ShoalError {
   return new ShoalError(
     'unimplemented',
     'git is not installed on this host: install the git package',

@@ -16,7 +16,7 @@ import { PATTERNS } from '../readers.ts';
 import { type SpdxDocument, spdxDocument } from '../spdx.ts';
 
 /** Maximum size of a file. It is large because rpm stores all packages in one database file. */
-const MOST_FILE_BYTES = 64 << 20;
+const MAX_FILE_BYTES = 64 << 20;
 
 export type ImagePackagesOptions = Readonly<{
   client: ContainerdClient;
@@ -34,7 +34,7 @@ export class ImagePackages {
   readonly #options: ImagePackagesOptions;
   readonly #content: ContentStore;
   /** Reads one image at a time, because each can use a hundred megabytes of memory. */
-  readonly #turns = new Limiter(1);
+  readonly #queue = new Limiter(1);
 
   constructor(options: ImagePackagesOptions) {
     this.#options = options;
@@ -43,7 +43,7 @@ export class ImagePackages {
 
   /** Returns the SBOM of an image. `name` is the reference as the user typed it. */
   async document(image: Unpacked, name: string, signal: AbortSignal): Promise<SpdxDocument> {
-    const inventory = await this.#turns.run(() => this.#inventory(image, signal), signal);
+    const inventory = await this.#queue.run(() => this.#inventory(image, signal), signal);
     const createdAtMs = this.#options.clock.now();
     return spdxDocument({ name, imageId: image.id, createdAtMs, uuid: randomUUID() }, inventory);
   }
@@ -68,10 +68,10 @@ export class ImagePackages {
         });
       try {
         const mounted = mounts.flatMap((mount) => toolMount(mount, folder));
-        const args = [...within(mounted), 'find', folder, `${MOST_FILE_BYTES}`];
+        const args = [...within(mounted), 'find', folder, `${MAX_FILE_BYTES}`];
         const patterns = PATTERNS.map((pattern) => `${pattern}\0`).join('');
         const { output } = tool.start(args, signal, patterns);
-        return await inventoryOf(foundFiles(output, MOST_FILE_BYTES));
+        return await inventoryOf(foundFiles(output, MAX_FILE_BYTES));
       } finally {
         await client.call(SnapshotsService.remove, { snapshotter, key });
       }

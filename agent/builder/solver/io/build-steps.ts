@@ -20,9 +20,9 @@ import type { BuildRequest, ContextFiles } from '../../types.ts';
 import { CommandFailedError } from '../command-failed.ts';
 import { importKey } from '../imported-steps.ts';
 import { type StepKey, stepKey } from '../keys.ts';
-import { fitsName, hasWildcards } from '../name-pattern.ts';
+import { hasWildcards, matchesName } from '../name-pattern.ts';
 import { ownerIds } from '../owner.ts';
-import { Recent } from '../recent.ts';
+import { RecentCache } from '../recent-cache.ts';
 import { networkOf } from '../run-config.ts';
 import type { Steps } from '../solver.ts';
 import type { StepCache } from '../step-cache.ts';
@@ -36,10 +36,10 @@ import {
 } from '../types.ts';
 import { emptyDirectory } from './empty-directory.ts';
 import type { ImageLayers } from './image-layers.ts';
-import type { Choice, CopyOptions, LayerFiles, Root } from './layer-files.ts';
+import type { CopyOptions, FileSelection, LayerFiles, Root } from './layer-files.ts';
 import type { RemoteSources } from './remote-files.ts';
 import { type BuildSnapshots, type Draft, isChain } from './snapshots.ts';
-import type { StepMountMaker } from './step-mounts.ts';
+import type { StepMounter } from './step-mounts.ts';
 import type { StepRuntime } from './step-runtime.ts';
 import { isTarFile } from './tar-file.ts';
 
@@ -49,7 +49,7 @@ export type BuildStepsDeps = Readonly<{
   files: LayerFiles;
   layers: ImageLayers;
   runtime: StepRuntime;
-  mounts: StepMountMaker;
+  mounts: StepMounter;
   remote: RemoteSources;
   /** On-disk directory for the exclusive use of this object. */
   folder: string;
@@ -58,18 +58,18 @@ export type BuildStepsDeps = Readonly<{
 
 type Inputs = Omit<StepWork, 'onOutput'>;
 /** Creates the layer of a draft whose files are complete. Further calls do nothing. */
-type Seal = () => Promise<void>;
+type CreateLayer = () => Promise<void>;
 type FileSource = Extract<CopySource, { kind: 'files' }>;
 
 /** Owner of files copied from a context. The client's user ids have no meaning in the image. */
 const ROOT_OWNER = '0:0';
-const MOST_DIGESTS = 1_000;
+const MAX_DIGESTS = 1_000;
 
 /** Executes build steps, each in its own snapshot. */
 export class BuildSteps implements Steps {
   readonly #deps: BuildStepsDeps;
   /** Cached digests of COPY sources. */
-  readonly #digests = new Recent<string>(MOST_DIGESTS);
+  readonly #digests = new RecentCache<string>(MAX_DIGESTS);
 
   constructor(deps: BuildStepsDeps) {
     this.#deps = deps;
@@ -110,10 +110,12 @@ export class BuildSteps implements Steps {
   }
 
   async run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
-    if (step.work.kind === 'copy' && standsAlone(step.work) && work.base.snapshot !== '') {
+    if (step.work.kind === 'copy' && isIndependentOfBase(step.work) && work.base.snapshot !== '') {
       return this.#runLinked(step, key, work);
     }
-    return this.#make(step, key, work, (draft, seal) => this.#work(step, draft, work, seal));
+    return this.#createSnapshot(step, key, work, (draft, seal) =>
+      this.#work(step, draft, work, seal),
+    );
   }
 
   /**
@@ -126,8 +128,8 @@ export class BuildSteps implements Steps {
     const ownKey = await this.key(step, alone);
     const own =
       (!step.ignoresCache && cache.find(ownKey.text)) || (await this.run(step, ownKey, alone));
-    const [from = ''] = await snapshots.folders(own.snapshot);
-    return this.#make(step, key, work, ({ folders: [to = ''] }) =>
+    const [from = ''] = await snapshots.directories(own.snapshot);
+    return this.#createSnapshot(step, key, work, ({ folders: [to = ''] }) =>
       files.clone(from, to, work.signal),
     );
   }
@@ -136,19 +138,19 @@ export class BuildSteps implements Steps {
    * Creates the snapshot of a step and adds it to the cache. Snapshots cannot be renamed, so one that will become a
    * layer is committed under its chain ID immediately, which saves a copy.
    */
-  async #make(
+  async #createSnapshot(
     step: Step,
     { text, inputs }: StepKey,
     { base, isLayer, signal }: StepWork,
-    fill: (draft: Draft, seal: Seal) => Promise<void>,
+    fill: (draft: Draft, seal: CreateLayer) => Promise<void>,
   ): Promise<Files> {
     const { snapshots, layers, cache, random } = this.#deps;
-    let sealed: Awaited<ReturnType<ImageLayers['seal']>> | undefined;
-    const snapshot = await snapshots.make(base.snapshot, async (draft) => {
+    let sealed: Awaited<ReturnType<ImageLayers['createLayer']>> | undefined;
+    const snapshot = await snapshots.create(base.snapshot, async (draft) => {
       const seal = async () => {
         signal.throwIfAborted();
         if (isLayer && isChain(base.snapshot))
-          sealed ??= await layers.seal(draft, base.snapshot, signal);
+          sealed ??= await layers.createLayer(draft, base.snapshot, signal);
       };
       await fill(draft, seal);
       await seal();
@@ -236,17 +238,22 @@ export class BuildSteps implements Steps {
   async #rootOf(from: FilesFrom, paths: readonly string[], work: Inputs): Promise<Root> {
     const source = await work.sources(from);
     if (source.kind === 'files') {
-      return { layers: await this.#deps.snapshots.folders(source.files.snapshot) };
+      return { layers: await this.#deps.snapshots.directories(source.files.snapshot) };
     }
     return { folder: await contextFiles(source.name, work.request).folder(paths, work.signal) };
   }
 
-  async #work({ work: step }: Step, draft: Draft, work: StepWork, seal: Seal): Promise<void> {
+  async #work(
+    { work: step }: Step,
+    draft: Draft,
+    work: StepWork,
+    seal: CreateLayer,
+  ): Promise<void> {
     const { files } = this.#deps;
     switch (step.kind) {
       case 'folder': {
         const owner = ownerIds(step.user, readUserFiles(draft.folders));
-        await files.makeFolder(draft, step.path, owner || ROOT_OWNER, work.signal);
+        await files.makeDirectory(draft, step.path, owner || ROOT_OWNER, work.signal);
         return;
       }
       case 'copy':
@@ -281,7 +288,7 @@ export class BuildSteps implements Steps {
     source: CopySource,
     draft: Draft,
     work: StepWork,
-    seal: Seal | undefined,
+    seal: CreateLayer | undefined,
   ): Promise<void> {
     const { files, folder } = this.#deps;
     const isOfContext = source.kind !== 'files' || source.from.kind === 'context';
@@ -321,7 +328,7 @@ export class BuildSteps implements Steps {
    */
   async #unpack(
     folder: string,
-    choice: Choice,
+    choice: FileSelection,
     draft: Draft,
     { target, owner, mode }: CopyOptions,
     signal: AbortSignal,
@@ -351,7 +358,7 @@ export class BuildSteps implements Steps {
           });
         continue;
       }
-      await files.makeFolder(draft, target, options.owner, signal);
+      await files.makeDirectory(draft, target, options.owner, signal);
       const tar = decompressed(createReadStream(join(folder, place)));
       await files.unpack(tar, draft, { target, owner }, signal);
     }
@@ -362,7 +369,7 @@ export class BuildSteps implements Steps {
  * Reports whether a `COPY --link` can be built without its base. Resolving owner names requires the base. BuildKit does
  * not link with `--chmod` either, and the destination can then contain symlinks.
  */
-function standsAlone({ isLinked, owner, mode }: CopyStep): boolean {
+function isIndependentOfBase({ isLinked, owner, mode }: CopyStep): boolean {
   return isLinked && mode === '' && /^[\d:]*$/.test(owner);
 }
 
@@ -380,7 +387,7 @@ function namesBy(folder: string, pattern: string): readonly string[] {
       if (!hasWildcards(part)) return [join(above, part)];
       const place = above === '' ? '' : placeIn([folder], above);
       if (place === undefined || !statSync(join(folder, place)).isDirectory()) return [];
-      const names = readdirSync(join(folder, place)).filter((name) => fitsName(name, part));
+      const names = readdirSync(join(folder, place)).filter((name) => matchesName(name, part));
       return names.sort().map((name) => join(above, name));
     });
   }
@@ -392,7 +399,7 @@ function literal(path: string): string {
   return path.replace(/[*?[\\]/g, '\\$&');
 }
 
-function choiceOf(step: CopyStep, source: FileSource, request: BuildRequest): Choice {
+function choiceOf(step: CopyStep, source: FileSource, request: BuildRequest): FileSelection {
   const { from, pattern, parentsBelow = '' } = source;
   const { keepParents, exclude } = step;
   const isBelow = parentsBelow !== '' && pattern.startsWith(`${parentsBelow}/`);

@@ -7,7 +7,7 @@ import { parseJson } from '../../../../shared/json-fields.ts';
 import { isNumber, isString, objectWith, optional } from '../../../../shared/json-shape.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
-import type { KeptResult } from '../cache-table.ts';
+import type { CacheEntry } from '../cache-table.ts';
 
 const RESULT = objectWith({
   key: isString,
@@ -26,30 +26,30 @@ const RESULT = objectWith({
 
 /** Records of the build cache, one small file each. They are written in the background, so that no step waits for them. */
 export class CacheFiles {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #log: Log;
   readonly #writes = new Limiter(1);
   /** The latest unwritten change for each key. Undefined means a removal. */
-  readonly #pending = new Map<string, KeptResult | undefined>();
+  readonly #pending = new Map<string, CacheEntry | undefined>();
 
   constructor(folder: string, log: Log) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#log = log;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
   /** Returns all records. Corrupt records are deleted, so their steps run again. */
-  read(): readonly KeptResult[] {
-    return readdirSync(this.#folder).flatMap((name) => {
-      const path = join(this.#folder, name);
+  read(): readonly CacheEntry[] {
+    return readdirSync(this.#directory).flatMap((name) => {
+      const path = join(this.#directory, name);
       const result = isTemporaryFile(name) ? undefined : parseJson(readFileSync(path, 'utf8'));
-      if (RESULT(result)) return [result as KeptResult];
+      if (RESULT(result)) return [result as CacheEntry];
       rmSync(path, { force: true });
       return [];
     });
   }
 
-  write(result: KeptResult): void {
+  write(result: CacheEntry): void {
     this.#queue(result.key, result);
   }
 
@@ -62,11 +62,11 @@ export class CacheFiles {
     return this.#writes.run(async () => undefined);
   }
 
-  #queue(key: string, result: KeptResult | undefined): void {
+  #queue(key: string, result: CacheEntry | undefined): void {
     const isQueued = this.#pending.has(key);
     this.#pending.set(key, result);
     if (isQueued) return;
-    const path = join(this.#folder, key.replace(/^sha256:/, ''));
+    const path = join(this.#directory, key.replace(/^sha256:/, ''));
     this.#writes
       .run(() => {
         const latest = this.#pending.get(key);

@@ -6,13 +6,13 @@ import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts
 import type { ContentStore } from '../../../image/io/content.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import { type Descriptor, OCI_LAYER } from '../../../image/manifest.ts';
-import type { KeptResult } from '../cache-table.ts';
+import type { CacheEntry } from '../cache-table.ts';
 import type { StepCache } from '../step-cache.ts';
 import type { LayerFiles } from './layer-files.ts';
 import { type BuildSnapshots, type Draft, viewOf } from './snapshots.ts';
 
-type Layer = NonNullable<KeptResult['layer']>;
-type Layered = KeptResult & Required<Pick<KeptResult, 'layer'>>;
+type Layer = NonNullable<CacheEntry['layer']>;
+type Layered = CacheEntry & Required<Pick<CacheEntry, 'layer'>>;
 
 /** The deadline is long because a diff reads both file systems in full. */
 const DIFF_DEADLINE_MS = 1_800_000;
@@ -42,12 +42,12 @@ export class ImageLayers {
   }
 
   /** Returns the cache entry with its layer, creating the layer if necessary. */
-  async blobOf(result: KeptResult, signal: AbortSignal): Promise<Layered> {
+  async blobOf(result: CacheEntry, signal: AbortSignal): Promise<Layered> {
     const { layer } = result;
     if (layer !== undefined && (await this.#content.hasIntact(layer.digest))) {
       return { ...result, layer };
     }
-    const [folder = ''] = await this.#snapshots.folders(result.snapshot);
+    const [folder = ''] = await this.#snapshots.directories(result.snapshot);
     return { ...result, layer: await this.#layerOf(folder, signal) };
   }
 
@@ -55,7 +55,7 @@ export class ImageLayers {
    * Creates the layer of a finished draft on top of the chain `below`. Also returns the chain ID, under which the draft
    * must be committed for containers to find it.
    */
-  async seal(
+  async createLayer(
     draft: Draft,
     below: string,
     signal: AbortSignal,
@@ -82,8 +82,12 @@ export class ImageLayers {
    * Creates the step's layer with timestamps clamped to `latestMs`. The blob is kept while builds are running or an
    * image uses it.
    */
-  async dated({ snapshot }: KeptResult, latestMs: number, signal: AbortSignal): Promise<Layer> {
-    const [folder = ''] = await this.#snapshots.folders(snapshot);
+  async createClampedLayer(
+    { snapshot }: CacheEntry,
+    latestMs: number,
+    signal: AbortSignal,
+  ): Promise<Layer> {
+    const [folder = ''] = await this.#snapshots.directories(snapshot);
     const layer = await this.#packed(folder, signal, latestMs);
     await this.#cache.needBlob(layer.digest);
     return layer;
@@ -112,8 +116,8 @@ export class ImageLayers {
   /** Creates one layer with all differences between the snapshots `below` and `top`. Reads both in full. */
   async between(below: string, top: string, signal: AbortSignal): Promise<Descriptor> {
     const [left, right] = [
-      await this.#snapshots.folders(below),
-      await this.#snapshots.folders(top),
+      await this.#snapshots.directories(below),
+      await this.#snapshots.directories(top),
     ];
     const layer = await this.#diff(
       left.length === 0 ? [] : [viewOf(left)],
@@ -153,13 +157,13 @@ export class ImageLayers {
   }
 
   async #clone(
-    result: KeptResult,
+    result: CacheEntry,
     below: string,
     name: string,
     signal: AbortSignal,
   ): Promise<void> {
-    const [from = ''] = await this.#snapshots.folders(result.snapshot);
-    await this.#snapshots.make(below, async ({ folders: [to = ''] }) => {
+    const [from = ''] = await this.#snapshots.directories(result.snapshot);
+    await this.#snapshots.create(below, async ({ folders: [to = ''] }) => {
       await this.#files.clone(from, to, signal);
       return name;
     });

@@ -8,7 +8,7 @@ import { type Draft, toolMount, viewOf } from './snapshots.ts';
 export type Root = Readonly<{ folder: string }> | Readonly<{ layers: readonly string[] }>;
 
 /** Selects the files to copy. The patterns use Dockerfile syntax. */
-export type Choice = Readonly<{
+export type FileSelection = Readonly<{
   patterns: readonly string[];
   keepParents: boolean;
   /** Patterns from a .dockerignore file, relative to the root. */
@@ -45,7 +45,12 @@ export class LayerFiles {
    * Returns a digest of the paths, modes and contents of the selected files. It also covers their owners unless `owner`
    * overrides them.
    */
-  async digest(root: Root, choice: Choice, owner: string, signal: AbortSignal): Promise<string> {
+  async digest(
+    root: Root,
+    choice: FileSelection,
+    owner: string,
+    signal: AbortSignal,
+  ): Promise<string> {
     const { mounts, path } = this.#from(root);
     const args = [...within(mounts), 'copy', path, '', '/', owner, ''];
     const hash = createHash('sha256');
@@ -60,7 +65,7 @@ export class LayerFiles {
    */
   async copy(
     root: Root,
-    choice: Choice,
+    choice: FileSelection,
     draft: Draft,
     options: CopyOptions,
     signal: AbortSignal,
@@ -75,7 +80,12 @@ export class LayerFiles {
   }
 
   /** Creates a directory and any missing parents. `owner` is `UID:GID`. */
-  async makeFolder(draft: Draft, path: string, owner: string, signal: AbortSignal): Promise<void> {
+  async makeDirectory(
+    draft: Draft,
+    path: string,
+    owner: string,
+    signal: AbortSignal,
+  ): Promise<void> {
     await this.#tool.read(
       [...within(this.#into(draft)), 'folder', this.#target, path, owner],
       signal,
@@ -105,7 +115,7 @@ export class LayerFiles {
     latestMs?: number,
   ): AsyncGenerator<Uint8Array, void, void> {
     const latest = latestMs === undefined ? [] : [`${Math.floor(latestMs / 1000)}`];
-    return inLargeParts(this.#tool.start(['layer', folder, ...latest], signal).output);
+    return coalesceChunks(this.#tool.start(['layer', folder, ...latest], signal).output);
   }
 
   /** Copies a layer directory into an empty one. */
@@ -127,18 +137,18 @@ export class LayerFiles {
  * Coalesces the stream into large chunks. The receiver acknowledges every chunk, and a pipe would yield 16 times as
  * many. Each chunk is valid only until the next one is requested.
  */
-async function* inLargeParts(
+async function* coalesceChunks(
   source: AsyncGenerator<Uint8Array, void, void>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const part = Buffer.allocUnsafe(PART_BYTES);
+  const part = Buffer.allocUnsafe(CHUNK_BYTES);
   let used = 0;
   for await (const chunk of source) {
     for (let at = 0; at < chunk.length; ) {
-      const bytes = Math.min(chunk.length - at, PART_BYTES - used);
+      const bytes = Math.min(chunk.length - at, CHUNK_BYTES - used);
       part.set(chunk.subarray(at, at + bytes), used);
       used += bytes;
       at += bytes;
-      if (used < PART_BYTES) continue;
+      if (used < CHUNK_BYTES) continue;
       yield part;
       used = 0;
     }
@@ -146,7 +156,7 @@ async function* inLargeParts(
   if (used > 0) yield part.subarray(0, used);
 }
 
-const PART_BYTES = 1 << 20;
+const CHUNK_BYTES = 1 << 20;
 const MOUNT_ARGS = 5;
 
 /** Returns the arguments that make the file tool set up these mounts before it runs its command. */
@@ -154,7 +164,7 @@ export function within(mounts: readonly string[]): readonly string[] {
   return ['in', `${mounts.length / MOUNT_ARGS}`, ...mounts];
 }
 
-function listOf({ patterns, keepParents, ignore, exclude }: Choice): string {
+function listOf({ patterns, keepParents, ignore, exclude }: FileSelection): string {
   const lines = [
     ...ignore.map((pattern) => `g${pattern}`),
     ...exclude.map((pattern) => `x${pattern}`),

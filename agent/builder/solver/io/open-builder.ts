@@ -17,17 +17,17 @@ import type { ImageGate } from '../../../image/trust/types.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
 import { EngineBuilder } from '../builder.ts';
 import type { BuiltIndexDeps } from '../built-index.ts';
-import { Recent } from '../recent.ts';
+import { RecentCache } from '../recent-cache.ts';
 import { StepCache } from '../step-cache.ts';
-import { BuildMark } from './build-mark.ts';
+import { BuildMarker } from './build-marker.ts';
 import { BuildSteps } from './build-steps.ts';
 import { CacheFiles } from './cache-files.ts';
-import { CacheFolders } from './cache-folders.ts';
+import { CacheMounts } from './cache-mounts.ts';
 import { ImageLayers } from './image-layers.ts';
 import { LayerFiles } from './layer-files.ts';
 import { RemoteSources } from './remote-files.ts';
 import { BuildSnapshots } from './snapshots.ts';
-import { StepMountMaker } from './step-mounts.ts';
+import { StepMounter } from './step-mounts.ts';
 import { StepRuntime, type StepRuntimeOptions } from './step-runtime.ts';
 
 export type BuilderOptions = Readonly<{
@@ -56,8 +56,8 @@ export type BuilderOptions = Readonly<{
 }>;
 
 const STEPS_PER_CORE = 2;
-const MOST_CONFIGS = 16;
-const CACHE_PART = 0.1;
+const MAX_CONFIGS = 16;
+const CACHE_DISK_RATIO = 0.1;
 
 /** Assembles a builder. The builder does no work until it is first used. */
 export function openBuilder(options: BuilderOptions): EngineBuilder {
@@ -73,9 +73,9 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   const tool = new FileTool(options.toolPath);
   const files = new LayerFiles(tool, join(runDir, 'mounts'));
   const layers = new ImageLayers({ client, content, snapshots, files, cache });
-  const folders = new CacheFolders(join(stateDir, 'folders'), cache);
+  const folders = new CacheMounts(join(stateDir, 'folders'), cache);
   const runtime = new StepRuntime({ ...options, runDir, stateDir });
-  const mounts = new StepMountMaker(folders, files, join(stateDir, 'written'));
+  const mounts = new StepMounter(folders, files, join(stateDir, 'written'));
   const remote = new RemoteSources(join(stateDir, 'remote'), options.images, options.proxies);
   const diskBytes = () => {
     const { blocks, bsize } = statfsSync(stateDir);
@@ -98,18 +98,18 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     roots: new RestingRoots(join(runDir, 'roots'), tool),
     remote,
     runtime,
-    mark: new BuildMark(join(stateDir, 'building')),
+    mark: new BuildMarker(join(stateDir, 'building')),
     snapshots,
     cache,
     folders,
     content,
-    configs: new Recent(MOST_CONFIGS),
+    configs: new RecentCache(MAX_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
     limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
     diskFreeBytes: () => {
       const { bavail, bsize } = statfsSync(stateDir);
       return bavail * bsize;
     },
-    mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_PART,
+    mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_DISK_RATIO,
   });
 }

@@ -30,24 +30,24 @@ type Downloads = Pick<ContainerdImages, 'downloadChanged'>;
 type Found = Readonly<{ digest: string; files?: RemoteFiles }>;
 
 const SHA256 = /^sha256:[0-9a-f]{64}$/;
-const NAMELESS = 'download';
-const MOST_KNOWN = 1_000;
+const DEFAULT_FILE_NAME = 'download';
+const MAX_CACHED_URLS = 1_000;
 
 /**
  * Fetches the URL and Git sources of ADD, once per build. A file that has not changed since an earlier build is
  * downloaded only if a step needs it.
  */
 export class RemoteSources {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #downloads: Downloads;
   readonly #proxies: ProxySettings;
   readonly #found = new WeakMap<object, Map<string, Promise<Found>>>();
   /** The last known version and digest of each URL, with the most recently used entry last. */
-  readonly #known = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
+  readonly #versions = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
 
   /** `folder` is an on-disk directory for the exclusive use of this object. */
   constructor(folder: string, downloads: Downloads, proxies: ProxySettings) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#downloads = downloads;
     this.#proxies = proxies;
     emptyDirectory(folder);
@@ -58,11 +58,11 @@ export class RemoteSources {
    * checksum mismatch.
    */
   async digest(source: RemoteSource, build: Build, signal: AbortSignal): Promise<string> {
-    return (await this.#look(source, build, signal)).digest;
+    return (await this.#resolve(source, build, signal)).digest;
   }
 
   async get(source: RemoteSource, build: Build, signal: AbortSignal): Promise<RemoteFiles> {
-    const { digest, files } = await this.#look(source, build, signal);
+    const { digest, files } = await this.#resolve(source, build, signal);
     if (files !== undefined) return files;
     if (source.kind === 'git')
       throw new ShoalError('internal', `the checkout of ${source.url} is missing`);
@@ -73,7 +73,7 @@ export class RemoteSources {
     throw new ShoalError('unavailable', `${source.url} changed during the build: retry the build`);
   }
 
-  async endOf(build: object): Promise<void> {
+  async releaseBuild(build: object): Promise<void> {
     for (const fetching of this.#found.get(build)?.values() ?? []) {
       const files = (await fetching.catch(() => undefined))?.files;
       if (files !== undefined) await rm(files.folder, { recursive: true, force: true });
@@ -81,10 +81,10 @@ export class RemoteSources {
     this.#found.delete(build);
   }
 
-  #look(source: RemoteSource, build: Build, signal: AbortSignal): Promise<Found> {
+  #resolve(source: RemoteSource, build: Build, signal: AbortSignal): Promise<Found> {
     return this.#once(build, JSON.stringify(source), (folder) => {
       if (source.kind === 'git') return this.#repository(source, build, folder, signal);
-      return this.#file(source, this.#known.get(source.url)?.version ?? {}, folder, signal);
+      return this.#file(source, this.#versions.get(source.url)?.version ?? {}, folder, signal);
     });
   }
 
@@ -97,7 +97,7 @@ export class RemoteSources {
   }
 
   async #fetch(fetch: (folder: string) => Promise<Found>): Promise<Found> {
-    const folder = mkdtempSync(join(this.#folder, 'remote-'));
+    const folder = mkdtempSync(join(this.#directory, 'remote-'));
     let found: Found | undefined;
     try {
       found = await fetch(folder);
@@ -147,7 +147,7 @@ export class RemoteSources {
     const pattern = nameOf(url);
     const digest =
       found === undefined
-        ? (this.#known.get(url)?.digest ?? '')
+        ? (this.#versions.get(url)?.digest ?? '')
         : await store(found, join(folder, pattern), signal);
     if (checksum !== '' && checksum !== digest) throw mismatch(url, checksum, digest);
     this.#remember(url, found?.version ?? version, digest);
@@ -156,10 +156,11 @@ export class RemoteSources {
   }
 
   #remember(url: string, version: UrlVersion, digest: string): void {
-    this.#known.delete(url);
-    this.#known.set(url, { version, digest });
-    const [oldest] = this.#known.keys();
-    if (this.#known.size > MOST_KNOWN && oldest !== undefined) this.#known.delete(oldest);
+    this.#versions.delete(url);
+    this.#versions.set(url, { version, digest });
+    const [oldest] = this.#versions.keys();
+    if (this.#versions.size > MAX_CACHED_URLS && oldest !== undefined)
+      this.#versions.delete(oldest);
   }
 }
 
@@ -184,7 +185,9 @@ async function store(
 
 function nameOf(url: string): string {
   const name = basename(decoded(new URL(url).pathname));
-  return name === '' || name === '.' || name === '..' || name.includes('\0') ? NAMELESS : name;
+  return name === '' || name === '.' || name === '..' || name.includes('\0')
+    ? DEFAULT_FILE_NAME
+    : name;
 }
 
 function mismatch(url: string, wanted: string, found: string): ShoalError {

@@ -13,7 +13,7 @@ const LEASE = 'shoal-build-cache';
 const STORING = 'shoal-build-';
 const WORK = 'shoal-build-work-';
 const DONE = 'shoal-build-step-';
-const MOST_KNOWN = 512;
+const MAX_CACHED = 512;
 
 /** An active (writable) snapshot. */
 export type Draft = Readonly<{
@@ -28,7 +28,7 @@ export class BuildSnapshots {
   readonly snapshotter: string;
   readonly lease = LEASE;
   readonly #client: ContainerdClient;
-  readonly #folders = new Map<string, readonly string[]>();
+  readonly #cachedDirectories = new Map<string, readonly string[]>();
   #ready: Promise<void> | undefined;
 
   constructor(client: ContainerdClient, snapshotter: string) {
@@ -40,7 +40,10 @@ export class BuildSnapshots {
    * Creates a snapshot on top of `parent`, calls `fill` to populate it, and returns its name. `fill` can choose the
    * name by returning one. If `fill` fails, the snapshot is removed.
    */
-  async make(parent: string, fill: (draft: Draft) => Promise<string | undefined>): Promise<string> {
+  async create(
+    parent: string,
+    fill: (draft: Draft) => Promise<string | undefined>,
+  ): Promise<string> {
     const draft = await this.#prepare(parent);
     let name: string | undefined;
     try {
@@ -74,7 +77,7 @@ export class BuildSnapshots {
     const request = { snapshotter, name, key: draft.key, labels: {} };
     try {
       await this.#client.call(SnapshotsService.commit, request, { lease: LEASE });
-      this.#know(name, draft.folders);
+      this.#cacheDirectories(name, draft.folders);
     } catch (error) {
       await this.#discard(draft.key);
       if (!isShoalError(error, 'already-exists')) throw error;
@@ -106,7 +109,7 @@ export class BuildSnapshots {
 
   /** Releases a snapshot. It is garbage collected unless an image, a container or another snapshot needs it. */
   async release(name: string): Promise<void> {
-    this.#folders.delete(name);
+    this.#cachedDirectories.delete(name);
     await this.#drop({ type: this.#type, id: name });
   }
 
@@ -148,9 +151,9 @@ export class BuildSnapshots {
   }
 
   /** Returns the overlay directories of a snapshot, topmost first. Returns an empty list for ''. */
-  async folders(name: string): Promise<readonly string[]> {
+  async directories(name: string): Promise<readonly string[]> {
     if (name === '') return [];
-    const known = this.#folders.get(name);
+    const known = this.#cachedDirectories.get(name);
     if (known !== undefined) return known;
     await this.#ensureLease();
     const key = `${WORK}${randomUUID()}`;
@@ -159,7 +162,7 @@ export class BuildSnapshots {
     await this.#discard(key);
     const folders = layerFolders(mounts);
     // Do not cache an image's snapshot, because it can be removed and recreated in different directories.
-    if (!isChain(name)) this.#know(name, folders);
+    if (!isChain(name)) this.#cacheDirectories(name, folders);
     return folders;
   }
 
@@ -197,21 +200,22 @@ export class BuildSnapshots {
     }
   }
 
-  #know(name: string, folders: readonly string[]): void {
-    this.#folders.set(name, folders);
-    const [oldest] = this.#folders.keys();
-    if (this.#folders.size > MOST_KNOWN && oldest !== undefined) this.#folders.delete(oldest);
+  #cacheDirectories(name: string, folders: readonly string[]): void {
+    this.#cachedDirectories.set(name, folders);
+    const [oldest] = this.#cachedDirectories.keys();
+    if (this.#cachedDirectories.size > MAX_CACHED && oldest !== undefined)
+      this.#cachedDirectories.delete(oldest);
   }
 
   #ensureLease(): Promise<void> {
-    this.#ready ??= this.#makeLease().catch((error) => {
+    this.#ready ??= this.#createLease().catch((error) => {
       this.#ready = undefined;
       throw error;
     });
     return this.#ready;
   }
 
-  async #makeLease(): Promise<void> {
+  async #createLease(): Promise<void> {
     try {
       await this.#client.call(LeasesService.create, { id: LEASE, labels: {} });
     } catch (error) {

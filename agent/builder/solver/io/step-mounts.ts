@@ -7,7 +7,7 @@ import type { OciMount } from '../../../containers/runtime/oci.ts';
 import { orMissing } from '../../errors.ts';
 import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
 import type { StepWork } from '../types.ts';
-import type { CacheFolders } from './cache-folders.ts';
+import type { CacheMounts } from './cache-mounts.ts';
 import { emptyDirectory } from './empty-directory.ts';
 import type { LayerFiles, Root } from './layer-files.ts';
 import { toolMount, viewOf } from './snapshots.ts';
@@ -17,19 +17,19 @@ type RootOf = (from: FilesFrom, path: string) => Promise<Root>;
 type OfKind<Kind extends RunMount['kind']> = Extract<RunMount, { kind: Kind }>;
 
 /** The mounts and environment variables collected for one command. */
-type Made = { outside: string[]; inside: OciMount[]; env: string[] };
+type CollectedMounts = { outside: string[]; inside: OciMount[]; env: string[] };
 
 /** Sets up the mounts of `RUN --mount` and cleans them up after the command. */
-export class StepMountMaker {
-  readonly #caches: CacheFolders;
+export class StepMounter {
+  readonly #caches: CacheMounts;
   readonly #files: LayerFiles;
-  readonly #folder: string;
+  readonly #directory: string;
 
   /** `folder` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
-  constructor(caches: CacheFolders, files: LayerFiles, folder: string) {
+  constructor(caches: CacheMounts, files: LayerFiles, folder: string) {
     this.#caches = caches;
     this.#files = files;
-    this.#folder = folder;
+    this.#directory = folder;
     emptyDirectory(folder);
   }
 
@@ -41,9 +41,9 @@ export class StepMountMaker {
   ): Promise<T> {
     await using cleanup = new AsyncDisposableStack();
     return await run(async (folder) => {
-      const made: Made = { outside: [], inside: [], env: [] };
+      const made: CollectedMounts = { outside: [], inside: [], env: [] };
       for (const [index, mount] of step.mounts.entries()) {
-        await this.#make(mount, join(folder, `mount-${index}`), { made, work, rootOf, cleanup });
+        await this.#prepare(mount, join(folder, `mount-${index}`), { made, work, rootOf, cleanup });
       }
       for (const [index, { path, content }] of step.scripts.entries()) {
         const file = join(folder, `script-${index}`);
@@ -55,10 +55,15 @@ export class StepMountMaker {
     });
   }
 
-  async #make(
+  async #prepare(
     mount: RunMount,
     place: string,
-    to: Readonly<{ made: Made; work: StepWork; rootOf: RootOf; cleanup: AsyncDisposableStack }>,
+    to: Readonly<{
+      made: CollectedMounts;
+      work: StepWork;
+      rootOf: RootOf;
+      cleanup: AsyncDisposableStack;
+    }>,
   ): Promise<void> {
     const { made, work, rootOf, cleanup } = to;
     switch (mount.kind) {
@@ -73,7 +78,7 @@ export class StepMountMaker {
           const root = await rootOf(mount.from, mount.source);
           await this.#files.copy(root, choice, draft, options, work.signal);
         };
-        const cache = await this.#caches.take(mount, fill, work.signal);
+        const cache = await this.#caches.acquire(mount, fill, work.signal);
         cleanup.defer(cache.release);
         made.inside.push(bind(cache.folder, mount.target, mount.isReadOnly));
         return;
@@ -97,7 +102,7 @@ export class StepMountMaker {
     { source, target, isWritable }: OfKind<'bind'>,
     place: string,
     root: Root,
-    made: Made,
+    made: CollectedMounts,
     cleanup: AsyncDisposableStack,
   ): Promise<void> {
     const layers = 'folder' in root ? [root.folder] : root.layers;
@@ -107,7 +112,7 @@ export class StepMountMaker {
     mkdirSync(place);
     if (!isWritable) made.outside.push(...toolMount(viewOf(layers), place));
     else {
-      const own = mkdtempSync(join(this.#folder, 'written-'));
+      const own = mkdtempSync(join(this.#directory, 'written-'));
       cleanup.defer(async () => rmSync(own, { recursive: true, force: true }));
       for (const name of ['upper', 'work', 'empty']) mkdirSync(join(own, name));
       const lower = layers.length === 0 ? [join(own, 'empty')] : layers;
@@ -126,7 +131,7 @@ async function secret(
   { id, target, env, isRequired, mode, uid, gid }: OfKind<'secret'>,
   place: string,
   { request, signal }: StepWork,
-  made: Made,
+  made: CollectedMounts,
 ): Promise<void> {
   const value = await orMissing(request.client.secret(id, signal));
   if (value === undefined) {
@@ -148,7 +153,7 @@ async function secret(
 async function ssh(
   { id, target, isRequired, mode, uid, gid }: OfKind<'ssh'>,
   { request, signal }: StepWork,
-  made: Made,
+  made: CollectedMounts,
 ): Promise<void> {
   const path = await orMissing(request.client.sshSocket(id, signal));
   if (path === undefined) {

@@ -65,13 +65,13 @@ export type StepMounts = Readonly<{
 }>;
 
 /** A step's output is truncated at this size. */
-const MOST_OUTPUT_BYTES = 16 << 20;
-const CLIPPED = `\n[output clipped, log limit ${MOST_OUTPUT_BYTES >> 20}MiB reached]\n`;
+const MAX_OUTPUT_BYTES = 16 << 20;
+const CLIPPED = `\n[output clipped, log limit ${MAX_OUTPUT_BYTES >> 20}MiB reached]\n`;
 const KILLED = 137;
 /** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
-const EXIT_MS = 60_000;
+const EXIT_TIMEOUT_MS = 60_000;
 /** Matches the output of a step whose binary the kernel cannot execute. */
-const FOREIGN = /^exec \S+: exec format error\s*$/;
+const EXEC_FORMAT_ERROR = /^exec \S+: exec format error\s*$/;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
 type Host = Readonly<{
@@ -132,10 +132,10 @@ export class StepRuntime {
     const bundle = join(this.#bundles, id);
     mkdirSync(join(bundle, 'rootfs'), { recursive: true, mode: 0o700 });
     try {
-      const wiring = await this.#wire(id, step, request, signal);
+      const wiring = await this.#attachNetwork(id, step, request, signal);
       const { outside, inside, env } = await mounts(bundle);
       const host = this.#readHost();
-      const { spec, config } = await this.#specify(id, step, request, draft, {
+      const { spec, config } = await this.#writeSpec(id, step, request, draft, {
         wiring,
         env,
         host,
@@ -145,7 +145,7 @@ export class StepRuntime {
       writeFileSync(join(bundle, 'config.json'), ociJson(host.filters.applyTo(all)), {
         mode: 0o600,
       });
-      const stubs = missingPlaces(draft, all.mounts);
+      const stubs = missingMountPoints(draft, all.mounts);
       const roots = labelledMounts(draft.mounts, host.facts.selinux, config).flatMap((mount) =>
         toolMount(mount, join(bundle, 'rootfs')),
       );
@@ -175,13 +175,13 @@ export class StepRuntime {
         const text = isFirst && output.data.length < 1_000 ? `${Buffer.from(output.data)}` : '';
         isFirst = false;
         const plain = plainExecError(text);
-        isForeign ||= FOREIGN.test(plain ?? text);
+        isForeign ||= EXEC_FORMAT_ERROR.test(plain ?? text);
         onOutput(plain === undefined ? output : { ...output, data: Buffer.from(plain) });
       };
-      const code = await this.#end(child, id, onPart, signal);
+      const code = await this.#waitForExit(child, id, onPart, signal);
       signal.throwIfAborted();
       removeStubs(draft, stubs);
-      if (code !== 0 && isForeign) throw foreignProgram(step.args[0] ?? '');
+      if (code !== 0 && isForeign) throw wrongArchitectureError(step.args[0] ?? '');
       if (code !== 0) this.#checkStarted(bundle, step.args[0] ?? '');
       return code;
     } finally {
@@ -189,7 +189,7 @@ export class StepRuntime {
     }
   }
 
-  async #wire(
+  async #attachNetwork(
     id: string,
     step: RunStep,
     request: BuildRequest,
@@ -208,7 +208,7 @@ export class StepRuntime {
     );
   }
 
-  async #specify(
+  async #writeSpec(
     id: string,
     step: RunStep,
     request: BuildRequest,
@@ -276,13 +276,13 @@ export class StepRuntime {
   }
 
   /** Waits for the step and returns its exit code. If the signal aborts, kills all of the step's processes first. */
-  #end(
+  #waitForExit(
     child: ChildProcess,
     id: string,
     onOutput: (output: StepOutput) => void,
     signal: AbortSignal,
   ): Promise<number> {
-    let left = MOST_OUTPUT_BYTES;
+    let left = MAX_OUTPUT_BYTES;
     for (const stream of ['stdout', 'stderr'] as const) {
       child[stream]?.on('data', (data: Buffer) => {
         if (left <= 0) return;
@@ -316,7 +316,7 @@ export class StepRuntime {
 
   async #removeCgroup(id: string): Promise<void> {
     const cgroup = this.#cgroupOf(id);
-    if (cgroup !== '') await this.#cgroups.remove(cgroup, EXIT_MS);
+    if (cgroup !== '') await this.#cgroups.remove(cgroup, EXIT_TIMEOUT_MS);
   }
 
   async #remove(id: string): Promise<void> {
@@ -348,7 +348,7 @@ export class StepRuntime {
   }
 }
 
-function foreignProgram(program: string): ShoalError {
+function wrongArchitectureError(program: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
     `"${program}" was built for a different CPU architecture: install qemu-user-static on this host, or run the command in a stage that begins with FROM --platform=$BUILDPLATFORM`,
@@ -356,7 +356,7 @@ function foreignProgram(program: string): ShoalError {
 }
 
 /** Returns the mount points that the runtime will have to create, deepest first. */
-function missingPlaces({ folders }: Draft, mounts: readonly OciMount[]): readonly string[] {
+function missingMountPoints({ folders }: Draft, mounts: readonly OciMount[]): readonly string[] {
   const missing = new Set<string>();
   for (const { destination } of mounts) {
     const names = destination.split('/').filter(Boolean);

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { beginningOf, decompressed } from '../../../image/io/decompress.ts';
+import { decompressed, peek } from '../../../image/io/decompress.ts';
 
 const HEADER_BYTES = 512;
 const SUM_FROM = 148;
@@ -14,7 +14,7 @@ export async function isTarFile(path: string): Promise<boolean> {
   const file = createReadStream(path);
   const plain = decompressed(file);
   try {
-    const { head } = await beginningOf(plain, HEADER_BYTES);
+    const { head } = await peek(plain, HEADER_BYTES);
     if (head.length < HEADER_BYTES) return false;
     const header = Buffer.from(head.subarray(0, HEADER_BYTES));
     const stated = Number.parseInt(header.toString('latin1', SUM_FROM, SUM_TO), 8);

@@ -13,7 +13,7 @@ import type { EventBus } from '../../../containers/events/events.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
-import type { ImageNeighbours } from '../../../image/peers/types.ts';
+import type { ImagePeers } from '../../../image/peers/types.ts';
 import type { ImageGate } from '../../../image/trust/types.ts';
 import type { ContainerNames } from '../../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
@@ -61,7 +61,7 @@ export function hostWork(
   log: Log,
   report: (taskId: string, status: TaskStatus) => void,
   managers?: Readonly<{
-    neighboursOf: (taskId: string) => ImageNeighbours;
+    neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
   }>,
 ) {

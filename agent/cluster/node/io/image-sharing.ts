@@ -13,12 +13,12 @@ import {
   unary,
 } from '../../../../shared/rpc/io/client.ts';
 import { managerControl } from '../../../api/engine/io/control-client.ts';
-import { ImageDesk } from '../../../image/peers/desk.ts';
-import { ImageFinder, type NodesImage } from '../../../image/peers/finder.ts';
+import { ImageFinder, type NodeImage } from '../../../image/peers/finder.ts';
 import { PeerClient } from '../../../image/peers/io/peer-client.ts';
 import { PeerServer, type PeerServerDeps } from '../../../image/peers/io/peer-server.ts';
+import { PeerRequestHandler } from '../../../image/peers/request-handler.ts';
 import type {
-  ImageNeighbours,
+  ImagePeers,
   Located,
   PeerSignature,
   SharedImages,
@@ -78,7 +78,7 @@ export class ImageSharing {
       images,
       signatures: deps.signatures,
       finder,
-      desk: new ImageDesk({ images, finder, clock }),
+      desk: new PeerRequestHandler({ images, finder, clock }),
       isManager: (nodeId) => managers.all().some((each) => each.nodeId === nodeId),
       managers: deps.managerConnections,
       clock,
@@ -103,7 +103,7 @@ export class ImageSharing {
     });
   }
 
-  neighboursOf(taskId: string): ImageNeighbours {
+  neighboursOf(taskId: string): ImagePeers {
     return {
       peers: this.#client,
       locate: (signal) => this.#locate(taskId, signal),
@@ -113,7 +113,7 @@ export class ImageSharing {
   }
 
   /** Searches all nodes for an image by name. This works only on a manager. */
-  findByName(name: string, signal: AbortSignal): Promise<NodesImage | undefined> {
+  findByName(name: string, signal: AbortSignal): Promise<NodeImage | undefined> {
     return this.#finder.byName(name, signal);
   }
 

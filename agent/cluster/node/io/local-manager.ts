@@ -59,7 +59,7 @@ export function localManager(options: {
   );
   return {
     start: () => supervisor.start(),
-    ended: () => supervisor.lastEnd,
+    ended: () => supervisor.lastExit,
     demandMs: () => cpuDemandMs(supervisor.pid),
     async stop() {
       await supervisor.stop(STOP_GRACE_MS);

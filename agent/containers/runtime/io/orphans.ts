@@ -16,7 +16,7 @@ import {
   processStartMs,
   socketPaths,
   textOf,
-  workingFolder,
+  workingDirectory,
 } from '../../../host/process/io/processes.ts';
 import { type Bundle, bundlesIn, TASKS } from './bundles.ts';
 import { type ShimClient, withShim } from './shim-client.ts';
@@ -46,7 +46,7 @@ export function listBundles(owner: TaskOwner): Bundle[] {
   const folders = new Set(
     owner.state === undefined
       ? // A shim's working directory is the bundle of its first task.
-        shimProcesses(owner).map(({ pid }) => dirname(workingFolder(pid)))
+        shimProcesses(owner).map(({ pid }) => dirname(workingDirectory(pid)))
       : [join(owner.state, TASKS, owner.namespace)],
   );
   return [...folders]

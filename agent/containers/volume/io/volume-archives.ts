@@ -4,7 +4,7 @@ import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.t
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { untilZero } from '../../../host/file-tool/until-zero.ts';
+import { splitOnNul } from '../../../host/file-tool/split-on-nul.ts';
 import { checkVolumeName } from '../names.ts';
 import type { Volume } from '../types.ts';
 import { wholeArchive } from '../whole-archive.ts';
@@ -72,7 +72,7 @@ export class VolumeArchives {
     const { volumes, directory, tool } = this.#deps;
     mustBeFolder(await volumes.get(name));
     const { output } = tool.start(['pack', join(directory, name), '/_data', TOP], signal);
-    return (await untilZero(output)).rest;
+    return (await splitOnNul(output)).rest;
   }
 
   /**

@@ -11,7 +11,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   5: 'permission-denied', // ROOT_READ_ONLY
   6: 'permission-denied', // MOUNT_READ_ONLY
 };
-const MOST_COMPLAINT_CHARS = 4_000;
+const MAX_STDERR_CHARS = 4_000;
 
 /** One invocation of the tool. */
 export type ToolRun = Readonly<{
@@ -35,7 +35,7 @@ export class FileTool {
     signal.throwIfAborted();
     const stdin = input === undefined ? 'ignore' : 'pipe';
     const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
-    const ended = endOf(child, signal);
+    const ended = waitForExit(child, signal);
     // The tool can exit before it has read all input. Report its error, not the broken pipe.
     child.stdin?.on('error', () => undefined).end(input);
     return { output: outputOf(child, ended), ended };
@@ -58,7 +58,7 @@ export class FileTool {
   ): Promise<void> {
     signal.throwIfAborted();
     const child = spawn(this.#path, args, { stdio: ['pipe', 'ignore', 'pipe'], env: {} });
-    const ended = endOf(child, signal);
+    const ended = waitForExit(child, signal);
     let broken: unknown;
     const onBroken = (error: unknown) => {
       broken = error;
@@ -91,10 +91,10 @@ async function* outputOf(
   }
 }
 
-function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
+function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
   let complaint = '';
   child.stderr?.on('data', (chunk) => {
-    if (complaint.length < MOST_COMPLAINT_CHARS) complaint += chunk;
+    if (complaint.length < MAX_STDERR_CHARS) complaint += chunk;
   });
   const stop = () => child.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
@@ -102,7 +102,7 @@ function endOf(child: ChildProcess, signal: AbortSignal): Promise<void> {
   const told = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
   const code = new Promise<number | null>((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'ENOENT' ? missing() : error);
+      reject(error.code === 'ENOENT' ? toolMissingError() : error);
     });
     // Use 'exit', because 'close' waits until all output has been read.
     child.once('exit', resolve);
@@ -127,7 +127,7 @@ function failure(code: number | null, complaint: string): ShoalError {
   return new ShoalError(known ?? 'internal', complaint || `the file tool exited with code ${code}`);
 }
 
-function missing(): ShoalError {
+function toolMissingError(): ShoalError {
   return new ShoalError(
     'unimplemented',
     'cannot access container files: the file tool is not built on this host: install gcc and libc6-dev, then run "shoal setup"',

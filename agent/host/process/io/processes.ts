@@ -11,7 +11,7 @@ export function commandLine(pid: number): string[] | undefined {
   return text === '' ? undefined : text.split('\0');
 }
 
-export function workingFolder(pid: number): string {
+export function workingDirectory(pid: number): string {
   return linkOf(`/proc/${pid}/cwd`).replace(/ \(deleted\)$/, '');
 }
 

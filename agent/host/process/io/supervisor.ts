@@ -22,9 +22,9 @@ export type ProcessSpec = Readonly<{
 }>;
 
 const RESTART_FIRST_MS = 100;
-const RESTART_MOST_MS = 10_000;
+const RESTART_MAX_MS = 10_000;
 /** After a process has run this long, the restart backoff is reset. */
-const WELL_AFTER_MS = 10_000;
+const STABLE_AFTER_MS = 10_000;
 const POLL_MS = 250;
 const TRIM_PERIOD_MS = 600_000;
 /** Maximum wait after SIGKILL. A process can be stuck in the kernel, and the caller must still be able to respond. */
@@ -38,11 +38,11 @@ export class Supervisor {
   readonly #spec: ProcessSpec;
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
   #loop: Promise<void> | undefined;
   #pid = 0;
   #starts = 0;
-  #lastEnd: string | undefined;
+  #lastExit: string | undefined;
 
   constructor(spec: ProcessSpec, clock: Clock, log: Log) {
     this.#spec = spec;
@@ -55,20 +55,20 @@ export class Supervisor {
   }
 
   /** The last exit status in the form `code=1 signal=`, or undefined if the daemon has not exited. */
-  get lastEnd(): string | undefined {
-    return this.#lastEnd;
+  get lastExit(): string | undefined {
+    return this.#lastExit;
   }
 
   start(): void {
     this.#loop ??= this.#runAll().catch((error) => {
-      if (!this.#ending.signal.aborted)
+      if (!this.#stopping.signal.aborted)
         this.#log.error('process supervision stopped unexpectedly', { error: messageOf(error) });
     });
   }
 
   /** Stops supervising and leaves the daemon running. */
   async release(): Promise<void> {
-    this.#ending.abort(new Error('released'));
+    this.#stopping.abort(new Error('released'));
     await this.#loop;
   }
 
@@ -92,7 +92,7 @@ export class Supervisor {
   }
 
   async #run(): Promise<void> {
-    const { signal: ending } = this.#ending;
+    const { signal: ending } = this.#stopping;
     let delayMs = RESTART_FIRST_MS;
     while (!ending.aborted) {
       const startedAt = this.#clock.monotonicMs();
@@ -105,27 +105,27 @@ export class Supervisor {
       } else {
         try {
           await this.#spec.check?.();
-          if (!ending.aborted) await this.#once(ending);
+          if (!ending.aborted) await this.#runOnce(ending);
         } catch (error) {
           this.#log.error('failed to start process', { error: messageOf(error) });
         }
       }
       if (ending.aborted) return;
       this.#pid = 0;
-      if (this.#clock.monotonicMs() - startedAt > WELL_AFTER_MS) delayMs = RESTART_FIRST_MS;
+      if (this.#clock.monotonicMs() - startedAt > STABLE_AFTER_MS) delayMs = RESTART_FIRST_MS;
       this.#log.warn('process exited, restarting', { afterMs: delayMs });
       await sleep(this.#clock, delayMs, ending);
-      delayMs = Math.min(delayMs * 2, RESTART_MOST_MS);
+      delayMs = Math.min(delayMs * 2, RESTART_MAX_MS);
     }
   }
 
   async #runAll(): Promise<void> {
-    await Promise.all([this.#run(), this.#keepLogSmall()]);
+    await Promise.all([this.#run(), this.#trimLogLoop()]);
   }
 
-  async #keepLogSmall(): Promise<void> {
+  async #trimLogLoop(): Promise<void> {
     const { logFile } = this.#spec;
-    const { signal: ending } = this.#ending;
+    const { signal: ending } = this.#stopping;
     while (logFile !== undefined && !ending.aborted) {
       await trimLog(logFile).catch((error: unknown) =>
         this.#log.warn('failed to truncate the process log file', {
@@ -138,7 +138,7 @@ export class Supervisor {
   }
 
   /** Starts the daemon and waits until it exits or the supervision ends. */
-  async #once(ending: AbortSignal): Promise<void> {
+  async #runOnce(ending: AbortSignal): Promise<void> {
     const { argv, env, pidFile, logFile, input } = this.#spec;
     mkdirSync(dirname(pidFile), { recursive: true });
     const output = logFile === undefined ? 'inherit' : openOutput(logFile);
@@ -179,7 +179,7 @@ export class Supervisor {
     const why = await Promise.race([ended, released.promise]);
     ending.removeEventListener('abort', release);
     if (why === undefined) return;
-    this.#lastEnd = why;
+    this.#lastExit = why;
     this.#log.warn('process exited', { why });
   }
 }

@@ -16,8 +16,8 @@ import {
   DOCUMENTS,
   FAILED_HEADER,
   foundImageIn,
-  MAX_ANSWER_BYTES,
   MAX_PEERS,
+  MAX_RESPONSE_BYTES,
   MAX_SIGNATURES_BYTES,
   NAMES,
   PORT_HEADER,
@@ -29,7 +29,7 @@ import {
   TICKET_HEADER,
   WAIT_HEADER,
 } from '../protocol.ts';
-import type { PeerAnswer, PeerQuestion, PeerSignature, Peers } from '../types.ts';
+import type { PeerRequest, PeerResponse, PeerSignature, Peers } from '../types.ts';
 
 /** The timeouts are short because cluster latency is low and a host that is down must not delay a task's start. */
 const LIMITS: HttpLimits = {
@@ -43,7 +43,7 @@ const LIMITS: HttpLimits = {
 export class PeerClient implements Peers {
   readonly #identity: IdentitySource;
   readonly #ownPort: () => number;
-  #made: { from: TlsIdentity; http: HttpClient } | undefined;
+  #cached: { from: TlsIdentity; http: HttpClient } | undefined;
 
   /** `ownPort` returns the port on which this host serves images, or 0 if it does not. */
   constructor(identity: IdentitySource, ownPort: () => number) {
@@ -51,12 +51,12 @@ export class PeerClient implements Peers {
     this.#ownPort = ownPort;
   }
 
-  async ask(
+  async request(
     address: string,
     ticket: string,
-    question: PeerQuestion,
+    question: PeerRequest,
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerResponse> {
     const { kind, digest, offset, failed, waits, searches } = question;
     const response = await this.#get(
       address,
@@ -134,18 +134,18 @@ export class PeerClient implements Peers {
 
   #http(): HttpClient {
     const identity = this.#identity.current();
-    if (this.#made?.from !== identity) {
+    if (this.#cached?.from !== identity) {
       const checkServerIdentity = (_name: string, { subject }: PeerCertificate) =>
         holderOf(subject)?.clusterId === identity.holder.clusterId
           ? undefined
           : new Error('the peer is not a node of this cluster');
       const tls = { ...contextOptions(identity), checkServerIdentity };
-      this.#made = { from: identity, http: new HttpClient({ tls, limits: LIMITS }) };
+      this.#cached = { from: identity, http: new HttpClient({ tls, limits: LIMITS }) };
     }
-    return this.#made.http;
+    return this.#cached.http;
   }
 }
 
-async function textOf(response: HttpResponse, limitBytes = MAX_ANSWER_BYTES): Promise<string> {
+async function textOf(response: HttpResponse, limitBytes = MAX_RESPONSE_BYTES): Promise<string> {
   return (await readBody(response, limitBytes)).toString();
 }

@@ -14,7 +14,6 @@ import { readImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import type { CertificateHolder } from '../../../../shared/pki/roles.ts';
 import { callerOf } from '../../../../shared/rpc/io/cluster-listener.ts';
 import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
-import type { ImageDesk } from '../desk.ts';
 import {
   BLOBS,
   DOCUMENTS,
@@ -29,15 +28,16 @@ import {
   TICKET_HEADER,
   WAIT_HEADER,
 } from '../protocol.ts';
-import type { Finder, PeerAnswer, PeerQuestion, PeerSignature, SharedImages } from '../types.ts';
+import type { PeerRequestHandler } from '../request-handler.ts';
+import type { Finder, PeerRequest, PeerResponse, PeerSignature, SharedImages } from '../types.ts';
 
 /** Interval of Node's check for stuck connections. It is long because the check also runs on an idle host. */
-const CHECKING_MS = 300_000;
+const CONNECTION_CHECK_MS = 300_000;
 const MAX_CONNECTIONS = 2_048;
 
 export type PeerServerDeps = Readonly<{
   identity: IdentitySource;
-  desk: ImageDesk;
+  desk: PeerRequestHandler;
   images: SharedImages;
   /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
@@ -60,7 +60,7 @@ export class PeerServer {
   readonly #server: Server;
   readonly #unfollow: () => void;
   /** Connections passed to `managers`. The HTTP server does not track them, but cannot close until they are gone. */
-  readonly #ofManagers = new Set<TLSSocket>();
+  readonly #managerConnections = new Set<TLSSocket>();
   #port = 0;
 
   constructor(deps: PeerServerDeps) {
@@ -72,7 +72,7 @@ export class PeerServer {
         requestCert: true,
         rejectUnauthorized: true,
         ALPNProtocols: [...(deps.managers ? [deps.managers.protocol] : []), 'http/1.1'],
-        connectionsCheckingInterval: CHECKING_MS,
+        connectionsCheckingInterval: CONNECTION_CHECK_MS,
       },
       (request, response) => {
         this.#serve(request, response).catch((error: unknown) => {
@@ -85,7 +85,7 @@ export class PeerServer {
       },
     );
     this.#server.maxConnections = MAX_CONNECTIONS;
-    this.#partConnections();
+    this.#routeConnections();
     this.#server.on('tlsClientError', (_error, socket) => socket.destroy());
     this.#unfollow = identity.onChange((next) =>
       this.#server.setSecureContext(contextOptions(next)),
@@ -114,12 +114,12 @@ export class PeerServer {
     if (!this.#server.listening) return;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeAllConnections();
-    for (const socket of this.#ofManagers) socket.destroy();
+    for (const socket of this.#managerConnections) socket.destroy();
     await closed;
   }
 
   /** Routes connections by ALPN protocol. The HTTP server only receives those for images. */
-  #partConnections(): void {
+  #routeConnections(): void {
     const server = this.#server;
     const forImages = server.listeners('secureConnection');
     server.removeAllListeners('secureConnection');
@@ -130,12 +130,12 @@ export class PeerServer {
         return;
       }
       const caller = this.#ofCluster(socket);
-      if (caller === undefined || !this.#isManagers(caller)) {
+      if (caller === undefined || !this.#isManager(caller)) {
         socket.destroy();
         return;
       }
-      this.#ofManagers.add(socket);
-      socket.once('close', () => this.#ofManagers.delete(socket));
+      this.#managerConnections.add(socket);
+      socket.once('close', () => this.#managerConnections.delete(socket));
       managers.accept(socket);
     });
   }
@@ -162,7 +162,7 @@ export class PeerServer {
       }
       const { desk } = this.#deps;
       const peer = { image: this.#grantedTo(caller, request), address: addressOf(request) };
-      const answer = await desk.answer(questionOf(request, path), peer, gone.signal);
+      const answer = await desk.handle(peerRequestOf(request, path), peer, gone.signal);
       await send(answer, response);
     } catch (error) {
       if (response.headersSent || gone.signal.aborted) throw error;
@@ -198,7 +198,7 @@ export class PeerServer {
 
   async #named(caller: CertificateHolder, name: string, response: ServerResponse): Promise<void> {
     const { images } = this.#deps;
-    if (!this.#isManagers(caller)) {
+    if (!this.#isManager(caller)) {
       throw new ShoalError('permission-denied', 'only managers can request images by name');
     }
     const found = await images.named(name);
@@ -212,7 +212,7 @@ export class PeerServer {
     signal: AbortSignal,
   ): Promise<readonly PeerSignature[]> {
     const { signatures, finder } = this.#deps;
-    const isManagers = this.#isManagers(caller);
+    const isManagers = this.#isManager(caller);
     if (!isManagers && this.#grantedTo(caller, request) !== digest) {
       throw new ShoalError('permission-denied', 'the image ticket was issued for another image');
     }
@@ -223,12 +223,12 @@ export class PeerServer {
     return [...own, ...(others ?? [])];
   }
 
-  #isManagers({ role, nodeId }: CertificateHolder): boolean {
+  #isManager({ role, nodeId }: CertificateHolder): boolean {
     return role === 'manager' && this.#deps.isManager(nodeId);
   }
 }
 
-function questionOf({ headers }: IncomingMessage, path: string): PeerQuestion {
+function peerRequestOf({ headers }: IncomingMessage, path: string): PeerRequest {
   const [prefix, kind] = path.startsWith(BLOBS)
     ? ([BLOBS, 'blob'] as const)
     : ([DOCUMENTS, 'document'] as const);
@@ -265,7 +265,7 @@ function addressOf({ headers, socket }: IncomingMessage): string {
   return Number.isInteger(port) && port > 0 && port < 65_536 ? joinHostPort(host, port) : '';
 }
 
-async function send(answer: PeerAnswer, response: ServerResponse): Promise<void> {
+async function send(answer: PeerResponse, response: ServerResponse): Promise<void> {
   switch (answer.kind) {
     case 'data': {
       const { from, sizeBytes, data } = answer;

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises';
 import { Worker } from 'node:worker_threads';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { SbomJson } from '../../../../shared/scan/scan.ts';
-import { SharedWork } from '../../shared-work.ts';
+import { SingleFlight } from '../../single-flight.ts';
 import type { ScanPolicy } from '../policy.ts';
 import type { Candidate } from '../types.ts';
 
@@ -16,17 +16,17 @@ export type ScanResult = readonly Readonly<{
   fixedIn: string;
 }>[];
 
-const MOST_REMEMBERED = 1_024;
+const MAX_CACHED = 1_024;
 /** Maximum number of vulnerabilities listed in the error that `docker service ps` shows. */
-const MOST_NAMED = 3;
+const MAX_LISTED = 3;
 
 /** Scans images for known vulnerabilities before they run, once for each image and version of the database. */
 export class ImageScanner {
   readonly #packages: (candidate: Candidate, signal: AbortSignal) => Promise<SbomJson>;
   readonly #results = new Map<string, string>();
-  readonly #running = new SharedWork<string>();
+  readonly #running = new SingleFlight<string>();
   /** Runs one scan at a time, because each can use a hundred megabytes of memory. */
-  readonly #turns = new Limiter(1);
+  readonly #queue = new Limiter(1);
 
   constructor(packages: (candidate: Candidate, signal: AbortSignal) => Promise<SbomJson>) {
     this.#packages = packages;
@@ -42,27 +42,27 @@ export class ImageScanner {
     this.#results.delete(key);
     this.#results.set(key, reason);
     const [oldest] = this.#results.keys();
-    if (this.#results.size > MOST_REMEMBERED && oldest !== undefined) this.#results.delete(oldest);
+    if (this.#results.size > MAX_CACHED && oldest !== undefined) this.#results.delete(oldest);
     if (reason !== '') throw new Error(`${candidate.name} ${reason}`);
   }
 
   /** Returns a description of the vulnerabilities found, or '' if there are none. */
   async #scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<string> {
     const sbom = await this.#packages(candidate, signal);
-    return reasonOf(await this.#turns.run(() => inThread({ ...policy, sbom }, signal), signal));
+    return reasonOf(await this.#queue.run(() => inThread({ ...policy, sbom }, signal), signal));
   }
 }
 
 function reasonOf(found: ScanResult): string {
   if (found.length === 0) return '';
   const named = found
-    .slice(0, MOST_NAMED)
+    .slice(0, MAX_LISTED)
     .map(({ id, name, installed, severity, fixedIn }) =>
       [`${id} (${severity}) in ${name} ${installed}`, fixedIn && `fixed in ${fixedIn}`]
         .filter(Boolean)
         .join(', '),
     );
-  const more = found.length > MOST_NAMED ? `; and ${found.length - MOST_NAMED} more` : '';
+  const more = found.length > MAX_LISTED ? `; and ${found.length - MAX_LISTED} more` : '';
   return `has known vulnerabilities: ${named.join('; ')}${more}`;
 }
 

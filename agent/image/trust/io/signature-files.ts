@@ -15,13 +15,13 @@ const REMEDY = 'delete the file, and sign the image again unless its registry ha
 
 /** Stores signatures on this host, in one file per image digest. */
 export class SignatureFiles implements LocalSignatures {
-  readonly #folder: string;
+  readonly #directory: string;
 
   constructor(folder: string) {
-    this.#folder = folder;
+    this.#directory = folder;
   }
 
-  async of(digest: string): Promise<readonly Signature[]> {
+  async load(digest: string): Promise<readonly Signature[]> {
     const saved = (await readStateFile<Saved[]>(this.#path(digest), SAVED, REMEDY)) ?? [];
     return saved.map(({ payload, signature }) => ({
       payload: Buffer.from(payload, 'base64'),
@@ -30,7 +30,7 @@ export class SignatureFiles implements LocalSignatures {
   }
 
   async save(digest: string, signatures: readonly Signature[]): Promise<void> {
-    await createDirectory(this.#folder, 0o700);
+    await createDirectory(this.#directory, 0o700);
     const saved = signatures.map(({ payload, signature }) => ({
       payload: Buffer.from(payload).toString('base64'),
       signature,
@@ -40,18 +40,18 @@ export class SignatureFiles implements LocalSignatures {
   }
 
   async #dropOldest(): Promise<void> {
-    const names = (await readdir(this.#folder)).filter((name) => name.endsWith('.json'));
+    const names = (await readdir(this.#directory)).filter((name) => name.endsWith('.json'));
     if (names.length <= MAX_IMAGES) return;
     const files = await Promise.all(
-      names.map(async (name) => ({ name, at: (await stat(join(this.#folder, name))).mtimeMs })),
+      names.map(async (name) => ({ name, at: (await stat(join(this.#directory, name))).mtimeMs })),
     );
     files.sort((a, b) => a.at - b.at);
     for (const { name } of files.slice(0, names.length - MAX_IMAGES)) {
-      await rm(join(this.#folder, name), { force: true });
+      await rm(join(this.#directory, name), { force: true });
     }
   }
 
   #path(digest: string): string {
-    return join(this.#folder, `${digest.replace(':', '-')}.json`);
+    return join(this.#directory, `${digest.replace(':', '-')}.json`);
   }
 }

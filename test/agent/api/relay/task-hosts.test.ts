@@ -9,8 +9,8 @@ import { RemoteTaskHosts } from '../../../../agent/api/relay/io/task-hosts.ts';
 import { TaskServer } from '../../../../agent/api/relay/io/task-server.ts';
 import { TASKS_PROTOCOL } from '../../../../agent/api/relay/protocol.ts';
 import type { RelayedCall } from '../../../../agent/api/relay/relayed-routes.ts';
-import { ImageDesk } from '../../../../agent/image/peers/desk.ts';
 import { PeerServer } from '../../../../agent/image/peers/io/peer-server.ts';
+import { PeerRequestHandler } from '../../../../agent/image/peers/request-handler.ts';
 import type { SharedImages } from '../../../../agent/image/peers/types.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
@@ -33,7 +33,7 @@ const images: SharedImages = {
   async *read() {
     yield* [];
   },
-  transit: () => undefined,
+  transfer: () => undefined,
   named: async () => undefined,
 };
 
@@ -82,7 +82,7 @@ async function start(t: ExecutionContext, isOld = false): Promise<Host> {
     images,
     signatures: async () => [],
     finder: () => undefined,
-    desk: new ImageDesk({ images, finder: () => undefined, clock: systemClock }),
+    desk: new PeerRequestHandler({ images, finder: () => undefined, clock: systemClock }),
     isManager: (nodeId) => nodeId === 'manager',
     ...(!isOld && { managers: { protocol: TASKS_PROTOCOL, accept } }),
     clock: systemClock,

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { CacheTable, type KeptResult } from '../../../../agent/builder/solver/cache-table.ts';
+import { type CacheEntry, CacheTable } from '../../../../agent/builder/solver/cache-table.ts';
 import { stepKey } from '../../../../agent/builder/solver/keys.ts';
-import { fitsName } from '../../../../agent/builder/solver/name-pattern.ts';
+import { matchesName } from '../../../../agent/builder/solver/name-pattern.ts';
 import { ownerIds } from '../../../../agent/builder/solver/owner.ts';
 import { baseImage } from '../../../../agent/builder/solver/plan-request.ts';
 import { runStep } from '../../../support/build-plans.ts';
@@ -37,7 +37,7 @@ test('copied files count by their content, not by where they come from', (t) => 
   t.is(key('a', 'one', '').inputs, key('b', 'one', '').inputs);
 });
 
-function kept(key: string, base: string, lastUsedMs: number): KeptResult {
+function kept(key: string, base: string, lastUsedMs: number): CacheEntry {
   const common = {
     kind: 'regular',
     snapshot: key,
@@ -59,12 +59,12 @@ test('the least recently used goes first, and nothing that others lie on', (t) =
     table.set(each);
   }
   const surplus = (bytes: number, needed = '') =>
-    table.surplus(bytes, ({ id }) => id === needed).map(({ key }) => key);
+    table.evictionCandidates(bytes, ({ id }) => id === needed).map(({ key }) => key);
   t.deepEqual(surplus(40), []);
   t.deepEqual(surplus(30), ['d']);
   t.deepEqual(surplus(0), ['d', 'c', 'b', 'a']);
   t.deepEqual(surplus(0, 'b'), ['d', 'c']);
-  const [first, ...more] = table.surplus(40, () => false, undefined, 3);
+  const [first, ...more] = table.evictionCandidates(40, () => false, undefined, 3);
   t.deepEqual([first?.key, more], ['d', []]);
 });
 
@@ -83,7 +83,7 @@ test('names fit patterns as in Go', (t) => {
     ['a'.repeat(250), `${'*a'.repeat(30)}*b`, false],
   ];
   for (const [name, pattern, expected] of cases)
-    t.is(fitsName(name, pattern), expected, `${name} ${pattern}`);
+    t.is(matchesName(name, pattern), expected, `${name} ${pattern}`);
 });
 
 test('owners are looked up in the files that they are for', (t) => {

@@ -1,19 +1,19 @@
 // Checks that an image on one host or in a registry reaches every host that needs it, even if hosts fail, and that each
-// layer crosses each link once. The hosts run the real ImageDesk and ClusterSource in memory, with a seeded clock and
+// layer crosses each link once. The hosts run the real PeerRequestHandler and ClusterSource in memory, with a seeded clock and
 // network.
 
 import test from 'ava';
 import { sha256 } from '../../../../agent/image/io/digest.ts';
 import { ClusterSource } from '../../../../agent/image/peers/cluster-source.ts';
-import { ImageDesk } from '../../../../agent/image/peers/desk.ts';
+import { PeerRequestHandler } from '../../../../agent/image/peers/request-handler.ts';
 import type {
   Finder,
   Located,
-  PeerQuestion,
+  PeerRequest,
   SharedImages,
 } from '../../../../agent/image/peers/types.ts';
 import type { BlobData, FetchedManifest, ImageSource } from '../../../../agent/image/source.ts';
-import { Transits } from '../../../../agent/image/transits.ts';
+import { Transfers } from '../../../../agent/image/transfers.ts';
 import { sleep } from '../../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { type Random, randomInt } from '../../../../shared/random.ts';
@@ -69,18 +69,22 @@ class World {
 class Host implements SharedImages {
   readonly address: string;
   readonly stored = new Map<string, Buffer>();
-  readonly transits = new Transits();
+  readonly transfers = new Transfers();
   /** Number of times that a transfer of each blob started at offset 0. */
   readonly sent = new Map<string, number>();
   readonly #world: World;
-  readonly #desk: ImageDesk;
+  readonly #desk: PeerRequestHandler;
   finder: Finder | undefined;
   isUp = true;
 
   constructor(world: World, index: number) {
     this.#world = world;
     this.address = `10.0.0.${index + 1}:7947`;
-    this.#desk = new ImageDesk({ images: this, finder: () => this.finder, clock: world.clock });
+    this.#desk = new PeerRequestHandler({
+      images: this,
+      finder: () => this.finder,
+      clock: world.clock,
+    });
   }
 
   own(): void {
@@ -95,8 +99,8 @@ class Host implements SharedImages {
     return this.#send(this.stored.get(digest) ?? Buffer.alloc(0), offset);
   }
 
-  transit(image: string) {
-    return this.transits.of(image);
+  transfer(image: string) {
+    return this.transfers.of(image);
   }
 
   async named() {
@@ -114,34 +118,34 @@ class Host implements SharedImages {
     }
   }
 
-  async answer(from: Host, question: PeerQuestion, signal: AbortSignal) {
+  async answer(from: Host, question: PeerRequest, signal: AbortSignal) {
     await sleep(this.#world.clock, randomInt(this.#world.random, 1, 10));
     if (!this.isUp) throw new ShoalError('unavailable', 'no connection');
-    return this.#desk.answer(question, { image: IMAGE, address: from.address }, signal);
+    return this.#desk.handle(question, { image: IMAGE, address: from.address }, signal);
   }
 
   /** Fetches the configuration and then all layers, like a pull. An interrupted transfer resumes at its offset. */
   get(located: Omit<Located, 'ticket'>): Promise<void> {
     const { clock } = this.#world;
     const { signal } = new AbortController();
-    return this.transits.during(IMAGE, async (transit) => {
+    return this.transfers.during(IMAGE, async (transfer) => {
       const source = new ClusterSource({
         digest: IMAGE,
         neighbours: {
           peers: {
-            ask: (to, _ticket, asked, until) => this.#world.at(to).answer(this, asked, until),
+            request: (to, _ticket, asked, until) => this.#world.at(to).answer(this, asked, until),
           },
           locate: async () => ({ ...located, ticket: '' }),
           finder: this.finder,
           signatures: async () => [],
         },
         registry: this.#registry(),
-        transit,
+        transfer,
         clock,
       });
       const { bytes } = await this.#patiently(() => source.top(signal));
       this.stored.set(sha256(bytes), bytes);
-      transit.changed();
+      transfer.changed();
       const fetchBlob = async ({ digest, length }: { digest: string; length: number }) => {
         const parts: Uint8Array[] = [];
         const reached = () => parts.reduce((sum, part) => sum + part.length, 0);
@@ -151,7 +155,7 @@ class Host implements SharedImages {
           try {
             for await (const part of data) {
               parts.push(part);
-              transit.reached(digest, reached());
+              transfer.reached(digest, reached());
             }
           } catch (error) {
             if (giveUp === undefined) throw error;
@@ -159,7 +163,7 @@ class Host implements SharedImages {
           }
         }
         this.stored.set(digest, Buffer.concat(parts));
-        transit.changed();
+        transfer.changed();
       };
       const [config, ...layers] = BLOBS.map((blob) => ({
         digest: sha256(blob),

@@ -3,7 +3,6 @@
 
 import test, { type ExecutionContext } from 'ava';
 import type { FoundImage } from '../../../../agent/image/found-image.ts';
-import { ImageDesk } from '../../../../agent/image/peers/desk.ts';
 import { PeerClient } from '../../../../agent/image/peers/io/peer-client.ts';
 import { PeerServer } from '../../../../agent/image/peers/io/peer-server.ts';
 import {
@@ -13,7 +12,8 @@ import {
   reachedIn,
   signaturesIn,
 } from '../../../../agent/image/peers/protocol.ts';
-import type { PeerQuestion, SharedImages } from '../../../../agent/image/peers/types.ts';
+import { PeerRequestHandler } from '../../../../agent/image/peers/request-handler.ts';
+import type { PeerRequest, SharedImages } from '../../../../agent/image/peers/types.ts';
 import { ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -50,7 +50,7 @@ const images: SharedImages = {
   async *read(_digest, offset) {
     for (let at = offset; at < BYTES.length; at += 65_536) yield BYTES.subarray(at, at + 65_536);
   },
-  transit: () => undefined,
+  transfer: () => undefined,
   named: async (name) => (name === 'web:1' ? FOUND : undefined),
 };
 
@@ -63,7 +63,7 @@ async function start(t: ExecutionContext): Promise<string> {
     images,
     signatures: async (digest) => (digest === IMAGE ? [signed('here')] : []),
     finder: () => ({ signatures: async () => [signed('elsewhere')] }),
-    desk: new ImageDesk({ images, finder: () => undefined, clock }),
+    desk: new PeerRequestHandler({ images, finder: () => undefined, clock }),
     isManager: (nodeId) => nodeId === 'manager',
     clock,
     log: silentLog,
@@ -80,7 +80,7 @@ const ticketBy = (signer: TlsIdentity, nodeId = 'worker', image = IMAGE, lifeMs 
     'base64',
   );
 };
-const asked = (digest: string, offset = 0): PeerQuestion => ({
+const asked = (digest: string, offset = 0): PeerRequest => ({
   kind: 'blob',
   digest,
   offset,
@@ -93,14 +93,19 @@ const { signal } = new AbortController();
 test('a node with a ticket reads the image, from any byte on', async (t) => {
   const address = await start(t);
   for (const offset of [0, 250_000]) {
-    const answer = await as(worker).ask(address, ticketBy(manager), asked(LAYER, offset), signal);
+    const answer = await as(worker).request(
+      address,
+      ticketBy(manager),
+      asked(LAYER, offset),
+      signal,
+    );
     if (answer.kind !== 'data') return t.fail(answer.kind);
     const parts: Uint8Array[] = [];
     for await (const part of answer.data) parts.push(part);
     t.is(answer.from, offset);
     t.true(Buffer.concat(parts).equals(BYTES.subarray(offset)));
   }
-  t.deepEqual(await as(worker).ask(address, ticketBy(manager), asked(SECRET), signal), {
+  t.deepEqual(await as(worker).request(address, ticketBy(manager), asked(SECRET), signal), {
     kind: 'none',
   });
 });
@@ -119,10 +124,10 @@ test('a node without the right ticket gets nothing', async (t) => {
     ),
   };
   for (const [which, ticket] of Object.entries(tickets)) {
-    const refused = as(worker).ask(address, ticket, asked(LAYER), signal);
+    const refused = as(worker).request(address, ticket, asked(LAYER), signal);
     await t.throwsAsync(refused, { message: /responded with status 403/ }, which);
   }
-  const forOther = as(worker).ask(
+  const forOther = as(worker).request(
     address,
     ticketBy(manager, 'worker', SECRET),
     asked(LAYER),
@@ -134,7 +139,7 @@ test('a node without the right ticket gets nothing', async (t) => {
 test('who is of no node or of another cluster is refused by TLS or by name', async (t) => {
   const address = await start(t);
   for (const identity of [stranger, elsewhere]) {
-    const refused = as(identity).ask(address, ticketBy(manager), asked(LAYER), signal);
+    const refused = as(identity).request(address, ticketBy(manager), asked(LAYER), signal);
     await t.throwsAsync(refused, { code: 'unavailable' });
   }
 });

@@ -61,7 +61,7 @@ test('a signature that another node keeps counts, and is kept here', async (t) =
     message: /all of its signatures are from other keys$/,
   });
   await t.notThrowsAsync(trust.admit({ ...candidate, neighbours: among(wrong, good) }, signal));
-  t.deepEqual(await trust.kept(made.targetDigest), [good]);
+  t.deepEqual(await trust.localSignatures(made.targetDigest), [good]);
   await t.notThrowsAsync(trust.admit(candidate, signal));
 });
 
@@ -86,10 +86,10 @@ test('a pull keeps the signatures for later, where there is a policy', async (t)
   for (const policy of [undefined, SIGNED_BY_CI]) {
     const { parts, trust } = setUp(policy);
     parts.pushed.set(`registry.example/web@${pulled.targetDigest}`, [wrong, signature]);
-    await trust.learn(candidate, signal);
+    await trust.cacheSignatures(candidate, signal);
     t.deepEqual(parts.kept.get(pulled.targetDigest), policy && [signature]);
     parts.registryFailure = new ShoalError('unauthenticated', 'no credentials');
-    await t.notThrowsAsync(trust.learn(candidate, signal));
+    await t.notThrowsAsync(trust.cacheSignatures(candidate, signal));
     await t.notThrowsAsync(trust.admit(candidate, signal));
   }
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { holdsFor } from '../../../../agent/image/trust/policy.ts';
+import { appliesTo } from '../../../../agent/image/trust/policy.ts';
 import { isImagePattern } from '../../../../shared/model/image/image-pattern.ts';
 import { imageFixture } from '../../../support/fake-host.ts';
 
@@ -40,18 +40,18 @@ for (const [patterns, name, others, expected] of CASES) {
       repoDigests: names.filter((each) => each.includes('@')),
     });
     const policy = { signedBy: ['/k'], for: patterns.split(',').filter(Boolean), command: [] };
-    t.is(holdsFor(policy, name, image), expected);
+    t.is(appliesTo(policy, name, image), expected);
   });
 }
 
 test('a name that cannot be read is no way around a policy', (t) => {
   const policy = { signedBy: ['/k'], for: ['registry.example/*'], command: [] };
-  t.throws(() => holdsFor(policy, 'a b', imageFixture()));
+  t.throws(() => appliesTo(policy, 'a b', imageFixture()));
 });
 
 test('patterns of many stars are judged at once', (t) => {
   const policy = { signedBy: ['/k'], for: [`${'*a'.repeat(120)}b`], command: [] };
-  t.false(holdsFor(policy, `docker.io/${'a'.repeat(200)}`, imageFixture({ tags: [] })));
+  t.false(appliesTo(policy, `docker.io/${'a'.repeat(200)}`, imageFixture({ tags: [] })));
 });
 
 test('patterns are repositories with stars', (t) => {

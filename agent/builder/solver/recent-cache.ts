@@ -1,10 +1,10 @@
 /** An LRU cache for immutable values that are expensive to compute. */
-export class Recent<T> {
-  readonly #most: number;
+export class RecentCache<T> {
+  readonly #maxEntries: number;
   readonly #values = new Map<string, T>();
 
   constructor(most: number) {
-    this.#most = most;
+    this.#maxEntries = most;
   }
 
   /** Returns the cached value, or calls `make` to compute it. Failures are not cached. */
@@ -13,7 +13,7 @@ export class Recent<T> {
     this.#values.delete(key);
     this.#values.set(key, value);
     const [oldest] = this.#values.keys();
-    if (this.#values.size > this.#most && oldest !== undefined) this.#values.delete(oldest);
+    if (this.#values.size > this.#maxEntries && oldest !== undefined) this.#values.delete(oldest);
     return value;
   }
 }

@@ -4,7 +4,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
  * A marker file that exists while builds are running. If it exists at startup, the previous daemon was killed during a
  * build.
  */
-export class BuildMark {
+export class BuildMarker {
   readonly #path: string;
 
   constructor(path: string) {

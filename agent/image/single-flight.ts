@@ -1,5 +1,5 @@
 /** Deduplicates concurrent work by key, like Go's singleflight. The work is cancelled when its last caller cancels. */
-export class SharedWork<T> {
+export class SingleFlight<T> {
   readonly #running = new Map<
     string,
     { result: Promise<T>; wanted: number; giveUp: AbortController }

@@ -1,18 +1,18 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { Spread } from './spread.ts';
-import type { Finder, PeerAnswer, PeerQuestion, SharedImages } from './types.ts';
+import { FanOutLimiter } from './fan-out.ts';
+import type { Finder, PeerRequest, PeerResponse, SharedImages } from './types.ts';
 
 /** Maximum duration of a long poll. The peer then repeats its request. */
-const NEWS_WITHIN_MS = 10_000;
+const LONG_POLL_MS = 10_000;
 
-export type AskingPeer = Readonly<{
+export type RequestingPeer = Readonly<{
   /** Digest of the image that the peer is authorized to read. */
   image: string;
   /** The address at which the peer serves images, or empty if it does not. */
   address: string;
 }>;
 
-export type ImageDeskDeps = Readonly<{
+export type PeerRequestHandlerDeps = Readonly<{
   images: SharedImages;
   /** Returns the finder if this node is a manager. */
   finder: () => Finder | undefined;
@@ -20,32 +20,32 @@ export type ImageDeskDeps = Readonly<{
 }>;
 
 /** Answers image requests from other hosts with the content or with a referral to hosts that have it. */
-export class ImageDesk {
-  readonly #deps: ImageDeskDeps;
-  readonly #spread = new Spread();
+export class PeerRequestHandler {
+  readonly #deps: PeerRequestHandlerDeps;
+  readonly #fanOut = new FanOutLimiter();
 
-  constructor(deps: ImageDeskDeps) {
+  constructor(deps: PeerRequestHandlerDeps) {
     this.#deps = deps;
   }
 
-  async answer(
-    question: PeerQuestion,
-    { image, address }: AskingPeer,
+  async handle(
+    question: PeerRequest,
+    { image, address }: RequestingPeer,
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerResponse> {
     const { images, clock } = this.#deps;
     const { digest, kind, offset } = question;
     const failed = new Set(question.failed);
-    const untilMs = clock.monotonicMs() + (question.waits ? NEWS_WITHIN_MS : 0);
+    const untilMs = clock.monotonicMs() + (question.waits ? LONG_POLL_MS : 0);
     for (;;) {
       signal.throwIfAborted();
-      const transit = images.transit(image);
-      const news = transit?.nextChange; // Subscribe before the lookup so that no change is missed.
+      const transfer = images.transfer(image);
+      const news = transfer?.nextChange; // Subscribe before the lookup so that no change is missed.
       const sizeBytes = await images.sizeOf(image, digest);
-      if (sizeBytes === undefined && transit === undefined)
-        return this.#elsewhere(question, signal);
+      if (sizeBytes === undefined && transfer === undefined)
+        return this.#referral(question, signal);
       if (kind === 'blob') {
-        const verdict = this.#spread.ask(digest, address, failed, clock.monotonicMs());
+        const verdict = this.#fanOut.decide(digest, address, failed, clock.monotonicMs());
         if (verdict.kind === 'elsewhere') return verdict;
       }
       if (sizeBytes !== undefined) {
@@ -53,13 +53,13 @@ export class ImageDesk {
         return { kind: 'data', from, sizeBytes, data: images.read(digest, from, signal) };
       }
       const leftMs = untilMs - clock.monotonicMs();
-      const reachedBytes = transit?.reachedBytes ?? 0;
+      const reachedBytes = transfer?.reachedBytes ?? 0;
       if (leftMs <= 0) return { kind: 'wait', reachedBytes };
       await this.#within(leftMs, news, signal);
     }
   }
 
-  async #elsewhere(question: PeerQuestion, signal: AbortSignal): Promise<PeerAnswer> {
+  async #referral(question: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
     const finder = this.#deps.finder();
     if (finder === undefined || question.kind === 'blob') return { kind: 'none' };
     const { digest, searches } = question;

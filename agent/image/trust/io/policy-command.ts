@@ -1,13 +1,13 @@
 import { spawn } from 'node:child_process';
 
-const ANSWER_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 const MAX_REASON_BYTES = 1_024;
 
 /**
  * Runs an operator's policy command, which approves by exiting with code 0. Throws if the command cannot start, times
  * out or exits with another code. The error includes the start of its output.
  */
-export function askProgram(command: readonly string[], signal: AbortSignal): Promise<void> {
+export function runPolicyCommand(command: readonly string[], signal: AbortSignal): Promise<void> {
   const [program = '', ...args] = command;
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
@@ -15,7 +15,7 @@ export function askProgram(command: readonly string[], signal: AbortSignal): Pro
       env: { PATH: process.env.PATH ?? '/usr/sbin:/usr/bin:/sbin:/bin' },
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe'],
-      timeout: ANSWER_MS,
+      timeout: TIMEOUT_MS,
       killSignal: 'SIGKILL',
       signal,
     });
@@ -32,7 +32,7 @@ export function askProgram(command: readonly string[], signal: AbortSignal): Pro
       const how =
         killedBy === null
           ? `exit code ${code}`
-          : `killed by ${killedBy} (the time limit is ${ANSWER_MS / 1000} s)`;
+          : `killed by ${killedBy} (the time limit is ${TIMEOUT_MS / 1000} s)`;
       // Allow pending output to arrive first.
       setImmediate(() => {
         const reason = printed.subarray(0, MAX_REASON_BYTES).toString().trim();

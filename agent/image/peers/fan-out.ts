@@ -1,10 +1,10 @@
 /** Number of hosts that one host sends a blob to. Those hosts pass it on. */
 const FAN_OUT = 2;
 /** How long receivers are remembered. After that they may have removed the blob, so this host serves it again. */
-const COUNTS_FOR_MS = 600_000;
+const RECEIVER_TTL_MS = 600_000;
 const MAX_BLOBS = 4_096;
 
-export type SpreadVerdict =
+export type FanOutDecision =
   | Readonly<{ kind: 'serve' }>
   /** A referral to hosts that have received the blob from this host or are receiving it. */
   | Readonly<{ kind: 'elsewhere'; peers: readonly string[] }>;
@@ -16,17 +16,22 @@ type Receiver = { address: string; atMs: number; referred: number };
  * those two, which do the same. This forms a tree in which each link carries a blob once. A requester is not referred
  * to a host that it reports as failed.
  */
-export class Spread {
+export class FanOutLimiter {
   readonly #receivers = new Map<string, Receiver[]>();
 
   /**
    * Decides whether to serve a request. `address` is where the requester serves images. If it is empty, the requester
    * is always served and not counted.
    */
-  ask(blob: string, address: string, failed: ReadonlySet<string>, nowMs: number): SpreadVerdict {
+  decide(
+    blob: string,
+    address: string,
+    failed: ReadonlySet<string>,
+    nowMs: number,
+  ): FanOutDecision {
     if (address === '') return { kind: 'serve' };
     const known = (this.#receivers.get(blob) ?? []).filter(
-      ({ atMs }) => nowMs - atMs < COUNTS_FOR_MS,
+      ({ atMs }) => nowMs - atMs < RECEIVER_TTL_MS,
     );
     const own = known.find((each) => each.address === address);
     const others = known.filter((each) => each !== own && !failed.has(each.address));

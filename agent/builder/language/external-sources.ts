@@ -7,13 +7,17 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { FilesFrom } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
 import { type Platform, platformName } from './platform.ts';
-import { refusal } from './source.ts';
+import { dockerfileError } from './source.ts';
 
 /** A source of files other than a step of this Dockerfile. */
-export type Outside = Exclude<FilesFrom, { kind: 'step' }>;
+export type ExternalSource = Exclude<FilesFrom, { kind: 'step' }>;
 
 /** Resolves a name that is not a stage to `scratch`, a named context or an image. */
-export function outside(name: string, platform: Platform, request: BuildRequest): Outside {
+export function externalSource(
+  name: string,
+  platform: Platform,
+  request: BuildRequest,
+): ExternalSource {
   if (name === 'scratch') return { kind: 'scratch' };
   return (
     namedContext(name, platform, request) ?? {
@@ -29,7 +33,7 @@ export function namedContext(
   name: string,
   platform: Platform,
   { namedContexts }: BuildRequest,
-): Outside | undefined {
+): ExternalSource | undefined {
   if (namedContexts.size === 0 || name === 'context' || name === 'scratch') return undefined;
   const familiar = familiarOf(name);
   const keys = [`${familiar}::${platformName(platform)}`, familiar, name.toLowerCase()];
@@ -46,7 +50,7 @@ function checkedReference(name: string): string {
     parseReference(name);
     return name;
   } catch (error) {
-    throw refusal(`failed to parse stage name "${name}": ${messageOf(error)}`);
+    throw dockerfileError(`failed to parse stage name "${name}": ${messageOf(error)}`);
   }
 }
 

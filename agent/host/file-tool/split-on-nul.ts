@@ -1,5 +1,5 @@
 /** Splits a stream at its first zero byte. Returns the text before it and the rest of the stream. */
-export async function untilZero(
+export async function splitOnNul(
   source: AsyncGenerator<Uint8Array, void, void>,
 ): Promise<{ head: string; rest: AsyncIterable<Uint8Array> }> {
   let held = new Uint8Array();

@@ -4,32 +4,32 @@ import { join } from 'node:path';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { RunMount } from '../../plan-types.ts';
-import type { KeptResult } from '../cache-table.ts';
+import type { CacheEntry } from '../cache-table.ts';
 import type { StepCache } from '../step-cache.ts';
 
 type CacheMount = Extract<RunMount, { kind: 'cache' }>;
-type Taken = Readonly<{ folder: string; release: () => Promise<void> }>;
+type AcquiredMount = Readonly<{ folder: string; release: () => Promise<void> }>;
 
 /** Manages the directories of `RUN --mount=type=cache`, which persist across commands. */
-export class CacheFolders {
-  readonly #folder: string;
+export class CacheMounts {
+  readonly #directory: string;
   readonly #cache: StepCache;
   /** Number of commands currently using each directory, keyed by its name. */
   readonly #users = new Map<string, number>();
-  readonly #turns = new Map<string, Limiter>();
+  readonly #locks = new Map<string, Limiter>();
 
   constructor(folder: string, cache: StepCache) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#cache = cache;
     mkdirSync(folder, { recursive: true, mode: 0o711 });
   }
 
   /** Acquires a cache directory according to the mount's sharing mode. Calls `fill` to initialize a new directory. */
-  async take(
+  async acquire(
     mount: CacheMount,
     fill: (folder: string) => Promise<void>,
     signal: AbortSignal,
-  ): Promise<Taken> {
+  ): Promise<AcquiredMount> {
     const name = nameOf(mount);
     if (mount.sharing === 'shared') return this.#use(name, mount, fill);
     if (mount.sharing === 'private') {
@@ -38,9 +38,9 @@ export class CacheFolders {
         if (!this.#users.has(own)) return this.#use(own, mount, fill);
       }
     }
-    const turn = this.#turns.get(name) ?? new Limiter(1);
-    this.#turns.set(name, turn);
-    const taken = Promise.withResolvers<Taken>();
+    const turn = this.#locks.get(name) ?? new Limiter(1);
+    this.#locks.set(name, turn);
+    const taken = Promise.withResolvers<AcquiredMount>();
     const over = Promise.withResolvers<void>();
     turn
       .run(async () => {
@@ -56,31 +56,31 @@ export class CacheFolders {
       }, signal)
       .catch(taken.reject)
       .finally(() => {
-        if (!turn.busy) this.#turns.delete(name);
+        if (!turn.busy) this.#locks.delete(name);
       });
     return taken.promise;
   }
 
-  isInUse({ key }: KeptResult): boolean {
+  isInUse({ key }: CacheEntry): boolean {
     return this.#users.has(key);
   }
 
-  async remove({ key }: KeptResult): Promise<void> {
-    await rm(join(this.#folder, key), { recursive: true, force: true });
+  async remove({ key }: CacheEntry): Promise<void> {
+    await rm(join(this.#directory, key), { recursive: true, force: true });
   }
 
   async #use(
     name: string,
     mount: CacheMount,
     fill: (folder: string) => Promise<void>,
-  ): Promise<Taken> {
-    const folder = join(this.#folder, name);
+  ): Promise<AcquiredMount> {
+    const folder = join(this.#directory, name);
     this.#users.set(name, (this.#users.get(name) ?? 0) + 1);
     const release = async () => {
       const left = (this.#users.get(name) ?? 1) - 1;
       if (left > 0) this.#users.set(name, left);
       else this.#users.delete(name);
-      this.#cache.touchFolder(name, mount.target);
+      this.#cache.touchCacheMount(name, mount.target);
     };
     try {
       if (!existsSync(folder)) {

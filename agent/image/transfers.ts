@@ -2,7 +2,7 @@
  * An image transfer to this host that is in progress. Other hosts wait for it instead of fetching the image from its
  * origin.
  */
-export class Transit {
+export class Transfer {
   readonly #blobs = new Map<string, number>();
   #wake = Promise.withResolvers<void>();
   #fromOthersBytes = 0;
@@ -38,23 +38,23 @@ export class Transit {
 }
 
 /** The transfers in progress, keyed by the digest of the image's manifest or index. */
-export class Transits {
-  readonly #running = new Map<string, Transit>();
+export class Transfers {
+  readonly #running = new Map<string, Transfer>();
 
-  of(imageDigest: string): Transit | undefined {
+  of(imageDigest: string): Transfer | undefined {
     return this.#running.get(imageDigest);
   }
 
-  async during<T>(imageDigest: string, work: (transit: Transit) => Promise<T>): Promise<T> {
-    const transit = new Transit();
-    this.#running.set(imageDigest, transit);
+  async during<T>(imageDigest: string, work: (transfer: Transfer) => Promise<T>): Promise<T> {
+    const transfer = new Transfer();
+    this.#running.set(imageDigest, transfer);
     try {
-      return await work(transit);
+      return await work(transfer);
     } finally {
       // Another pull of the same image under a different name may have replaced this entry.
-      if (this.#running.get(imageDigest) === transit) this.#running.delete(imageDigest);
-      transit.isOver = true;
-      transit.changed();
+      if (this.#running.get(imageDigest) === transfer) this.#running.delete(imageDigest);
+      transfer.isOver = true;
+      transfer.changed();
     }
   }
 }
