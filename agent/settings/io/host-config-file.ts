@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
-import { ShoalError } from '../../../shared/errors.ts';
 import { readTextFile } from '../../../shared/io/text-file.ts';
+import { parseYamlDocument } from '../../../shared/io/yaml-document.ts';
 import { type HostConfig, NO_HOST_CONFIG, parseHostConfig } from '../host-config.ts';
 import { yamlHostConfig } from '../yaml-config.ts';
 
@@ -18,24 +18,9 @@ export async function readHostConfig(
   const path = named ?? [YAML, OWN, DOCKER].find((candidate) => existsSync(candidate));
   if (path === undefined) return { ...NO_HOST_CONFIG, path: '' };
   const { text } = await readTextFile(path);
-  if (/\.ya?ml$/.test(path)) return { ...(await parseYaml(text, path)), path };
-  return { ...parseHostConfig(text, path, path !== DOCKER), path };
-}
-
-async function parseYaml(text: string, path: string): Promise<HostConfig> {
-  const { isMap, isScalar, LineCounter, parseDocument } = await import('yaml'); // Imported lazily, because most hosts have no YAML file.
-  const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines });
-  const [error] = document.errors;
-  if (error !== undefined) {
-    const line = lines.linePos(error.pos[0]).line;
-    const [reason] = error.message.split(/ at line \d/);
-    throw new ShoalError('invalid-argument', `${path}, line ${line}: not valid YAML: ${reason}`);
+  if (/\.ya?ml$/.test(path)) {
+    const { value, lineOf } = parseYamlDocument(text, path);
+    return { ...yamlHostConfig(value, path, lineOf), path };
   }
-  const pairs = isMap(document.contents) ? document.contents.items : [];
-  const lineOf = (key: string) => {
-    const found = pairs.find((pair) => isScalar(pair.key) && pair.key.value === key)?.key;
-    return lines.linePos((isScalar(found) ? found.range?.[0] : undefined) ?? 0).line;
-  };
-  return yamlHostConfig(document.toJS(), path, lineOf);
+  return { ...parseHostConfig(text, path, path !== DOCKER), path };
 }

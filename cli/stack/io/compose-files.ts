@@ -2,8 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import type { Note } from '../../../shared/compose/check.ts';
 import { parseDotenv } from '../../../shared/compose/dotenv.ts';
-import { parseYaml } from '../../../shared/compose/io/yaml.ts';
-import { type ComposeFiles, type Loaded, loadCompose } from '../../../shared/compose/load.ts';
+import { type Loaded, loadCompose } from '../../../shared/compose/load.ts';
 import type { Node } from '../../../shared/compose/node.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { fileReason } from '../../../shared/io/text-file.ts';
@@ -34,6 +33,8 @@ export async function readProject(
   const paths = given.length > 0 ? given : usualFiles();
   const [first = '-'] = paths;
   const folder = first === '-' ? process.cwd() : dirname(resolve(first));
+  // Imported lazily, because most commands do not read YAML.
+  const { parseYaml } = await import('../../../shared/compose/io/yaml.ts');
   const roots: Node[] = [];
   for (const path of paths) {
     const { text } = await inputFile(path);
@@ -44,7 +45,7 @@ export async function readProject(
   const loaded = loadCompose(roots, {
     variables,
     profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
-    files: FILES,
+    files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
     unset: (name, place) => {
       const text = `variable ${name} is not set: it is empty`;
       if (!unset.has(name)) unset.set(name, { place, path: '', text });
@@ -77,7 +78,7 @@ function usualFiles(): readonly string[] {
 }
 
 function dotenvIn(path: string): Readonly<Record<string, string | undefined>> {
-  const text = FILES.text(path);
+  const text = optionalText(path);
   if (text === undefined) return {};
   try {
     return parseDotenv(text, process.env);
@@ -86,10 +87,9 @@ function dotenvIn(path: string): Readonly<Record<string, string | undefined>> {
   }
 }
 
-const FILES: ComposeFiles = {
-  parse: (path, folder) => parseYaml(textOf(path), path, folder),
-  text: (path) => (existsSync(path) ? textOf(path) : undefined),
-};
+function optionalText(path: string): string | undefined {
+  return existsSync(path) ? textOf(path) : undefined;
+}
 
 function textOf(path: string): string {
   return readBy(path, () => decodeText(readFileSync(path)).text);

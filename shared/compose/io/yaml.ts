@@ -7,6 +7,7 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from 'js-yaml';
+import { type YamlEvents, yamlEvents } from '../../io/yaml-events.ts';
 import { type Mapping, type Node, type Place, type Scalar, wrongAt } from '../node.ts';
 import { scalarOf } from '../scalar.ts';
 
@@ -32,33 +33,18 @@ export function parseYaml(given: string, file = '', folder = ''): Node {
   return new Builder(text, events, placeAt).document();
 }
 
-type Parsed = Readonly<{ text: string; events: readonly Event[] }>;
-
-/**
- * Parses YAML into events. Like most parsers, it accepts a closing bracket that is aligned with its key, although the
- * YAML specification requires more indentation. Such lines are indented and the text is parsed again.
- */
-function parsed(given: string, file: string, folder: string): Parsed {
-  const lines = given.split('\n');
-  for (;;) {
-    const text = lines.join('\n');
-    try {
-      return { text, events: parseEvents(text, {}) };
-    } catch (error) {
-      if (!(error instanceof YAMLException)) throw error;
-      const at = error.mark?.line ?? 0;
-      const line = lines[at] ?? '';
-      if (error.reason === 'deficient indentation' && /^\s{0,99}[\]}]/.test(line)) {
-        lines[at] = ' '.repeat(100) + line;
-        continue;
-      }
-      throw wrongAt(
-        { file, line: at + 1, folder },
-        /^ *\t/.test(line)
-          ? 'a tab in the indentation: use spaces'
-          : `not valid YAML: ${error.reason}`,
-      );
-    }
+function parsed(input: string, file: string, folder: string): YamlEvents {
+  try {
+    return yamlEvents({ parseEvents, YAMLException }, input);
+  } catch (error) {
+    if (!(error instanceof YAMLException)) throw error;
+    const index = error.mark?.line ?? 0;
+    throw wrongAt(
+      { file, line: index + 1, folder },
+      /^ *\t/.test(input.split('\n')[index] ?? '')
+        ? 'a tab in the indentation: use spaces'
+        : `not valid YAML: ${error.reason}`,
+    );
   }
 }
 

@@ -1,7 +1,7 @@
 import { lstatSync, readdirSync, readFileSync, realpathSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { parse } from 'yaml';
 import { messageOf } from '../../../../shared/errors.ts';
+import { parseYamlDocument } from '../../../../shared/io/yaml-document.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { CDI_FOLDERS, type CdiSpec } from '../cdi.ts';
 import type { HostDevices } from '../devices.ts';
@@ -30,7 +30,7 @@ export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS)
       .flatMap((name) => {
         const path = join(folder, name);
         try {
-          const spec = parse(readFileSync(path, 'utf8')) as CdiSpec | null;
+          const spec = parseYamlDocument(readFileSync(path, 'utf8'), path).value as CdiSpec | null;
           if (typeof spec?.kind === 'string') return [spec];
           throw new Error('the CDI spec has no "kind" field');
         } catch (error) {

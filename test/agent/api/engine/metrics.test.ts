@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
-import { parse } from 'yaml';
+import { load } from 'js-yaml';
 import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts';
 import { managerMetrics } from '../../../../manager/control/metrics.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -114,7 +114,7 @@ test('Prometheus reads them, and each query of the dashboard and the alerts has 
     t.is(status, 'success', `${title}: ${error}`);
     if (!mayBeEmpty.test(title)) t.not(data.result.length, 0, title);
   }
-  const rules = parse(readFileSync(join(MONITORING, 'alerts.yml'), 'utf8')) as {
+  const rules = load(readFileSync(join(MONITORING, 'alerts.yml'), 'utf8')) as {
     groups: { rules: { alert: string; expr: string }[] }[];
   };
   for (const { alert, expr } of rules.groups.flatMap((group) => group.rules)) {
