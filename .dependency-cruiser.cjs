@@ -2,7 +2,19 @@
 // those matched here: io/ directories, composition roots and generated code.
 const roots = ['(^|/)main\\.ts$', '^agent/[^/]+/open\\.ts$'];
 const edge = [...roots, '/io/', '^shared/gen/'];
+// This core file may import node:path, and nothing else from Node.
 const PATHS = '^agent/settings/paths\\.ts$';
+// The subsystems of agent/, from top to bottom. test/modules.test.ts checks for cycles between the modules inside them.
+const subsystems = [
+  'cluster',
+  'api',
+  'settings',
+  'builder',
+  'containers',
+  'image',
+  'network',
+  'host',
+];
 module.exports = {
   forbidden: [
     {
@@ -64,10 +76,29 @@ module.exports = {
       to: { dependencyTypes: ['core', 'npm'], pathNot: '^(node:)?path$' },
     },
     {
-      name: 'compose-in-main',
+      name: 'tsyringe-only-in-roots',
       severity: 'error',
       from: { pathNot: roots },
       to: { path: 'node_modules/(tsyringe|reflect-metadata)/' },
+    },
+    {
+      name: 'only-roots-import-roots',
+      severity: 'error',
+      from: { pathNot: roots },
+      to: { path: roots },
+    },
+    ...subsystems.slice(1).map((subsystem, index) => ({
+      name: `agent-${subsystem}-imports-downward`,
+      severity: 'error',
+      from: { path: `^agent/${subsystem}/` },
+      to: { path: `^agent/(${subsystems.slice(0, index + 1).join('|')})/` },
+    })),
+    {
+      // A new directory in agent/ must be added to `subsystems`, or the rules above would not cover it.
+      name: 'agent-has-only-known-subsystems',
+      severity: 'error',
+      from: {},
+      to: { path: '^agent/', pathNot: `^agent/(${subsystems.join('|')})/` },
     },
     {
       name: 'no-cycles',
