@@ -10,6 +10,8 @@ const MAX_PORTS = 1_024;
 export type ListenerReportDeps = Readonly<{
   /** Reports whether the cluster has users. Without users, every caller is an administrator and no report is needed. */
   hasUsers: () => boolean;
+  /** Calls `listener` when the result of `hasUsers` may have changed. Returns a function that unsubscribes. */
+  onUsersChange: (listener: () => void) => () => void;
   /** Returns the ports on which the host listens, as `tcp/22`. */
   read: () => Promise<readonly string[]>;
   /** Returns the host-mode ports of this node's tasks, which the daemon itself holds. */
@@ -19,7 +21,10 @@ export type ListenerReportDeps = Readonly<{
   log: Log;
 }>;
 
-/** Reports the host's listening ports whenever they change, so that managers can keep operators from publishing them. */
+/**
+ * Reports the host's listening ports whenever they change, so that managers can keep operators from publishing them.
+ * Polls only while the cluster has users.
+ */
 export async function reportListeners(
   deps: ListenerReportDeps,
   signal: AbortSignal,
@@ -29,7 +34,8 @@ export async function reportListeners(
   while (!signal.aborted) {
     try {
       const taskPorts = new Set(deps.taskPorts());
-      const current = deps.hasUsers() ? await deps.read() : [];
+      const hasUsers = deps.hasUsers();
+      const current = hasUsers ? await deps.read() : [];
       const ports = current
         // A UDP client looks like a server, but usually closes its socket before the next reading.
         .filter((port) => !taskPorts.has(port) && (port.startsWith('tcp/') || previous.has(port)))
@@ -38,11 +44,28 @@ export async function reportListeners(
       previous = new Set(current);
       if (!sameValue(ports, reported)) deps.report(ports);
       reported = ports;
+      if (!hasUsers) {
+        // Nothing was awaited since `hasUsers` was called, so no change can be missed.
+        await usersChanged(deps, signal);
+        continue;
+      }
     } catch (error) {
       deps.log.warn('cannot read the listening ports of this host', { error: messageOf(error) });
     }
     await sleep(deps.clock, INTERVAL_MS, signal).catch(() => undefined); // The loop condition handles the abort.
   }
+}
+
+/** Resolves when the users may have changed or the signal aborts. */
+async function usersChanged(deps: ListenerReportDeps, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const wake = () => resolve();
+  const unsubscribe = deps.onUsersChange(wake);
+  signal.addEventListener('abort', wake);
+  await promise;
+  signal.removeEventListener('abort', wake);
+  unsubscribe();
 }
 
 function numberOf(port: string): number {

@@ -54,6 +54,7 @@ const POLICY_MARKER = 'image-policy-required';
 /** Stores the node's membership on disk as `node.json` and certificates, with mode 0600. */
 export class NodeStore {
   readonly #dir: string;
+  readonly #listeners = new Set<() => void>();
   #unlockKey: Uint8Array | undefined;
   #imagePolicy: ImagePolicy | undefined;
   #hostUsers: HostUsers | undefined;
@@ -83,6 +84,12 @@ export class NodeStore {
   get hostUsers(): HostUsers | undefined {
     if (this.#damage !== undefined) throw this.#damage;
     return this.#hostUsers;
+  }
+
+  /** Calls `listener` when `imagePolicy` or `hostUsers` may have changed. Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   /** The key that encrypts the TLS key. It is kept only in memory. */
@@ -164,6 +171,7 @@ export class NodeStore {
     this.#hostUsers = hostUsers;
     this.#damage = undefined;
     this.#isLoaded = true;
+    for (const listener of this.#listeners) listener();
   }
 
   async #markPolicy({ imagePolicy }: NodeRecord): Promise<void> {

@@ -165,6 +165,7 @@ export async function startSide(
     reportListeners(
       {
         hasUsers: () => (store.hostUsers?.users.length ?? 0) > 0,
+        onUsersChange: (listener) => store.onChange(listener),
         read: listeningPorts,
         taskPorts: () => tasks.hostPorts(),
         report(ports) {

@@ -20,28 +20,69 @@ test('listeningPorts() finds TCP and UDP sockets', async (t) => {
   t.true(ports.includes(`udp/${udp.address().port}`));
 });
 
-test("reportListeners() reports changes, without tasks' ports and short-lived UDP sockets", async (t) => {
+function startReporting() {
   const clock = new ManualClock();
   const stop = new AbortController();
-  const reports: string[][] = [];
+  const listeners = new Set<() => void>();
+  const seen = { reports: [] as string[][], readings: 0, checks: 0 };
   let hasUsers = false;
-  let readings = 0;
   const running = reportListeners(
     {
-      hasUsers: () => hasUsers,
-      read: async () => ['tcp/8080', 'tcp/22', 'udp/123', `udp/${40_000 + readings++}`],
+      hasUsers() {
+        seen.checks++;
+        return hasUsers;
+      },
+      onUsersChange(listener) {
+        listeners.add(listener);
+        return () => listeners.delete(listener);
+      },
+      read: async () => ['tcp/8080', 'tcp/22', 'udp/123', `udp/${40_000 + seen.readings++}`],
       taskPorts: () => ['tcp/8080'],
-      report: (ports) => reports.push(ports),
+      report: (ports) => seen.reports.push(ports),
       clock,
       log: silentLog,
     },
     stop.signal,
   );
+  return {
+    clock,
+    listeners,
+    seen,
+    setHasUsers(value: boolean) {
+      hasUsers = value;
+      for (const listener of listeners) listener();
+    },
+    stop() {
+      stop.abort();
+      return running;
+    },
+  };
+}
+
+test("reportListeners() reports changes, without tasks' ports and short-lived UDP sockets", async (t) => {
+  const { clock, seen, setHasUsers, stop } = startReporting();
   await clock.advance(10_000);
-  t.is(readings, 0);
-  hasUsers = true;
+  t.is(seen.readings, 0);
+  setHasUsers(true);
   await clock.advance(10_000);
-  t.deepEqual(reports, [['tcp/22'], ['tcp/22', 'udp/123']]);
-  stop.abort();
-  await running;
+  t.deepEqual(seen.reports, [['tcp/22'], ['tcp/22', 'udp/123']]);
+  await stop();
+});
+
+test('reportListeners() does not wake up while the cluster has no users', async (t) => {
+  const { clock, listeners, seen, setHasUsers, stop } = startReporting();
+  await clock.advance(60_000);
+  t.is(seen.checks, 1);
+
+  setHasUsers(true);
+  await clock.advance(10_000);
+  setHasUsers(false);
+  await clock.advance(10_000);
+  t.deepEqual(seen.reports.at(-1), [], 'the last report is withdrawn');
+  const { checks } = seen;
+  await clock.advance(60_000);
+  t.is(seen.checks, checks);
+
+  await stop();
+  t.is(listeners.size, 0);
 });

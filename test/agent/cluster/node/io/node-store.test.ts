@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { NodeStore } from '../../../../../agent/cluster/node/io/node-store.ts';
 import { type NodeRecord, UNKNOWN_NODE } from '../../../../../agent/cluster/node/record.ts';
+import { HostUsers } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { createRootCa } from '../../../../../shared/pki/io/x509.ts';
 import { SIGNER } from '../../../../support/cosign-vectors.ts';
 import { damagedVersions } from '../../../../support/damaged-files.ts';
@@ -89,4 +90,16 @@ test('a damaged node.json lifts neither the image policy nor the restrictions of
   t.throws(() => store.hostUsers, { message: /node\.json is damaged/ });
   await store.clear();
   t.deepEqual([store.imagePolicy, store.hostUsers], [undefined, undefined]);
+});
+
+test('onChange() reports new users until the listener unsubscribes', async (t) => {
+  const store = new NodeStore(await savedNode(t, UNKNOWN_NODE));
+  await store.load();
+  const seen: (number | undefined)[] = [];
+  const unsubscribe = store.onChange(() => seen.push(store.hostUsers?.users.length));
+  const hostUsers = HostUsers.fromPartial({ users: [{ name: 'alice', role: 'admin' }] });
+  await store.saveRecord({ ...UNKNOWN_NODE, hostUsers });
+  unsubscribe();
+  await store.saveRecord(UNKNOWN_NODE);
+  t.deepEqual(seen, [1]);
 });
