@@ -7,10 +7,12 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { renderLabels } from './labels.ts';
 import type { Page } from './page.ts';
+import { renderVersions } from './versions.ts';
 
 const PAGES: readonly Page[] = [
   // Keep this list sorted by path.
   { path: 'docs/reference/labels.md', render: renderLabels },
+  { path: 'docs/reference/versions.md', render: renderVersions },
 ];
 
 const { values } = parseArgs({ options: { check: { type: 'boolean' } } });

@@ -4,7 +4,6 @@ import type { CreateCredentialRequest, NewCredential } from '../../shared/gen/sh
 import { Credential, type User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isId, newId } from '../../shared/ids.ts';
-import { USERS_FEATURE } from '../../shared/model/cluster/features.ts';
 import { newJoinSecret, sameSecret } from '../../shared/pki/join-token.ts';
 import { invalid, notFound, precondition } from '../model/refuse.ts';
 import { createAction, removeAction, requireAction } from '../store/tables.ts';
@@ -57,7 +56,7 @@ export async function createCredential(
     expiresAtMs: life === 0 ? 0 : clock.now() + life,
   });
   const actions = [...makeRoom(deps, user, kind), createAction('credential', credential)];
-  await deps.writer.write([requireAction(USERS_FEATURE), ...actions], signal);
+  await deps.writer.write([requireAction('users'), ...actions], signal);
   return { id: credential.id, secret, expiresAtMs: credential.expiresAtMs, identity: undefined };
 }
 
@@ -69,7 +68,7 @@ export function beginSession(deps: AccessDeps, user: User) {
   const expiresAtMs = deps.clock.now() + SESSION_LIFE_MS;
   const { credential, secret } = newCredential(deps, user, { kind: 'session', expiresAtMs });
   const actions: StoreAction[] = [
-    requireAction(USERS_FEATURE),
+    requireAction('users'),
     ...makeRoom(deps, user, 'session'),
     createAction('credential', credential),
   ];
@@ -111,7 +110,7 @@ export async function removeCredential(
   signal?: AbortSignal,
 ): Promise<Credential> {
   const found = findToken(store, reference);
-  await writer.write([requireAction(USERS_FEATURE), removeAction('credential', found.id)], signal);
+  await writer.write([requireAction('users'), removeAction('credential', found.id)], signal);
   return found;
 }
 

@@ -1,9 +1,8 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { ProviderAccount, User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { PROVIDER_ACCOUNTS_FEATURE } from '../../shared/model/cluster/features.ts';
-import { outdatedManager } from '../../shared/model/cluster/outdated-manager.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { blockingNode } from '../../shared/version-gates/support.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -37,6 +36,6 @@ export function userOfAccount(
  */
 export function bindActions(view: ReadView, user: User, account: ProviderAccount): StoreAction[] {
   if (user.providerAccount !== undefined) return [];
-  if (outdatedManager(view.all('node'), PROVIDER_ACCOUNTS_FEATURE) !== undefined) return [];
+  if (blockingNode(view.all('node'), 'provider-accounts') !== undefined) return [];
   return [updateAction('user', { ...user, providerAccount: account })];
 }

@@ -3,9 +3,8 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { CreateUserRequest, UpdateUserRequest } from '../../shared/gen/shoal/v1/access.ts';
 import { type AccessLimit, type User, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { USERS_FEATURE } from '../../shared/model/cluster/features.ts';
-import { requireManagers } from '../model/features.ts';
 import { invalid, notFound, precondition } from '../model/refuse.ts';
+import { checkFeature } from '../model/version-gates.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { AccessDeps } from './deps.ts';
@@ -26,7 +25,7 @@ export async function createUser(
   const spec = checkedSpec(given);
   checkName(spec.name);
   if (password !== '') checkPassword(password);
-  requireManagers(store, USERS_FEATURE);
+  checkFeature(store, 'users');
   if (store.count('user') >= MOST_USERS) {
     throw precondition(`there are ${MOST_USERS} users already: remove some first`);
   }
@@ -34,7 +33,7 @@ export async function createUser(
   const passwordHash = password === '' ? '' : await secrets.hashPassword(password);
   const user: User = { id: newId(random), meta: undefined, spec, passwordHash };
   await writer
-    .write([requireAction(USERS_FEATURE), createAction('user', user)], signal)
+    .write([requireAction('users'), createAction('user', user)], signal)
     .catch((error: unknown) => {
       throw isShoalError(error, 'already-exists') ? alreadyExists(spec.name) : error;
     });
@@ -67,7 +66,7 @@ export async function updateUser(
     password === undefined && !unbind ? [] : credentialsOf(store, stored.id, ['session', 'link']);
   await writer.write(
     [
-      requireAction(USERS_FEATURE),
+      requireAction('users'),
       updateAction('user', { ...stored, spec, passwordHash, providerAccount }),
       ...ended.map(({ id }) => removeAction('credential', id)),
     ],
@@ -86,7 +85,7 @@ export async function removeUser(
   const owned = credentialsOf(store, id, ['token', 'session', 'link']);
   await writer.write(
     [
-      requireAction(USERS_FEATURE),
+      requireAction('users'),
       ...owned.map((credential) => removeAction('credential', credential.id)),
       removeAction('user', id),
     ],

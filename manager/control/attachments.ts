@@ -3,7 +3,7 @@ import type {
   AttachNetworkRequest,
   AttachNetworkResponse,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Network, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Network, Node, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import {
@@ -13,8 +13,9 @@ import {
   isAttachment,
 } from '../../shared/model/network/attachment.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
+import { missingCapability } from '../../shared/version-gates/support.ts';
 import { find } from '../model/find.ts';
-import { missingFeature, networkNeeds } from '../model/network-needs.ts';
+import { networkNeeds } from '../model/network-needs.ts';
 import { invalid, precondition } from '../model/refuse.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -41,8 +42,9 @@ export async function createAttachment(
   checkRequest(request);
   const network = attachable(store, request.network);
   const needs = networkNeeds(store, { networks: [{ networkId: network.id }] });
-  const missing = missingFeature(store.get('node', nodeId), needs);
-  if (missing !== undefined) throw precondition(`this host can wire ${missing}`);
+  const node = store.get('node', nodeId) ?? Node.fromPartial({ id: nodeId });
+  const missing = missingCapability(node, needs);
+  if (missing !== undefined) throw precondition(missing);
   const task = taskFor(nodeId, network, request, clock.now());
   const known = store.get('task', request.id);
   if (known !== undefined) {

@@ -14,10 +14,10 @@ import {
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';
-import { featuresOfCluster, requireManagers } from '../model/features.ts';
 import { outOfSequence } from '../model/refuse.ts';
 import { signingRoot } from '../model/trust.ts';
-import { requireAction, updateAction } from '../store/tables.ts';
+import { checkVersionGates } from '../model/version-gates.ts';
+import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupStatusOf } from './backup-schedule.ts';
 import type { ControlDeps } from './deps.ts';
@@ -61,9 +61,7 @@ export async function updateCluster(
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
-  const features = featuresOfCluster(spec);
-  const inUse = featuresOfCluster(before);
-  for (const feature of features) if (!inUse.includes(feature)) requireManagers(store, feature);
+  const required = checkVersionGates(store, 'cluster', spec, before);
   const root = withNewSecrets(rootOf(stored), request, random);
   const { rootCa, externalCas } = await nextSigning(deps, root, { request, before, spec });
   const unlockKey = unlockKeyOf(spec, stored.unlockKey, request.rotateUnlockKey, random);
@@ -74,7 +72,7 @@ export async function updateCluster(
     unlockKey,
     ...(backupStatus && { backupStatus }),
   };
-  await writer.write([...features.map(requireAction), updateAction('cluster', cluster)], signal);
+  await writer.write([...required, updateAction('cluster', cluster)], signal);
 }
 
 /** Returns the unlock key that all managers share, or an empty buffer if autolock is disabled. */

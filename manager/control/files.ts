@@ -2,17 +2,16 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { Config, ConfigSpec, Secret, SecretSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
 import { EVENT_SINK_LABEL, SIGN_IN_LABEL } from '../../shared/labels/names.ts';
-import { SECRET_DRIVERS_FEATURE } from '../../shared/model/cluster/features.ts';
 import { MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { PLUGIN_NAME } from '../../shared/plugins/plugin-file.ts';
 import { parseProvider } from '../access/provider.ts';
 import { parseSink } from '../events/settings.ts';
-import { requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { invalid, outOfSequence } from '../model/refuse.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
+import { checkVersionGates } from '../model/version-gates.ts';
+import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
@@ -36,9 +35,8 @@ export async function createFile(
   }
   const id = newId(random);
   const file: Secret | Config = { id, meta: undefined, spec };
-  const features = spec.driver ? [SECRET_DRIVERS_FEATURE] : [];
-  for (const feature of features) requireManagers(store, feature);
-  await writer.write([...features.map(requireAction), createAction(kind, file)], signal);
+  const required = checkVersionGates(store, kind, spec);
+  await writer.write([...required, createAction(kind, file)], signal);
   return id;
 }
 
@@ -65,8 +63,10 @@ export async function updateFile(
   }
   checkLabels('labels', given.labels);
   checkSettings(kind, { ...given, data: spec.data });
+  // A label can turn a config into an event sink. The labels of a secret enable no feature.
+  const required = kind === 'config' ? checkVersionGates(store, kind, given, spec) : [];
   const updated = { ...stored, spec: { ...spec, labels: given.labels } };
-  await writer.write([updateAction(kind, updated)], signal);
+  await writer.write([...required, updateAction(kind, updated)], signal);
   return stored.id;
 }
 

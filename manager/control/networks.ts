@@ -4,10 +4,10 @@ import { newId } from '../../shared/ids.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
 import { askedVxlan } from '../../shared/model/network/network-options.ts';
-import { featuresOf, requireManagers } from '../model/features.ts';
 import { find } from '../model/find.ts';
 import { precondition } from '../model/refuse.ts';
-import { createAction, removeAction, requireAction } from '../store/tables.ts';
+import { checkVersionGates } from '../model/version-gates.ts';
+import { createAction, removeAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkNetworkSpec, completeNetworkSpec, subnetsOf } from './validation/network-spec.ts';
@@ -33,12 +33,8 @@ export async function createNetwork(
     ipam: [],
     allocationError: '',
   };
-  const actions = [createAction('network', network)];
-  for (const feature of featuresOf(spec)) {
-    requireManagers(store, feature);
-    actions.unshift(requireAction(feature));
-  }
-  await writer.write(actions, signal);
+  const required = checkVersionGates(store, 'network', spec);
+  await writer.write([...required, createAction('network', network)], signal);
   return network.id;
 }
 

@@ -2,19 +2,18 @@ import { ShoalError } from '../../shared/errors.ts';
 import { type Service, ServiceSpec, type UpdateStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
-import { POLICIES_FEATURE } from '../../shared/model/cluster/features.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { cronOf, hasSameSchedule } from '../../shared/model/jobs/cron-labels.ts';
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { checkLogPatterns } from '../../shared/model/logging/log-patterns.ts';
 import { replicasOf, saidReplicas, withReplicas } from '../../shared/model/service/replicas.ts';
-import { featuresOfService, requireManagers } from '../model/features.ts';
+import { missingCapability } from '../../shared/version-gates/support.ts';
 import { find } from '../model/find.ts';
-import { missingFeature } from '../model/network-needs.ts';
 import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/refuse.ts';
 import { replacesTasks } from '../model/spec-change.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
+import { checkFeature, checkVersionGates, featuresRequiredInLog } from '../model/version-gates.ts';
+import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
@@ -71,8 +70,8 @@ export async function createService(
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
   };
-  const features = requirePolicies(store, spec, id);
-  await writer.write([...features, createAction('service', service)], signal);
+  const required = checkFeatures(store, spec);
+  await writer.write([...required, createAction('service', service)], signal);
   return id;
 }
 
@@ -102,8 +101,8 @@ export async function updateService(
   if (updated.specVersion !== stored.specVersion && !isJob(judged)) {
     checkRoomForUpdate(store, stored, counted.spec, options.rollback);
   }
-  const features = requirePolicies(store, counted.spec, stored.id);
-  await writer.write([...features, updateAction('service', updated)], signal);
+  const required = checkFeatures(store, counted.spec, stored);
+  await writer.write([...required, updateAction('service', updated)], signal);
   return stored.id;
 }
 
@@ -121,20 +120,20 @@ export async function removeService(
   });
 }
 
-/**
- * Checks that all managers, and the nodes that run the service, support the features that the spec uses. An older
- * version would silently ignore a network policy. Returns the actions that record the features as required.
- */
-function requirePolicies(view: ReadView, spec: ServiceSpec, id: string): StoreAction[] {
-  const features = featuresOfService(spec);
-  for (const feature of features) requireManagers(view, feature);
-  const tasks = features.includes(POLICIES_FEATURE) ? view.tasksOfService(id) : [];
+/** Checks that the cluster supports the features of the spec. Returns the actions that must start the Raft entry. */
+function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): StoreAction[] {
+  // An older manager cannot apply an entry that requires a feature, even if the feature's settings are unchanged.
+  const required = featuresRequiredInLog('service', spec);
+  for (const feature of required) checkFeature(view, feature);
+  // A policy also applies to tasks that are already running, and an older node would silently ignore it.
+  const tasks =
+    stored && required.includes('network-policies') ? view.tasksOfService(stored.id) : [];
   for (const { nodeId, networks } of tasks) {
     const node = view.get('node', nodeId);
-    const missing = networks.length > 0 && node && missingFeature(node, ['allow-from']);
-    if (missing) throw precondition(`${node.description?.hostname || nodeId} can wire ${missing}`);
+    const missing = networks.length > 0 && node && missingCapability(node, ['allow-from']);
+    if (missing) throw precondition(missing);
   }
-  return features.map(requireAction);
+  return checkVersionGates(view, 'service', spec, stored?.spec);
 }
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */

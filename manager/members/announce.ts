@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { JoinRaftRequest } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { FEATURES } from '../../shared/model/cluster/features.ts';
+import { FEATURES } from '../../shared/version-gates/table.ts';
 import type { Consensus, ConsensusStatus } from '../raft/client/consensus.ts';
 
 const RETRY_MS = 1_000;

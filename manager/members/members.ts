@@ -10,7 +10,9 @@ import { newId } from '../../shared/ids.ts';
 import type { Log } from '../../shared/log.ts';
 import type { Random } from '../../shared/random.ts';
 import { unreachable } from '../../shared/unreachable.ts';
-import { unknownFeature } from '../model/features.ts';
+import { shoalVersionOf } from '../../shared/version-gates/support.ts';
+import { VERSION_GATES } from '../../shared/version-gates/table.ts';
+import { unsupportedFeatureInUse } from '../model/version-gates.ts';
 import type { Consensus, ConsensusStatus } from '../raft/client/consensus.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView, Writer } from '../store/types.ts';
@@ -58,10 +60,13 @@ export class Members {
       throw new ShoalError('failed-precondition', why);
     }
     // An older manager would drop data that it does not support, and as leader it would not enforce it.
-    const unknown = unknownFeature(store, request.features);
-    if (unknown !== undefined) {
-      const why = `manager ${nodeId} has an earlier version of Shoal, which knows no ${unknown}: update it`;
-      throw new ShoalError('failed-precondition', why);
+    const feature = unsupportedFeatureInUse(store, request.features);
+    if (feature !== undefined) {
+      const { title, since } = VERSION_GATES[feature];
+      throw new ShoalError(
+        'failed-precondition',
+        `manager ${node.description?.hostname || nodeId} cannot join: it runs Shoal ${shoalVersionOf(node)}, and the cluster uses ${title}, for which ${since} is required; upgrade it first`,
+      );
     }
     for (const [what, value] of Object.entries({ address, raftAddress })) {
       if (value === '') throw new ShoalError('invalid-argument', `${what}: host:port expected`);

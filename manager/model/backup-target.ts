@@ -1,7 +1,7 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { BackupSchedule } from '../../shared/gen/shoal/v1/objects.ts';
-import { usesS3Options } from '../../shared/model/cluster/s3-options.ts';
 import { decodeText } from '../../shared/text.ts';
+import { usesS3Options } from '../../shared/version-gates/table.ts';
 import { parseHttpUrl } from './address.ts';
 
 /** The destination of scheduled backups. */

@@ -1,15 +1,12 @@
-import type { Node, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import type { TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { isBridgedToo } from '../../shared/model/network/bridged.ts';
-import {
-  FEATURE_MISSING,
-  type NetworkFeature,
-} from '../../shared/model/network/network-features.ts';
 import { isEncrypted } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { allowedServices } from '../../shared/model/service/allow-from.ts';
+import type { NetworkCapability } from '../../shared/version-gates/table.ts';
 import type { ReadView } from '../store/types.ts';
 
-type Wired = Readonly<{
+type AttachedTask = Readonly<{
   spec?: Pick<TaskSpec, 'networks'> | undefined;
   serviceId?: string;
   networks: readonly Readonly<{ networkId: string }>[];
@@ -18,9 +15,9 @@ type Wired = Readonly<{
 /** Returns the network capabilities that a node needs in order to run a task. */
 export function networkNeeds(
   store: Pick<ReadView, 'get'>,
-  { spec: task, networks, serviceId = '' }: Wired,
-): NetworkFeature[] {
-  const needs = new Set<NetworkFeature>(isBridgedToo(task?.networks) ? ['bridge'] : []);
+  { spec: task, networks, serviceId = '' }: AttachedTask,
+): NetworkCapability[] {
+  const needs = new Set<NetworkCapability>(isBridgedToo(task?.networks) ? ['bridge'] : []);
   for (const { networkId } of networks) {
     const spec = store.get('network', networkId)?.spec;
     if (isNodeLocal(spec)) needs.add('node-local');
@@ -34,14 +31,4 @@ export function networkNeeds(
     }
   }
   return [...needs];
-}
-
-/** Returns a message about the first capability that a node lacks, or undefined if it has them all. */
-export function missingFeature(
-  node: Node | undefined,
-  needs: readonly NetworkFeature[],
-): string | undefined {
-  const has = node?.description?.networkFeatures ?? [];
-  const missing = needs.find((feature) => !has.includes(feature));
-  return missing && FEATURE_MISSING[missing];
 }

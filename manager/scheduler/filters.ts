@@ -5,22 +5,24 @@ import {
   type Platform,
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { PARTITION_LABEL } from '../../shared/labels/names.ts';
-import {
-  PARTITION_FEATURE,
-  SECRET_DRIVERS_FEATURE,
-  TASK_OPTIONS_FEATURE,
-} from '../../shared/model/cluster/features.ts';
-import type { NetworkFeature } from '../../shared/model/network/network-features.ts';
 import {
   type Constraint,
   meetsConstraint,
   meetsConstraints,
   parseConstraints,
 } from '../../shared/model/service/constraint.ts';
-import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
-import { missingFeature } from '../model/network-needs.ts';
-import { TASK_OPTIONS, usesTaskOptions } from '../model/task-options.ts';
+import {
+  missingCapability,
+  supports,
+  unsupportedMessage,
+} from '../../shared/version-gates/support.ts';
+import {
+  FEATURES,
+  type Feature,
+  type NetworkCapability,
+  type TaskContext,
+  VERSION_GATES,
+} from '../../shared/version-gates/table.ts';
 import type { Filter, Seen } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { type NeighbourRule, neighbourFilter } from './neighbours.ts';
@@ -33,9 +35,9 @@ export type FilterOptions = Readonly<{
   neighbours?: readonly NeighbourRule[];
   /** Returns all nodes with their current usage, for rules that span several nodes. */
   seen?: () => Iterable<Seen>;
-  networkNeeds?: readonly NetworkFeature[];
-  hasDriverSecrets?: boolean;
-}>;
+  networkNeeds?: readonly NetworkCapability[];
+}> &
+  TaskContext;
 
 /** Returns the filters that apply to the task, in Swarm's order, which puts cheap filters first. */
 export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
@@ -48,9 +50,9 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
   if (plugins.length > 0) filters.push(pluginFilter(plugins));
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
-  if (partitionPolicyOf(task.serviceLabels).kind === 'stop-after') filters.push(partitionFilter);
-  if (options.hasDriverSecrets) filters.push(secretDriverFilter);
-  if (usesTaskOptions(task.spec)) filters.push(taskOptionsFilter);
+  for (const feature of FEATURES) {
+    if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
+  }
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
@@ -144,28 +146,21 @@ function pluginFilter(plugins: readonly string[]): Filter {
   };
 }
 
-function networkFilter(needs: readonly NetworkFeature[]): Filter {
+function networkFilter(needs: readonly NetworkCapability[]): Filter {
   return {
     changes: false,
-    passes: ({ node }) => missingFeature(node, needs) === undefined,
-    explain: (count) => `cannot wire its networks on ${nodes(count)}`,
-    detail: ({ node }) => missingFeature(node, needs) ?? '',
+    passes: ({ node }) => needs.every((need) => node.description?.networkFeatures.includes(need)),
+    explain: (count) => `unsupported network feature on ${nodes(count)}`,
+    detail: ({ node }) => missingCapability(node, needs) ?? '',
   };
 }
 
-/**
- * A stop-after task is replaced on the assumption that its partitioned node stops it, so the node must support that.
- */
-const partitionFilter = featureFilter(PARTITION_FEATURE, PARTITION_LABEL);
-const secretDriverFilter = featureFilter(SECRET_DRIVERS_FEATURE, 'secrets of drivers');
-const taskOptionsFilter = featureFilter(TASK_OPTIONS_FEATURE, TASK_OPTIONS);
-
-function featureFilter(feature: string, name: string): Filter {
+function featureFilter(feature: Feature): Filter {
   return {
     changes: false,
-    passes: ({ node }) => node.description?.features.includes(feature) ?? false,
-    explain: (count) => `an earlier version of Shoal on ${nodes(count)}`,
-    detail: () => `does not know ${name}: update Shoal there`,
+    passes: ({ node }) => supports(node.description?.features, feature),
+    explain: (count) => `Shoal is older than ${VERSION_GATES[feature].since} on ${nodes(count)}`,
+    detail: ({ node }) => unsupportedMessage(node, feature),
   };
 }
 

@@ -26,6 +26,7 @@ export function groupOf(
     hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
       ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
     ),
+    imagePolicy: store.cluster()?.spec?.imagePolicy,
     neighbours: neighboursOf(store, cluster, first.serviceId),
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,

@@ -55,6 +55,14 @@ export class Mirror implements ClusterView {
         };
       case 'service':
         return { roomMayHaveGrown: this.#applyService(change) };
+      case 'cluster':
+        // An image policy excludes the nodes that cannot enforce it.
+        return {
+          roomMayHaveGrown: !sameValue(
+            change.previous?.spec?.imagePolicy,
+            change.object.spec?.imagePolicy,
+          ),
+        };
       default:
         return { roomMayHaveGrown: false };
     }

@@ -1,5 +1,5 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
-import type { NetworkFeature } from '../../shared/model/network/network-features.ts';
+import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
 import type { Filter, Seen } from './filter.ts';
 import { filtersOf } from './filters.ts';
@@ -34,8 +34,7 @@ export type Group = Readonly<{
   plugins?: readonly string[];
   neighbours?: readonly NeighbourRule[];
   rules?: PlacementRules | undefined;
-  networkNeeds?: readonly NetworkFeature[];
-  hasDriverSecrets?: boolean;
+  networkNeeds?: readonly NetworkCapability[];
   /** Ids of tasks whose predecessor is still stopping on the node that has their volumes. */
   heldAtVolume?: ReadonlySet<string>;
   /**
@@ -45,7 +44,8 @@ export type Group = Readonly<{
   relievedNodeIds?: readonly string[];
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
-}>;
+}> &
+  TaskContext;
 
 export type Decision =
   | Readonly<{ kind: 'assign'; task: Task; nodeId: string }>

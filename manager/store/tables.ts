@@ -4,6 +4,7 @@ import type {
   StoreAction,
   TaskStatusChange,
 } from '../../shared/gen/shoal/v1/store.ts';
+import type { Feature } from '../../shared/version-gates/table.ts';
 import type { TableName, Tables } from './types.ts';
 
 /**
@@ -78,7 +79,7 @@ export function taskStatusAction(
 }
 
 /** Precedes actions that older versions cannot store. A manager without the named feature fails to apply the entry. */
-export function requireAction(name: string): StoreAction {
+export function requireAction(name: Feature): StoreAction {
   return { action: { $case: 'require', value: { name } } };
 }
 

@@ -11,8 +11,8 @@ import type {
   StoreAction,
   StoreTransaction,
 } from '../../shared/gen/shoal/v1/store.ts';
-import { FEATURES } from '../../shared/model/cluster/features.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { withRecord } from './scale-log.ts';
 import { type AnyObject, isTableName, uniqueName } from './tables.ts';
 import { forbiddenTaskChange, statusMovesForward } from './task-rules.ts';
@@ -108,7 +108,7 @@ class Draft {
         this.#decided(action.value);
         return undefined;
       case 'require':
-        if (FEATURES.includes(action.value.name)) return undefined;
+        if (Object.hasOwn(VERSION_GATES, action.value.name)) return undefined;
         throw new TypeError(`Cannot apply an entry that needs the feature ${action.value.name}`);
       case undefined:
         // A newer version wrote this action. Skipping it would make the replicas diverge silently.

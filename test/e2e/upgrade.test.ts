@@ -21,13 +21,18 @@ for (const commit of ['faa161a', 'b03e9246']) {
   (isThere ? test.serial : test.serial.skip)(
     `a cluster of ${commit} is upgraded without a lost request${isThere ? '' : ': its commit is not in this clone'}`,
     async (t) => {
-      await upgrade(t, cluster, released);
+      await upgrade(t, cluster, released, commit !== 'faa161a');
       await cluster.down();
     },
   );
 }
 
-async function upgrade(t: ExecutionContext, cluster: TestCluster, released: string) {
+async function upgrade(
+  t: ExecutionContext,
+  cluster: TestCluster,
+  released: string,
+  hasSchedules: boolean,
+) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
   // On a busy machine, a restart can take longer than the default three heartbeats.
@@ -79,6 +84,17 @@ async function upgrade(t: ExecutionContext, cluster: TestCluster, released: stri
   const page = await cluster.ok(h2, `exec ${client} wget -q -O - http://web${PAGE}`);
   t.regex(page, /^Hello from/, 'a container of the earlier version still resolves names');
 
+  // h3 still runs the earlier version, and can be the leader.
+  const scheduleJob = async () => {
+    await cluster.create(h1, 'yearly', '-d --mode replicated-job --label cron.schedule=@yearly');
+    await cluster.ok(h1, 'service rm yearly');
+  };
+  if (hasSchedules) await t.notThrowsAsync(scheduleJob);
+  else
+    await t.throwsAsync(scheduleJob, {
+      message: /manager h3 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
+    });
+
   // The earlier version stops these tasks, so requests are not counted meanwhile.
   await cluster.ok(h1, 'node update --availability drain h3');
   await until('h3 to be drained', async () => (await containersOf(h3)).join() === '');
@@ -98,6 +114,7 @@ async function upgrade(t: ExecutionContext, cluster: TestCluster, released: stri
     t.is(kept, 'old', 'the image and the volume are kept');
   }
   t.regex(await cluster.ok(h3, 'secret ls'), /key/);
+  await t.notThrowsAsync(scheduleJob);
 
   // The earlier version can read this version's state as long as no new feature is in use.
   await restart(h3, released);

@@ -90,8 +90,8 @@ import {
 import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
-import { FEATURES } from '../../shared/model/cluster/features.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';
 import { HEALTHY_DISK } from './disk.ts';
 import { fakeHostNetworks } from './fake-bridge-kernel.ts';
@@ -137,7 +137,7 @@ const FACTS: HostFacts = {
   forwardsIpv4: true,
   containerdVersion: '1.7.0',
   ociRuntime: { name: 'crun', version: '1.8.1' },
-  shoalVersion: '0.1.0',
+  shoalVersion: '0.2.0',
   warnings: [],
 };
 

@@ -20,10 +20,10 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { type Log, type LogFields, silentLog } from '../../shared/log.ts';
-import { FEATURES } from '../../shared/model/cluster/features.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Random } from '../../shared/random.ts';
+import { FEATURES } from '../../shared/version-gates/table.ts';
 import { settle } from './manual-clock.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
 import { type StoreFixture, storeFixture } from './store.ts';

@@ -7,9 +7,9 @@ import {
 } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ManagerStart } from '../../../shared/manager-start.ts';
-import { FEATURES } from '../../../shared/model/cluster/features.ts';
 import type { IdentityHolder } from '../../../shared/pki/identity.ts';
 import { clusterCredentials, openChannel, unary } from '../../../shared/rpc/io/client.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { ConsensusStart } from '../../raft/io/start.ts';
 import { memberOf } from '../initial-state.ts';
 

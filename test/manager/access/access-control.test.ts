@@ -3,7 +3,7 @@ import { AccessControl } from '../../../manager/access/access-control.ts';
 import { callerOf } from '../../../manager/access/callers.ts';
 import type { Secrets } from '../../../manager/access/deps.ts';
 import { ProviderSignIn } from '../../../manager/access/provider.ts';
-import { unknownFeature } from '../../../manager/model/features.ts';
+import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Claim } from '../../../shared/access/claim.ts';
 import { type ErrorCode, isShoalError } from '../../../shared/errors.ts';
@@ -229,7 +229,7 @@ test('a user is bound to issuer and subject at the next sign-in, until an admin 
   const the = await withProvider(BINDING);
   const { secret } = await the.enter({});
   t.deepEqual(the.account(), { issuer: 'https://a.example', subject: '1' });
-  t.regex(unknownFeature(the.store, ['users']) ?? '', /OpenID Connect accounts/);
+  t.regex(unsupportedFeatureInUse(the.store, ['users']) ?? '', /^provider-accounts$/);
   await the.access.updateUser({ user: 'ann', unbind: false });
   for (const other of [{ sub: '2' }, { iss: 'https://b.example' }]) {
     await t.throwsAsync(the.enter(other), { message: /shoal user unbind ann/ });
@@ -347,7 +347,7 @@ test('users need managers that know them', async (t) => {
   await the.writer.write([createAction('node', manager([], 'old'))]);
   const error = await t.throwsAsync(() => the.add('ann'));
   t.true(isShoalError(error, 'failed-precondition'));
-  t.regex(error.message, /manager old has an earlier version/);
+  t.regex(error.message, /^cannot use user accounts: manager old runs Shoal 0\.1\.0/);
   const old = the.store.get('node', 'old');
   if (old === undefined) throw new Error('there is no node');
   await the.writer.write([

@@ -14,6 +14,7 @@ import { sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../support/objects.ts';
+import { B03E9246_FEATURES } from '../../support/released-features.ts';
 import { soon } from '../autoscaler/sources/support/servers.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
@@ -103,7 +104,10 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
 
 test('S3 options are rejected while a manager of an earlier version would drop them', async (t) => {
   const keys = secretFixture({ spec: { name: 'keys', data: Buffer.from('ID:KEY') } });
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'old' } });
+  const old = nodeFixture({
+    spec: { role: NodeRole.MANAGER },
+    description: { hostname: 'old', features: [...B03E9246_FEATURES] },
+  });
   const { control, store } = await controlFixture({ secret: [KEY, keys], node: [old] });
   const set = (virtualHosted: boolean) => {
     const { spec, meta } = store.cluster() ?? {};
@@ -118,5 +122,5 @@ test('S3 options are rejected while a manager of an earlier version would drop t
     return control.updateCluster(UpdateClusterRequest.fromPartial(request));
   };
   await set(false);
-  await t.throwsAsync(set(true), { message: /manager old .* virtual-hosted addressing/ });
+  await t.throwsAsync(set(true), { message: /virtual-hosted addressing .*: manager old / });
 });

@@ -12,8 +12,8 @@ import { localRoots } from '../../../manager/ca/io/roots.ts';
 import { localSigner } from '../../../manager/ca/io/signer.ts';
 import { updateCluster } from '../../../manager/control/cluster.ts';
 import { factsOf } from '../../../manager/model/facts.ts';
-import { unknownFeature } from '../../../manager/model/features.ts';
 import { finishRotation } from '../../../manager/model/trust.ts';
+import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
@@ -149,7 +149,7 @@ test('the servers sign in turn, the cluster keeps no key, and they cross-sign th
   await update({ taskHistoryLimit: 2 });
   t.is(stored().rootCa?.keyPem, '');
   t.is(factsOf(store).certificateValidityMs, 0, 'or nodes would renew longer-lived ones for ever');
-  t.is(unknownFeature(store, []), 'external certificate authorities');
+  t.is(unsupportedFeatureInUse(store, []), 'external-ca');
   for (const path of ['/a', '/b']) {
     faults.set(path, 'down');
     t.true(isIssuedByAny(await renew(), OUTER.certificatePem));

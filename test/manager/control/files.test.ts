@@ -1,6 +1,6 @@
 import test from 'ava';
 import { createFile } from '../../../manager/control/files.ts';
-import { unknownFeature } from '../../../manager/model/features.ts';
+import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { NodeRole, SecretSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../support/control.ts';
@@ -118,7 +118,7 @@ test('a secret of a driver has no data, keeps its driver, and waits until all ma
   const spec = SecretSpec.fromPartial({ name: 'a', driver });
   const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { features: [] } });
   await t.throwsAsync(createFile(await controlFixture({ node: [old] }), 'secret', spec), {
-    message: /knows no secrets of drivers/,
+    message: /^cannot use secret drivers: manager/,
   });
   const the = await controlFixture();
   await t.throwsAsync(createFile(the, 'secret', { ...spec, data: Buffer.from('a') }), {
@@ -136,5 +136,5 @@ test('a secret of a driver has no data, keeps its driver, and waits until all ma
   await t.throwsAsync(update({ driver: { name: 'other' } }), { message: /only updates to Labels/ });
   await update({ labels: { a: 'b' } });
   t.like(the.store.get('secret', id)?.spec, { labels: { a: 'b' }, driver: { name: 'vault' } });
-  t.is(unknownFeature(the.store, []), 'secrets of drivers');
+  t.is(unsupportedFeatureInUse(the.store, []), 'secret-drivers');
 });

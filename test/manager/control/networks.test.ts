@@ -12,7 +12,6 @@ import {
   NodeRole,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { IPV6_FEATURE } from '../../../shared/model/cluster/features.ts';
 import { controlFixture } from '../../support/control.ts';
 import { networkFixture, nodeFixture, taskFixture } from '../../support/objects.ts';
 import type { MessageInitShape } from '../../support/types.ts';
@@ -135,12 +134,13 @@ test('a network with IPv6 waits until all managers know of it', async (t) => {
   const { createNetwork, store, writer } = await controlFixture({ node: [old] });
   const spec = { name: 'six', ipv6: true, ipam: [{ subnet: 'fd00:9::/64' }] };
   await t.throwsAsync(createNetwork(spec), {
-    message: /^manager h1 has an earlier version of Shoal, which knows no networks with IPv6/,
+    message:
+      /^cannot use IPv6 networks: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
   });
   await t.throwsAsync(createNetwork({ name: 'lan', driver: 'macvlan' }), {
-    message: /knows no bridge, macvlan and ipvlan networks/,
+    message: /^cannot use swarm-scoped bridge, macvlan and ipvlan networks/,
   });
-  const description = { ...old.description, features: [IPV6_FEATURE] } as NodeDescription;
+  const description = { ...old.description, features: ['ipv6-networks'] } as NodeDescription;
   const known = store.get('node', old.id) ?? old;
   await writer.write([updateAction('node', { ...known, description })]);
   t.like(store.get('network', await createNetwork(spec)), { spec: { ipv6: true } });

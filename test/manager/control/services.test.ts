@@ -29,7 +29,8 @@ test('a service that its hosts have to stop in time waits until all managers kno
   await createService({ name: 'plain', labels: { 'shoal.partition': 'keep' } });
   const labels = { 'shoal.partition': 'stop-after 1m' };
   await t.throwsAsync(createService({ name: 'db', labels }), {
-    message: /^manager h1 has an earlier version of Shoal, which knows no shoal\.partition: update/,
+    message:
+      /^cannot use partition policies: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
   });
 });
 
@@ -48,7 +49,7 @@ test('options of mounts and networks that an earlier manager would drop wait for
   ]) {
     await t.throwsAsync(createService({ name: 'db', task }), {
       message:
-        /^manager h1 has an earlier version of Shoal, which knows no driver-opt, bind-recursive/,
+        /^cannot use driver-opt, bind-recursive or tmpfs options: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
     });
   }
 });
@@ -84,7 +85,7 @@ test('a policy waits until managers and hosts know of it', async (t) => {
   const labels = { 'shoal.allow-from': 'web' };
   await t.throwsAsync(createService({ name: 'db', labels }), {
     message:
-      /^manager h1 has an earlier version of Shoal, which knows no policies between services/,
+      /^cannot use network policies: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
   });
   await t.throwsAsync(createService({ name: 'db', labels: { 'shoal.allow-from': 'a b' } }), {
     message: /"a b" is not the name of a service/,

@@ -7,7 +7,7 @@ import { isShoalError, NotLeaderError, ShoalError } from '../../../shared/errors
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../shared/log.ts';
-import { FEATURES } from '../../../shared/model/cluster/features.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 

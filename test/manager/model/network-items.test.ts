@@ -1,7 +1,9 @@
 import test from 'ava';
 import { endpointOf, hostOf, vipOf } from '../../../manager/model/items.ts';
-import { missingFeature, networkNeeds } from '../../../manager/model/network-needs.ts';
+import { networkNeeds } from '../../../manager/model/network-needs.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { missingCapability } from '../../../shared/version-gates/support.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import {
   networkFixture,
   nodeFixture,
@@ -52,8 +54,9 @@ test('a task needs hosts that can do all that its networks and its service ask f
   const { store } = await storeFixture({ network: [network], service: [service] });
   const needs = networkNeeds(store, task);
   t.deepEqual(needs, ['ipv6', 'encrypted', 'allow-from']);
-  const able = (networkFeatures: string[]) => nodeFixture({ description: { networkFeatures } });
-  t.is(missingFeature(able(['allow-from', 'ipv6', 'encrypted']), needs), undefined);
-  t.regex(missingFeature(able(['ipv6', 'allow-from']), needs) ?? '', /install wireguard-tools/);
-  t.regex(missingFeature(undefined, needs) ?? '', /no networks with IPv6/);
+  const able = (networkFeatures: string[]) =>
+    nodeFixture({ description: { networkFeatures, features: [...FEATURES] } });
+  t.is(missingCapability(able(['allow-from', 'ipv6', 'encrypted']), needs), undefined);
+  t.regex(missingCapability(able(['ipv6', 'allow-from']), needs) ?? '', /install wireguard-tools/);
+  t.regex(missingCapability(nodeFixture(), needs) ?? '', /^cannot use IPv6 networks/);
 });

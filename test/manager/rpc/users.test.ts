@@ -13,10 +13,10 @@ import {
 } from '../../../shared/gen/shoal/v1/access.ts';
 import { ControlService, CreateRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../shared/model/cluster/features.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../shared/pki/io/x509.ts';
 import { clusterLink } from '../../../shared/rpc/io/cluster-listener.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { issueIdentity } from '../../support/identity.ts';
 import { startManager } from '../../support/manager.ts';
 

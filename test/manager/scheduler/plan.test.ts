@@ -3,15 +3,17 @@ import { parseGenericResources } from '../../../agent/settings/generic-resources
 import { type ClusterView, type Group, groupKey, plan } from '../../../manager/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../../manager/scheduler/usage.ts';
 import {
+  ImagePolicy,
   type Node,
   NodeAvailability,
   NodeState,
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../shared/model/cluster/features.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../support/objects.ts';
 import fc from '../../support/properties.ts';
+import { B03E9246_FEATURES } from '../../support/released-features.ts';
 
 const GIB = 1024 ** 3;
 
@@ -280,7 +282,7 @@ test('plan() gives tasks only to hosts that can wire their networks, and says wh
   t.deepEqual(spread(plan(cluster([old, { ...fit, description }]), six)), { [fit.id]: 1 });
   t.like(plan(cluster([old]), six)[0], {
     kind: 'wait',
-    err: 'no suitable node (cannot wire its networks on 1 node)',
+    err: 'no suitable node (unsupported network feature on 1 node)',
   });
 });
 
@@ -292,21 +294,31 @@ test('plan() gives tasks that their host has to stop only to hosts that know of 
   t.deepEqual(spread(plan(cluster([old, { ...fit, description }]), alone)), { [fit.id]: 1 });
   t.like(plan(cluster([old]), alone)[0], {
     kind: 'wait',
-    err: 'no suitable node (an earlier version of Shoal on 1 node)',
+    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
 });
 
 test('plan() gives no task with options of a network to a host that would drop them', (t) => {
   const networks = [{ target: 'bridge', driverOptions: { a: 'b' } }];
   t.like(plan(cluster(nodes(1)), [group(1, { networks })])[0], {
-    err: 'no suitable node (an earlier version of Shoal on 1 node)',
+    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
 });
 
 test('plan() gives no task with a secret of a driver to a host that would mount it empty', (t) => {
   t.like(plan(cluster(nodes(1)), [{ ...group(1), hasDriverSecrets: true }])[0], {
-    err: 'no suitable node (an earlier version of Shoal on 1 node)',
+    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
+});
+
+test('plan() skips nodes that would ignore the image policy of the cluster', (t) => {
+  const old = nodeFixture();
+  const fit = nodeFixture({ description: { features: [...B03E9246_FEATURES] } });
+  const withPolicy = (keysPem: string[]) => [
+    { ...group(2), imagePolicy: ImagePolicy.fromPartial({ keysPem }) },
+  ];
+  t.deepEqual(spread(plan(cluster([old, fit]), withPolicy(['key']))), { [fit.id]: 2 });
+  t.deepEqual(spread(plan(cluster([old, fit]), withPolicy([]))), { [old.id]: 1, [fit.id]: 1 });
 });
 
 test('plan() does not ask nodes for plugins of a type that they say nothing about', (t) => {

@@ -10,7 +10,7 @@ import {
   UpdateConfig,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
-import { FEATURES } from '../../../shared/model/cluster/features.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { SeededRandom } from '../random.ts';
 
 const GIB = 1024 ** 3;

@@ -11,6 +11,7 @@ import { CONTROL_PORT } from '../../../../shared/manager-start.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
+import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
 import { diskOf, isClockSynchronized } from './host-check.ts';
@@ -161,7 +162,7 @@ function clusterNodes(nodes: readonly Node[]): readonly ClusterNode[] {
     hostname: description?.hostname ?? '',
     isManager: spec?.role === NodeRole.MANAGER,
     isReachable: managerStatus?.reachable ?? false,
-    version: description?.shoalVersion ?? 'an earlier version',
+    version: description === undefined ? 'unknown' : shoalVersionOf({ description }),
     overlayMtu: description?.overlayMtu ?? 0,
   }));
 }

@@ -17,15 +17,13 @@ import {
   type ClusterSpec,
   ImagePolicy,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { S3_OPTIONS_FEATURE } from '../../../../shared/model/cluster/features.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
-import { outdatedManager } from '../../../../shared/model/cluster/outdated-manager.ts';
-import { S3_OPTIONS, usesS3Options } from '../../../../shared/model/cluster/s3-options.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
+import { checkVersionGates } from '../version-gates.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 
@@ -141,19 +139,10 @@ async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
 /** Sets the backup schedule. An empty target disables scheduled backups. */
 async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
   const given = scheduleJson.decode(await call.json(), '');
-  if (usesS3Options(given)) await requireS3Options(deps, call);
   await changeCluster(deps, call, ({ backupSchedule: before }) => ({
     backupSchedule: { ...given, requests: before?.requests ?? 0 },
   }));
   return empty();
-}
-
-/** An up-to-date leader checks this too, but a leader of an earlier version would drop the options silently. */
-async function requireS3Options(deps: Deps, call: Call): Promise<void> {
-  const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
-  const manager = outdatedManager(nodes, S3_OPTIONS_FEATURE);
-  if (manager === undefined) return;
-  throw new HttpError(400, `manager ${manager} does not support ${S3_OPTIONS}: upgrade it first`);
 }
 
 /**
@@ -178,10 +167,9 @@ async function changeCluster(
   const { cluster } = await control.getCluster(call.signal);
   if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not set up yet');
   const update = UpdateClusterRequest.fromPartial({ version: cluster.meta?.version ?? 0 });
-  await control.updateCluster(
-    { ...update, spec: { ...cluster.spec, ...change(cluster.spec) } },
-    call.signal,
-  );
+  const spec = { ...cluster.spec, ...change(cluster.spec) };
+  await checkVersionGates(control, 'cluster', spec, cluster.spec);
+  await control.updateCluster({ ...update, spec }, call.signal);
 }
 
 /** Updates the host pool's settings. Omitted fields keep their values. */

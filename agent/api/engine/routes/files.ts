@@ -6,6 +6,7 @@ import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { parseFilters, valuesIn } from '../filters.ts';
 import { configJson, configSpec, secretJson, secretSpec } from '../json/files.ts';
+import { checkVersionGates } from '../version-gates.ts';
 import { versionOf } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;
@@ -35,7 +36,7 @@ export function fileRoutes(deps: Deps): Route[] {
 type Kind = Readonly<{
   kind: 'secret' | 'config';
   show(object: StoreObject['kind']): unknown;
-  fromBody(body: unknown, id: string): NonNullable<StoreObject['kind']>;
+  fromBody(body: unknown, id: string): Extract<StoreObject['kind'], { $case: 'secret' | 'config' }>;
 }>;
 
 function routesOf(deps: Deps, type: Kind): Route[] {
@@ -74,7 +75,9 @@ function routesOf(deps: Deps, type: Kind): Route[] {
 
   async function create(call: Call): Promise<Reply> {
     const object = { kind: type.fromBody(await call.json(), '') };
-    const created = await deps.access.control(call.caller).create(object);
+    const control = deps.access.control(call.caller);
+    await checkVersionGates(control, kind, object.kind.value.spec);
+    const created = await control.create(object);
     return json({ ID: created.kind?.value.id ?? '' }, 201);
   }
 
@@ -82,10 +85,12 @@ function routesOf(deps: Deps, type: Kind): Route[] {
     const body = await call.json();
     type.fromBody(body, ''); // Report an invalid body before a missing object.
     const version = versionOf(call, kind);
-    const { id } = await find(call);
+    const { id, spec: before } = await find(call);
     const object = { kind: type.fromBody(body, id) };
     const request = { id, version, object, rollback: false, registryAuthFrom: '' };
-    await deps.access.control(call.caller).update(request);
+    const control = deps.access.control(call.caller);
+    await checkVersionGates(control, kind, object.kind.value.spec, before);
+    await control.update(request);
     return empty();
   }
 }

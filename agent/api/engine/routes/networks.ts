@@ -26,6 +26,7 @@ import { type NetworkUsers, networkServicesJson } from '../json/network-services
 import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../rights.ts';
 import type { ControlClient } from '../types.ts';
+import { checkVersionGates } from '../version-gates.ts';
 import { clusterNetworks, findNetwork } from './find-network.ts';
 import { subnetWarnings } from './subnet-warnings.ts';
 
@@ -224,8 +225,9 @@ async function createInCluster(
     throw new HttpError(403, `operation is not permitted on predefined ${spec.name} network`);
   }
   if (same !== undefined) throw nameTakenError(spec.name);
-  const network = await deps.access
-    .control(call.caller)
+  const control = deps.access.control(call.caller);
+  await checkVersionGates(control, 'network', spec);
+  const network = await control
     .create({ kind: { $case: 'network', value: Network.fromPartial({ spec }) } })
     .catch((error: unknown) => {
       // Docker reports a duplicate name with its local networks' message instead of the control plane's. A second

@@ -37,6 +37,7 @@ import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { Rendered } from '../rendered.ts';
 import { asRequested, comparesImages } from '../requested-image.ts';
+import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
@@ -158,7 +159,9 @@ async function autoscaleStatus(deps: Deps, { id, spec }: Service, call: Call) {
 
 async function create(deps: Deps, call: Call): Promise<Reply> {
   const { given, object, warnings } = await createdBy(deps, call);
-  const created = await deps.access.control(call.caller).create(object);
+  const control = deps.access.control(call.caller);
+  await checkVersionGates(control, 'service', given);
+  const created = await control.create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
   return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
@@ -174,7 +177,10 @@ async function createdBy(deps: Deps, call: Call) {
 
 async function update(deps: Deps, call: Call): Promise<Reply> {
   const { given, before, request, warnings } = await updateBy(deps, call);
-  const updated = await deps.access.control(call.caller).update(request);
+  const control = deps.access.control(call.caller);
+  const wanted = request.rollback ? before.previousSpec : given;
+  await checkVersionGates(control, 'service', wanted, before.spec);
+  const updated = await control.update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   const isTold = after !== undefined && !request.rollback;
   return json({ Warnings: isTold ? warningsOf(given, before, after, warnings) : null });

@@ -1,10 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { release } from 'node:os';
-import type { NetworkFeature } from '../../../../shared/model/network/network-features.ts';
+import type { NetworkCapability } from '../../../../shared/version-gates/table.ts';
 import { TOOL_ENV } from './run.ts';
 
 /** Returns the cluster network features that this host supports. */
-export function networkFeatures(): NetworkFeature[] {
+export function networkFeatures(): NetworkCapability[] {
   return [
     'allow-from',
     'bridge',

@@ -1,0 +1,52 @@
+import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
+import { type Feature, type Subjects, VERSION_GATES } from '../../shared/version-gates/table.ts';
+import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.ts';
+import { requireAction } from '../store/tables.ts';
+import type { ReadView } from '../store/types.ts';
+import { precondition } from './refuse.ts';
+
+/** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
+export function checkFeature(view: ReadView, feature: Feature): void {
+  const node = blockingNode(view.all('node'), feature);
+  if (node !== undefined) throw precondition(unsupportedMessage(node, feature));
+}
+
+/**
+ * Checks the features that a write turns on or reconfigures, and returns the actions that must start its Raft entry.
+ * `before` is undefined for a new object.
+ */
+export function checkVersionGates<K extends keyof Subjects>(
+  view: ReadView,
+  kind: K,
+  after: Subjects[K],
+  before?: Subjects[K],
+): StoreAction[] {
+  for (const feature of changedFeatures(kind, after, before)) checkFeature(view, feature);
+  return featuresRequiredInLog(kind, after).map(requireAction);
+}
+
+/** Returns the features that a manager needs in order to apply a Raft entry with this object. */
+export function featuresRequiredInLog<K extends keyof Subjects>(
+  kind: K,
+  subject: Subjects[K],
+): Feature[] {
+  return usedFeatures(kind, subject).filter((feature) => VERSION_GATES[feature].requiredInLog);
+}
+
+/** Returns the first feature that the cluster uses and that a node with the `announced` names lacks, if there is one. */
+export function unsupportedFeatureInUse(
+  view: ReadView,
+  announced: readonly string[],
+): Feature | undefined {
+  return featuresInUse(view).find((feature) => !supports(announced, feature));
+}
+
+function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
+  for (const user of view.all('user')) yield* usedFeatures('user', user);
+  for (const { spec } of view.all('network')) yield* usedFeatures('network', spec);
+  for (const { spec } of view.all('service')) yield* usedFeatures('service', spec);
+  for (const { spec } of view.all('secret')) yield* usedFeatures('secret', spec);
+  for (const { spec } of view.all('config')) yield* usedFeatures('config', spec);
+  yield* usedFeatures('cluster', view.cluster()?.spec);
+}

@@ -1,0 +1,269 @@
+// The table of version gates. A gate rejects a feature while a node that would drop or ignore it is in the cluster.
+// `docs/reference/versions.md` is generated from this table.
+
+import type {
+  BackupSchedule,
+  ClusterSpec,
+  ConfigSpec,
+  ImagePolicy,
+  NetworkSpec,
+  SecretSpec,
+  ServiceSpec,
+  Task,
+  TaskSpec,
+  User,
+} from '../gen/shoal/v1/objects.ts';
+import {
+  ALLOW_FROM_LABEL,
+  CRON_PREFIX,
+  CRON_SCHEDULE_LABEL,
+  EVENT_SINK_LABEL,
+  PARTITION_LABEL,
+} from '../labels/names.ts';
+import { isJob } from '../model/jobs/jobs.ts';
+import { isBridgedToo } from '../model/network/bridged.ts';
+import { isEncrypted } from '../model/network/network-options.ts';
+import { isNodeLocal } from '../model/network/node-local.ts';
+import { partitionPolicyOf } from '../model/service/partition.ts';
+
+/** The stored data that can use a feature, by the name of its table. */
+export type Subjects = Readonly<{
+  cluster: ClusterSpec;
+  network: NetworkSpec;
+  service: ServiceSpec;
+  secret: Pick<SecretSpec, 'driver'>;
+  config: Pick<ConfigSpec, 'labels'>;
+  user: User;
+}>;
+
+/** Facts about a task that are stored in other objects. */
+export type TaskContext = Readonly<{
+  hasDriverSecrets?: boolean;
+  imagePolicy?: ImagePolicy | undefined;
+}>;
+
+/** A value of `NodeDescription.networkFeatures`. Unlike a feature, a capability can depend on the host's kernel. */
+export type NetworkCapability = 'ipv6' | 'encrypted' | 'allow-from' | 'bridge' | 'node-local';
+
+export type VersionGate = Readonly<{
+  /** The name in messages, where it follows "cannot use". */
+  title: string;
+  /** How a user turns the feature on, in Markdown. */
+  usage: string;
+  /** The first version in which every build announces the feature. */
+  since: string;
+  /**
+   * One function per kind of object, which returns a falsy value if the object does not use the feature. Otherwise it
+   * returns `true` or the feature's settings, in which case a change of the settings is checked like a first use.
+   */
+  detect: { readonly [K in keyof Subjects]?: (subject: Subjects[K]) => unknown };
+  /**
+   * Whether Raft entries that use the feature list it as required. A manager that does not have the name then stops,
+   * instead of silently dropping the data.
+   */
+  requiredInLog: boolean;
+  /** Another name that proves support, for builds that had the feature before it had a name. */
+  impliedBy?: string;
+  /** Set if workers must also support the feature before it is accepted. Managers always must. */
+  requiresAllNodes?: true;
+  /** Reports whether a task can run only on a node that supports the feature. */
+  restrictsTask?: (task: Task, context: TaskContext) => boolean;
+  /** The capability that a node needs for tasks on such a network. `remedy` is for a host that lacks a prerequisite. */
+  network?: Readonly<{ capability: NetworkCapability; remedy?: string }>;
+}>;
+
+/**
+ * Some builds of 0.1.0 have these features but not their names. `users` is the oldest name and was added after these
+ * features, so every build that announces it has them. Such a build would stop at a Raft entry that requires a name
+ * that it does not have.
+ */
+const OLDER_THAN_USERS = { since: '0.2.0', impliedBy: 'users', requiredInLog: false } as const;
+
+/** The keys are the names that nodes announce and that Raft entries contain, so they must never change. */
+const TABLE = {
+  'scheduled-jobs': {
+    ...OLDER_THAN_USERS,
+    title: 'scheduled jobs',
+    usage: `A job with the label \`${CRON_SCHEDULE_LABEL}\``,
+    detect: { service: cronLabels },
+  },
+  'event-sinks': {
+    ...OLDER_THAN_USERS,
+    title: 'event sinks',
+    usage: `A config with the label \`${EVENT_SINK_LABEL}\``,
+    detect: { config: ({ labels }) => EVENT_SINK_LABEL in labels },
+  },
+  'backup-schedules': {
+    ...OLDER_THAN_USERS,
+    title: 'scheduled backups',
+    usage: '`shoal backup schedule`',
+    // `requests` counts the backups that were requested manually. It is not a setting.
+    detect: {
+      cluster: ({ backupSchedule }) => backupSchedule?.target && { ...backupSchedule, requests: 0 },
+    },
+  },
+  'image-policy': {
+    ...OLDER_THAN_USERS,
+    title: 'a cluster-wide image policy',
+    usage: '`shoal cluster policy`',
+    detect: { cluster: ({ imagePolicy }) => isEnforced(imagePolicy) && imagePolicy },
+    requiresAllNodes: true,
+    // An older node that joins later would run images without checking them.
+    restrictsTask: ({ spec }, { imagePolicy }) =>
+      spec?.container !== undefined && isEnforced(imagePolicy),
+  },
+  users: {
+    title: 'user accounts',
+    usage: '`shoal user add`',
+    since: '0.2.0',
+    detect: { user: () => true },
+    requiredInLog: true,
+  },
+  'provider-accounts': {
+    title: 'users that are bound to OpenID Connect accounts',
+    usage:
+      'Signing in with an identity provider. Until all managers support it, sign-in works without binding.',
+    since: '0.2.0',
+    detect: { user: ({ providerAccount }) => providerAccount !== undefined },
+    // A sign-in must never prevent a downgrade.
+    requiredInLog: false,
+  },
+  'external-ca': {
+    title: 'external certificate authorities',
+    usage: '`--external-ca`',
+    since: '0.2.0',
+    detect: { cluster: ({ externalCas }) => externalCas.length > 0 },
+    requiredInLog: true,
+  },
+  's3-options': {
+    title: 'credentials profiles or virtual-hosted addressing for backups',
+    usage: '`shoal backup schedule` with `--profile` or `--virtual-hosted`',
+    since: '0.2.0',
+    detect: { cluster: ({ backupSchedule }) => usesS3Options(backupSchedule) },
+    requiredInLog: true,
+  },
+  'secret-drivers': {
+    title: 'secret drivers',
+    usage: '`docker secret create --driver`',
+    since: '0.2.0',
+    detect: { secret: ({ driver }) => driver !== undefined },
+    requiredInLog: true,
+    // An older node would mount an empty secret.
+    restrictsTask: (_task, { hasDriverSecrets = false }) => hasDriverSecrets,
+  },
+  'node-local-networks': {
+    title: 'swarm-scoped bridge, macvlan and ipvlan networks',
+    usage: '`docker network create --scope swarm` with one of these drivers',
+    since: '0.2.0',
+    detect: { network: isNodeLocal },
+    requiredInLog: true,
+    network: { capability: 'node-local' },
+  },
+  'ipv6-networks': {
+    title: 'IPv6 networks',
+    usage: '`docker network create --ipv6` for a network of the cluster',
+    since: '0.2.0',
+    detect: { network: ({ ipv6 }) => ipv6 },
+    requiredInLog: true,
+    network: { capability: 'ipv6', remedy: 'enable IPv6 in its kernel' },
+  },
+  'encrypted-networks': {
+    title: 'encrypted networks',
+    usage: '`docker network create --opt encrypted`',
+    since: '0.2.0',
+    detect: { network: ({ driverOptions }) => isEncrypted(driverOptions) },
+    requiredInLog: true,
+    network: {
+      capability: 'encrypted',
+      remedy: 'install wireguard-tools on it, and also wireguard-go if its kernel lacks WireGuard',
+    },
+  },
+  'network-policies': {
+    title: 'network policies',
+    usage: `A service or network with the label \`${ALLOW_FROM_LABEL}\``,
+    since: '0.2.0',
+    // An older manager would not send the policy to the nodes.
+    detect: {
+      service: ({ labels }) => ALLOW_FROM_LABEL in labels,
+      network: ({ labels }) => ALLOW_FROM_LABEL in labels,
+    },
+    requiredInLog: true,
+    network: { capability: 'allow-from' },
+  },
+  'partition-policies': {
+    title: 'partition policies',
+    usage: `A service with \`${PARTITION_LABEL}\` set to \`stop-after\` or \`replace-after\`. Only \`stop-after\` restricts the nodes.`,
+    since: '0.2.0',
+    detect: { service: ({ labels }) => partitionPolicyOf(labels).kind !== 'keep' },
+    requiredInLog: true,
+    // An older node would keep running a task that the managers have replaced on the assumption that it has stopped.
+    restrictsTask: ({ serviceLabels }) => partitionPolicyOf(serviceLabels).kind === 'stop-after',
+  },
+  'bridge-beside-networks': {
+    title: 'the "bridge" network together with other networks',
+    usage: 'A service with `--network bridge` and another network',
+    since: '0.2.0',
+    detect: { service: ({ task }) => isBridgedToo(task?.networks) },
+    requiredInLog: true,
+    network: { capability: 'bridge' },
+  },
+  'task-options': {
+    title: 'driver-opt, bind-recursive or tmpfs options',
+    usage:
+      'A service with `driver-opt` in `--network`, with `bind-recursive=writable` or `readonly` in `--mount`, or with tmpfs `Options`',
+    since: '0.2.0',
+    detect: { service: ({ task }) => usesTaskOptions(task) },
+    requiredInLog: true,
+    // An older node would run the task without the options.
+    restrictsTask: ({ spec }) => usesTaskOptions(spec),
+  },
+  'extended-specs': {
+    title: '64-bit integers or named resource reservations',
+    usage:
+      'An integer above 2^53 in a service, a generic resource that is reserved by name, or a certificate expiry above 104 days',
+    since: '0.2.0',
+    detect: { service: isExtended, cluster: ({ longCertExpiryMs }) => Boolean(longCertExpiryMs) },
+    requiredInLog: true,
+  },
+} satisfies Record<string, VersionGate>;
+
+export type Feature = keyof typeof TABLE;
+export const VERSION_GATES: Readonly<Record<Feature, VersionGate>> = TABLE;
+/** The features that this version supports and announces. */
+export const FEATURES = Object.keys(TABLE) as readonly Feature[];
+
+/** Reports whether a backup schedule has options that apply only to S3 targets and that older managers would drop. */
+export function usesS3Options(
+  schedule: Pick<BackupSchedule, 'credentialsProfile' | 'virtualHosted'> | undefined,
+): boolean {
+  return schedule !== undefined && (schedule.credentialsProfile !== '' || schedule.virtualHosted);
+}
+
+function cronLabels(spec: ServiceSpec): Readonly<Record<string, string>> | undefined {
+  if (!isJob(spec) || !(CRON_SCHEDULE_LABEL in spec.labels)) return undefined;
+  return Object.fromEntries(
+    Object.entries(spec.labels).filter(([label]) => label.startsWith(CRON_PREFIX)),
+  );
+}
+
+function isEnforced(policy: ImagePolicy | undefined): boolean {
+  return policy !== undefined && (policy.keysPem.length > 0 || policy.vulnerabilityDb !== '');
+}
+
+function usesTaskOptions(task: TaskSpec | undefined): boolean {
+  const { container, networks = [] } = task ?? {};
+  return (
+    networks.some(({ driverOptions }) => Object.keys(driverOptions).length > 0) ||
+    (container?.mounts ?? []).some(
+      ({ bind, tmpfs }) =>
+        bind?.readOnlyNonRecursive || bind?.readOnlyForceRecursive || tmpfs?.options.length,
+    )
+  );
+}
+
+function isExtended({ task, update, rollback }: ServiceSpec): boolean {
+  return (
+    [task, update, rollback].some((part) => part?.largeIntegers !== undefined) ||
+    (task?.resources?.reservations?.generic ?? []).some(({ value }) => value?.$case === 'named')
+  );
+}
